@@ -68,7 +68,7 @@ ACKNOWLEDGED_ENTRY = (i >= 1, i <= acknowledged[n, t], term_of[leader_log[t, i]]
 
 NUMBERS = (
     proposition(
-        "Server Numbers",
+        "Server States Are Well Formed",
         "Terms and indexes are non-negative, a candidate's term is positive, and no candidate is also a leader.",
         [n],
         all_of(
@@ -83,7 +83,7 @@ NUMBERS = (
         [commit_index[n]],
     ),
     proposition(
-        "Term Numbers",
+        "Term Records Are Well Formed",
         "Leaders are elected only in positive terms. A term without a leader has an empty recorded log.",
         [t],
         all_of(
@@ -126,14 +126,14 @@ VOTES = (
         [votes_granted[n, v]],
     ),
     proposition(
-        "Voters Voted",
+        "Quorum Voted for the Winner",
         "Every member of a leader's election quorum voted for that leader.",
         [t, v],
         implies(all_of(elected[t], member[v, voters[t]]), vote[v, t, leader_of[t]]),
         [member[v, voters[t]]],
     ),
     proposition(
-        "Winners Move On",
+        "Winners Stop Campaigning",
         "The winner of an election is never again a candidate in that term.",
         [t],
         implies(
@@ -199,14 +199,14 @@ LOGS = (
         [leader_log[t, i], leader_log[t, j]],
     ),
     proposition(
-        "Leader's Log Ends There",
+        "Recorded Log Has the Leader's Length",
         "A current leader's recorded log is as long as its actual log.",
         [n],
         implies(leader[n], leader_last[current_term[n]] == last_index[n]),
         [leader[n]],
     ),
     proposition(
-        "Leader's Log Is That",
+        "Recorded Log Has the Leader's Entries",
         "A current leader's recorded log has the same entries as its actual log.",
         [n, i],
         implies(all_of(leader[n], i >= 1, i <= last_index[n]), leader_log[current_term[n], i] == log[n, i]),
@@ -248,7 +248,7 @@ LOGS = (
 
 COMMITMENT = (
     proposition(
-        "Acknowledged Is There",
+        "Acknowledged Entries Exist",
         "A server acknowledges only entries that the leader has, and only in terms that the server has reached.",
         [n, t],
         implies(
@@ -410,7 +410,7 @@ CONFIGURATIONS = (
         [leader_log[t, i]],
     ),
     proposition(
-        "Configurations Last",
+        "Configurations Stay Between Changes",
         "The configuration stays the same between membership changes.",
         [t, i, j],
         implies(
@@ -430,7 +430,7 @@ CONFIGURATIONS = (
         [applied[n]],
     ),
     proposition(
-        "One Change Ahead",
+        "At Most One Change Is Pending",
         "In a candidate's or leader's log, at most one membership change does not count yet.",
         [n, j],
         implies(
@@ -440,7 +440,7 @@ CONFIGURATIONS = (
         [leader[n], log[n, j]],
     ),
     proposition(
-        "Own Commits",
+        "Leaders Record Their Commit Point",
         "If a leader advanced its commit index itself, its commit_point equals that index.",
         [n],
         implies(
@@ -450,7 +450,7 @@ CONFIGURATIONS = (
         [leader[n]],
     ),
     proposition(
-        "One Step",
+        "Configurations Change by One Step",
         "A new configuration is one step from its leader's settled configuration. If changes count once appended, that "
         "leader had already committed an entry from its term.",
         [t, i],
@@ -466,7 +466,7 @@ CONFIGURATIONS = (
         [changed_at[leader_log[t, i]]],
     ),
     proposition(
-        "No Change Between",
+        "Earlier Changes Were Settled",
         "When a leader appended a membership change, all earlier changes in its log were settled.",
         [t, i, j],
         implies(all_of(is_own_change(t, i), j >= 1, j < i), changed_at[leader_log[t, j]] <= change_settled[t, i]),
@@ -516,7 +516,7 @@ CONFIGURATIONS = (
         [elected[t]],
     ),
     proposition(
-        "One Change Ahead at the Election",
+        "At Most One Change Was Pending at an Election",
         "When a leader was elected, at most one membership change in its log did not count yet.",
         [t, j],
         implies(
@@ -556,7 +556,7 @@ CONFIGURATIONS = (
         [committed[t, i]],
     ),
     proposition(
-        "One Change Ahead at the Commit",
+        "At Most One Change Was Pending at a Commit",
         "When a leader committed an entry, at most one membership change in its log did not count yet.",
         [t, i, j],
         implies(
@@ -585,7 +585,7 @@ CONFIGURATIONS = (
 
 READS = (
     proposition(
-        "Elected Then",
+        "Reads Record Earlier Elections",
         "If a leader was elected before a read started, so were the leaders that created its last entry and committed "
         "its applied entries.",
         [x, u],
@@ -600,7 +600,7 @@ READS = (
         [elected_then[x, u]],
     ),
     proposition(
-        "Committed Then",
+        "Reads Record Earlier Commits",
         "An entry committed before a read started is still committed, by a leader that was elected before the read.",
         [x, t, i],
         implies(committed_then[x, t, i], all_of(committed[t, i], elected_then[x, t])),

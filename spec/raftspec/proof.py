@@ -163,7 +163,11 @@ def steps_between(one: LogEnd, other: LogEnd, *premises: Expression) -> tuple[Pr
             )
             for a, b in pairs
         ),
-        step("the ends are one step apart", *premises, then=one_step_apart(one.configuration, other.configuration)),
+        step(
+            "the latest configurations are one step apart",
+            *premises,
+            then=one_step_apart(one.configuration, other.configuration),
+        ),
     )
 
 
@@ -182,20 +186,25 @@ def steps_ahead(
     before = change_settled[term, change]
     between = all_of(behind <= ahead, behind < change)
     return (
-        step(f"{name}: the change", between, then=any_of(unless, is_own_change(term, change))),
+        step(f"{name}: a leader appended the change", between, then=any_of(unless, is_own_change(term, change))),
         step(
-            f"{name}: before the change",
+            f"{name}: all earlier changes were in effect",
             between,
             before >= 1,
             then=any_of(unless, all_of(entry(before) == leader_log[term, before], changed_at[entry(before)] <= behind)),
         ),
-        step(f"{name}: settled", between, behind >= 1, then=any_of(unless, changed_at[entry(behind)] <= before)),
         step(
-            f"{name}: the configuration before",
+            f"{name}: the changes in effect were settled",
+            between,
+            behind >= 1,
+            then=any_of(unless, changed_at[entry(behind)] <= before),
+        ),
+        step(
+            f"{name}: the change starts from the older configuration",
             between,
             then=any_of(unless, configuration_after(term, before) == end.configuration_at(behind)),
         ),
-        step(name, behind <= ahead, then=any_of(unless, then)),
+        step(f"{name}: the configurations are close", behind <= ahead, then=any_of(unless, then)),
     )
 
 
@@ -244,7 +253,7 @@ def steps_to_commit(end: LogEnd, kept: Expression) -> tuple[Proposition, ...]:
         *steps_if(when_appended[()], appended),
         *steps_if(~when_appended[()], applied_),
         step("close configurations", then=any_of(has, are_close)),
-        step("a common server", then=any_of(has, share_a_server(committers[t, i], end.quorum))),
+        step("the quorums share a server", then=any_of(has, share_a_server(committers[t, i], end.quorum))),
     )
 
 
@@ -312,11 +321,11 @@ NEW_LEADER: tuple[Lemma, ...] = (
         ),
     ),
     Proposition(
-        "a common server",
+        "the quorums share a server",
         implies(all_of(elected[now]), share_a_server(voters[now], q)),
         "If the term already has a winner, the winner's quorum overlaps the candidate's.",
     ),
-    Proposition("fresh term", ~elected[now], "No other server has won the term."),
+    Proposition("term has no winner", ~elected[now], "No other server has won the term."),
 )
 
 # Linearizable reads: a leader that confirms a read was the most recent leader when the read started
@@ -359,7 +368,7 @@ def steps_to_a_common_server(later: LogEnd) -> tuple[Proposition, ...]:
         *steps_if(when_appended[()], appended),
         *steps_if(~when_appended[()], applied_),
         step("close configurations", then=are_close),
-        step("a common server", then=share_a_server(q, later.quorum)),
+        step("the quorums share a server", then=share_a_server(q, later.quorum)),
     )
 
 
@@ -388,7 +397,7 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
     "ConfirmRead": (NO_LATER_LEADER,),
     "HandleAppendEntries": (
         step(
-            "message's commit point",
+            "the sender has the entry at its commit point",
             append_commit[m] >= 1,
             then=all_of(
                 append_commit_point[m] <= leader_last[append_term[m]],
@@ -397,12 +406,12 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
             ),
         ),
         Proposition(
-            "prefix",
+            "the logs match up to prevLogIndex",
             up_to(append_prev[m], log[n, j] == leader_log[append_term[m], j], [log[n, j]]),
             "Up to prevLogIndex, the follower's log equals the leader's.",
         ),
         Proposition(
-            "overlap",
+            "the logs match up to the first conflict",
             for_all(
                 [j],
                 implies(
@@ -414,17 +423,17 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
             "Between prevLogIndex and index k, the follower's log also equals the leader's.",
         ),
         Proposition(
-            "new log",
+            "the new log matches the leader's",
             up_to(append_last[m], all_of(j <= last_index.after[n], log.after[n, j] == leader_log[append_term[m], j])),
             "Up to the message's last entry, the follower's new log equals the leader's.",
         ),
         Proposition(
-            "kept",
+            "the follower keeps its committed entries",
             up_to(commit_index[n], all_of(j <= last_index.after[n], log.after[n, j] == log[n, j]), [log[n, j]]),
             "The follower keeps its committed entries.",
         ),
         Proposition(
-            "message's commits",
+            "the sender has the entries up to leaderCommit",
             up_to(
                 append_commit[m],
                 all_of(
@@ -435,7 +444,7 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
             "The entries up to leaderCommit are in the leader's log.",
         ),
         step(
-            "kept at the commit index",
+            "the follower keeps its last committed entry",
             commit_index[n] >= 1,
             then=all_of(
                 commit_index[n] <= last_index.after[n], log.after[n, commit_index[n]] == log[n, commit_index[n]]

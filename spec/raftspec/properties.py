@@ -118,7 +118,7 @@ SNAPSHOTS_ONLY_ADVANCE = RaftProperty(
     "Snapshots Only Advance", "A snapshot is only ever replaced by a more recent one.", "section 7"
 )
 PERSIST_FIRST = RaftProperty(
-    "Persist First",
+    "Persists Before Sending",
     "In each step, a server writes its durable changes to disk before it sends or applies anything.",
     "Figure 2, State",
 )
@@ -147,8 +147,8 @@ SNAPSHOTS_MATCH_THEIR_ENTRIES = RaftProperty(
     "A snapshot records the index, term and configuration of the last entry that it replaces.",
     "section 7",
 )
-ELECTION_TIMER_FOLLOWS_THE_LEADER = RaftProperty(
-    "Election Timer Follows the Leader",
+ELECTION_TIMER_IS_RESET_CORRECTLY = RaftProperty(
+    "Election Timer Is Reset Correctly",
     "A server resets its election timer when it hears from its leader, grants a vote or campaigns, and never without "
     "cause.",
     "Figure 2",
@@ -158,8 +158,8 @@ NO_DISRUPTIVE_ELECTION = RaftProperty(
     "No election disrupts a leader that is in contact with its followers, unless the leader asked for the election.",
     "thesis 4.2.3 and 9.6",
 )
-DOES_AS_REQUESTED = RaftProperty(
-    "Does as Requested",
+REQUESTS_ARE_EXECUTED_FAITHFULLY = RaftProperty(
+    "Requests Are Executed Faithfully",
     "A leader appends exactly the entry that a client requested, and an invalid request has no effect. A server "
     "compacts its log when asked to, and a leader steps down when it loses contact with a quorum.",
 )
@@ -174,8 +174,8 @@ MESSAGES_KEEP_THEIR_LIMITS = RaftProperty(
     "An AppendEntries stays within the limits on entries and bytes, unless it carries a single large entry. No message "
     "contains a number above 2^50 or refers to a future ReadIndex round, because the receiver may reject it.",
 )
-FLOW_IS_CONTROLLED = RaftProperty(
-    "Flow Is Controlled",
+LEADERS_DO_NOT_FLOOD_FOLLOWERS = RaftProperty(
+    "Leaders Do Not Flood Followers",
     "A leader resends entries only after a rejection. It resends a snapshot only after the previous transfer has "
     "ended. The entries in flight to a follower never exceed two maximum-size messages.",
 )

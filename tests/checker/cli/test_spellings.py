@@ -93,7 +93,7 @@ def test_the_list_names_everything_that_can_be_proved(capsys: Capture) -> None:
     assert {slug_of(name) for name in provable_names()} <= set(capsys.readouterr().out.split())
 
 
-@pytest.mark.parametrize("name", ["Election Safety", "Linearizable Reads", "Writes", "Quorum overlap"])
+@pytest.mark.parametrize("name", ["Election Safety", "Linearizable Reads", "Every write is applied", "Quorum overlap"])
 def test_every_printed_lemma_is_a_name(name: str) -> None:
     planned = plan_property(
         name, False, False, lambda *about: RulesStage(*about, lambda: variant_named(None), CodeOptions())
@@ -103,11 +103,13 @@ def test_every_printed_lemma_is_a_name(name: str) -> None:
 
 
 def test_a_step_of_an_induction_stands_for_its_proof() -> None:
-    assert {resolve_name(name) for name in code.THEOREMS if name != "Safety"} <= set(SUBJECTS)
+    assert {resolve_name(name) for name in code.THEOREMS} <= set(SUBJECTS)
     assert resolve_name("Restart preserves the invariant") == resolve_name("the-invariant-holds-initially") == "raft"
 
 
-@pytest.mark.parametrize("name", [thorough("fresh-term"), thorough("no-common-entries"), thorough("terms-grow")])
+@pytest.mark.parametrize(
+    "name", [thorough("term-has-no-winner"), thorough("no-common-entries"), thorough("terms-grow")]
+)
 def test_a_lemma_is_really_proved(name: str, capsys: Capture) -> None:
     assert main(["prove", name, "--workers", "1", "--json", "-"]) == 0
     assert slug_of(json.loads(capsys.readouterr().out)["property"]["name"]) == name

@@ -121,7 +121,11 @@ def test_the_specification_is_confirmed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "theorem", [name if name == "Induction" else thorough(name) for name in (*code.THEOREMS, *liveness.THEOREMS)]
+    "theorem",
+    [
+        name if name == "Executions refine the specification" else thorough(name)
+        for name in (*code.THEOREMS, *liveness.THEOREMS)
+    ],
 )
 def test_no_query_about_the_code_is_contradicted(theorem: str, tmp_path: Path) -> None:
     proof = code if theorem in code.THEOREMS else liveness

@@ -211,7 +211,7 @@ BROKEN: dict[str, Step] = {
     "Leader Append-Only": Step(replace(LEADER, log=Log(), match_index=(1, 1, 0))),
     "Committed Entries Stay": Step(replace(LEADER, role=Role.FOLLOWER, log=Log((E2,)))),
     "Snapshots Only Advance": Step(replace(LEADER, log=Log((E1,), m.Snapshot(0, 0, b"another")))),
-    "Persist First": Step(replace(LEADER, log=Log((E1, E2)), match_index=(2, 1, 0))),
+    "Persists Before Sending": Step(replace(LEADER, log=Log((E1, E2)), match_index=(2, 1, 0))),
 }
 
 

@@ -67,8 +67,8 @@ ILL_FORMED: Mapping[str, tuple[Specification, str]] = {
         "2 actions are named 'Restart'",
     ),
     "two propositions of a name": (
-        replace(RAFT, invariants=(*RAFT.invariants, Proposition("Voters Voted", TRUE, ""))),
-        "2 propositions are named 'Voters Voted'",
+        replace(RAFT, invariants=(*RAFT.invariants, Proposition("Quorum Voted for the Winner", TRUE, ""))),
+        "2 propositions are named 'Quorum Voted for the Winner'",
     ),
     "two lemmas of a name": (
         replace(RAFT, lemmas={"Timeout": (Proposition("a", TRUE, ""), Proposition("a", TRUE, ""))}),

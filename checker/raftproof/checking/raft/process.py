@@ -73,7 +73,8 @@ class ExtraRequest(core.Value, frozen=True, tag=True):
     """A request that no bound counts, because the server must refuse it, forward it, or find it redundant.
 
     The model judges the answer and then discards it, so these requests add no states. The input exists only in states
-    in which the answer is wrong, and its step outputs a `WrongAnswer` for the property Does as Requested.
+    in which the answer is wrong, and its step outputs a `WrongAnswer` for the property Requests Are Executed
+    Faithfully.
     """
 
     request: Request

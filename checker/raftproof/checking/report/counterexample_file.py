@@ -28,6 +28,7 @@ from raftproof.checking.raft.system import raft_system
 from raftproof.checking.report.document import SCHEMA, counterexample_document
 from raftproof.checking.report.raft_narrator import RaftNarrator
 from raftproof.common.errors import FormatError, UsageError
+from raftproof.common.former_names import current_name
 from raftproof.common.saved_files import FileKind, read_saved
 from raftproof.common.wording import counted
 from raftproof.model import Deliver
@@ -106,7 +107,7 @@ def load(path: Path) -> Recorded:
     read = read_saved(path, FileKind.COUNTEREXAMPLE, Recorded)
     if read.model != "raft":
         raise FormatError(str(path), 0, f"the model is {read.model!r}, expected 'raft'")
-    return read
+    return msgspec.structs.replace(read, property=current_name(read.property))
 
 
 def variant_of(read: Recorded, rules: str | None) -> str | None:

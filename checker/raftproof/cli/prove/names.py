@@ -23,7 +23,7 @@ RELATED_PROOFS = {
     "safety": "raft",
     "linearizability": "linearizable-reads",
     "no-panic": "code",
-    "persist-first": "code",
+    "persists-before-sending": "code",
     "disk-holds-durable-state": "code",
     "applies-committed-entries-in-order": "code",
     "liveness-under-synchrony": "liveness",

@@ -233,7 +233,10 @@ class RunMonitor:
             index = f"index {promised.index}" if promised.index > 0 else "no valid index"
             told = f"{server_name(promised.server)} returned {index} for this command"
             yield unsafe(
-                properties.DOES_AS_REQUESTED, f"{self._applying(position, event.index)}, but {told}", promise, position
+                properties.REQUESTS_ARE_EXECUTED_FAITHFULLY,
+                f"{self._applying(position, event.index)}, but {told}",
+                promise,
+                position,
             )
 
     def _command_at(self, position: int, index: int) -> int:

@@ -9,6 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from raftproof.common.errors import FormatError
+from raftproof.common.former_names import current_name
 from raftproof.common.saved_files import FileKind, read_saved
 from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.findings.symptoms import Symptom
@@ -68,7 +69,7 @@ def read_saved_run(path: Path) -> SavedRun:
         is_fair = step.duration >= LIVENESS_TEST_TIME and 2 * len(step.servers) < saved.schedule.servers
         if step.do == "recover" and not is_fair:
             raise FormatError(str(path), 0, f"step {step.id} is 'recover': expected a live majority, and at least 30 s")
-    return saved
+    return msgspec.structs.replace(saved, requirement=current_name(saved.requirement))
 
 
 @dataclass(frozen=True)

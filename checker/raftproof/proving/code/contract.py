@@ -1,8 +1,8 @@
 """The core's contract with its driver, on which the specification is silent: requests, timers, elections and limits.
 
 `raftproof.checking.raft.properties.contract` checks the same contract in explorations. Two parts of the contract are
-not proved: the byte limit on a message, because the interpreter cannot reason about sums, and the clause Flow Is
-Controlled.
+not proved: the byte limit on a message, because the interpreter cannot reason about sums, and the clause Leaders Do Not
+Flood Followers.
 """
 
 from typing import NamedTuple, get_args

@@ -1,7 +1,7 @@
 """Chooses the quorums with which the given rules refine the specification.
 
-The choice need not be trusted, because the theorem Quorums proves that the chosen quorums overlap, and the theorems
-about steps prove that the code waits for such quorums.
+The choice need not be trusted, because the theorem "The counted quorums overlap" proves that the chosen quorums
+overlap, and the theorems about steps prove that the code waits for such quorums.
 """
 
 import ast

@@ -94,36 +94,38 @@ THEOREMS = {
     for theorem in (
         CodeTheorem("Start", "A server's first start, and a restart from its disk, are as specified.", start_parts),
         CodeTheorem(
-            "Writing last",
+            "Postponed writes are safe",
             "A crash between sending entries and writing them to disk matches the action LoseEntries.",
             writing_parts,
         ),
         CodeTheorem(
-            "Questions",
+            "Membership queries are pure",
             "The methods that report members and quorums never raise an exception or change the state.",
             question_parts,
         ),
         *map(about_input, in_order_of_cost(INPUTS)),
         CodeTheorem(
-            "Lemmas", "The facts that the steps rely on follow from the invariant.", lambda _: argument.lemma_parts()
+            "The invariant implies the lemmas",
+            "The facts that the steps rely on follow from the invariant.",
+            lambda _: argument.lemma_parts(),
         ),
         CodeTheorem(
-            "Quorums",
+            "The counted quorums overlap",
             "The quorums that the code counts overlap, as the specification assumes.",
             lambda _: argument.quorum_parts(),
         ),
         CodeTheorem(
-            "Other servers",
+            "Other servers are unaffected",
             "After a step, all other servers and all earlier messages still match the specification.",
             lambda _: argument.frame_parts(),
         ),
         CodeTheorem(
-            "Induction",
+            "Executions refine the specification",
             "Every execution of the code corresponds to an execution of the specification.",
             lambda _: [argument.the_start_refines, argument.sequences_keep, argument.every_step_refines],
         ),
         CodeTheorem(
-            "Safety",
+            "The code is safe",
             "In the code, a term has at most one leader, and all servers commit the same entries.",
             lambda _: argument.safety_parts(),
         ),

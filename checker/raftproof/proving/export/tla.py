@@ -381,7 +381,7 @@ def about(proposition: Proposition) -> str:
 
 
 def camel_case(proposition: Proposition) -> str:
-    """Return a proposition's operator name: "Leader's Log Is That" becomes LeadersLogIsThat."""
+    """Return a proposition's operator name: "One Vote per Term" becomes OneVotePerTerm."""
     words = re.findall(r"\w+", proposition.name.replace("'", ""))
     return "".join(word[0].upper() + word[1:] for word in words)
 

@@ -132,8 +132,8 @@ def first_step_at(t: Number, k: Step) -> Term:
     return all_of(k >= STABILIZATION, time(k) >= t)
 
 
-def is_late(k: Step) -> Term:
-    """Return whether step k is *late*, which means at least two message delays after stabilization.
+def is_well_after_stabilization(k: Step) -> Term:
+    """Return whether step k is at least two message delays after stabilization.
 
     By then, the messages that were sent before stabilization have arrived, and so have the responses to them.
     """
@@ -335,8 +335,8 @@ def lasting_leader(k: State, p: Server) -> Term:
 
 @Witness
 def lasting_lead(k: Step) -> Term:
-    """Return whether step k is late (see `is_late`), and a live server leads the same term forever from step k on."""
-    return all_of(is_late(k), lasting_leader.exists(k))
+    """Return whether step k is well after stabilization, and a live server leads one term forever from then on."""
+    return all_of(is_well_after_stabilization(k), lasting_leader.exists(k))
 
 
 @Witness
@@ -389,13 +389,13 @@ def no_timer_expires(start: Start) -> Term:
 def lucky_start(k: State) -> Term:
     """Return a step, k or later, at which the candidate starts an undisturbed election.
 
-    The *candidate* is the server that `ClusterView.candidate` selects at that step, because its log lets it win.
+    The candidate is the server that `ClusterView.candidate` selects at that step, because its log lets it win.
     """
     return unknown("lucky_start", k)
 
 
 def needs_luck(k: State) -> Term:
-    return all_of(is_late(k), negation(lasting_lead.exists()), negation(needless_reset.exists()))
+    return all_of(is_well_after_stabilization(k), negation(lasting_lead.exists()), negation(needless_reset.exists()))
 
 
 def times_out(start: Start, p: Server) -> Term:

@@ -2,12 +2,12 @@
 
 A fact is a Python function that returns a formula without quantifiers. The formula is true for all values of the
 function's parameters. A lemma is proved from earlier facts. Z3 instantiates those facts only for the steps, servers and
-numbers that the proof *names*, so each query is small and terminates. If a proof names the wrong terms, it may fail,
+numbers that the proof lists, so each query is small and terminates. If a proof lists the wrong terms, it may fail,
 but it cannot prove anything false.
 
-There is no temporal logic, because formulas refer to steps by number. The usual proof rules for invariants, rankings
-and deadlines therefore need not be trusted: each use of such a rule is proved by `induction`. Only `induction` and the
-two kinds of `Witness` are trusted.
+There is no temporal logic, because formulas refer to steps by number. The usual principles for invariants, rankings
+and deadlines therefore need not be trusted: each use of such a principle is proved by `induction`. Only `induction` and
+the two kinds of `Witness` are trusted.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence

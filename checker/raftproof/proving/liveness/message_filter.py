@@ -1,7 +1,7 @@
-"""Proves that the driver's `MessageFilter` code accepts the messages sent by any rules that satisfy the step lemmas.
+"""Proves that the driver's `MessageFilter` accepts the messages sent by any rules that satisfy the step lemmas.
 
-The proof covers the same states and messages as the safety proof, provided that a message is *plausible*: its numbers
-are between 0 and MAX_MESSAGE_NUMBER. `argument.numbers` proves that the rules send only plausible messages.
+The proof covers the same states and messages as the safety proof, provided that all numbers in a message are between 0
+and MAX_MESSAGE_NUMBER (`is_plausible`). `argument.numbers` proves that the rules send only such messages.
 """
 
 import time

@@ -10,10 +10,10 @@ def is_leaving(cluster: ClusterView, server: ServerView) -> Term:
 
 
 def is_asked_learner(cluster: ClusterView) -> Term:
-    """Return whether the candidate is a learner that another server, the *asker*, will ask for a vote.
+    """Return whether the candidate is a learner that another server, `cluster.asker`, will ask for a vote.
 
-    The asker is a live server that campaigns. It counts the candidate as a voter, because its log contains the
-    candidate's uncommitted promotion. The asker's log is less up-to-date than the candidate's log.
+    The asking server is live and campaigns. It counts the candidate as a voter, because its log contains the
+    candidate's uncommitted promotion. Its log is less up-to-date than the candidate's log.
     """
     candidate, asker = cluster.server(cluster.candidate), cluster.server(cluster.asker)
     return all_of(

@@ -54,37 +54,40 @@ def about_input(cls: type) -> CodeTheorem:
 
 
 CONCLUSIONS: dict[str, tuple[str, tuple[Lemma, ...]]] = {
-    "Restrictions": (
+    "The core obeys the restricted specification": (
         "The core obeys the extra restrictions on its actions that the liveness invariants need.",
         (invariants.core_is_restricted,),
     ),
-    "Numbers": ("No message contains a number that the driver's filter refuses.", (numbers.messages_are_plausible,)),
-    "Learners": (
+    "Numbers in messages stay in range": (
+        "No message contains a number that the driver's filter refuses.",
+        (numbers.message_numbers_are_in_range,),
+    ),
+    "No learner is ahead of all voters": (
         "A learner that was never promoted or removed is not in a later term than every voter.",
         (learners.learners_are_not_newer,),
     ),
-    "Election": (
+    "An undisturbed candidate wins": (
         "An undisturbed candidate learns the terms of its voters, and then wins within four message delays.",
         (election.candidate_learns_terms, election.informed_candidates_win),
     ),
-    "Stable leader": ("From some time on, one live server leads forever.", (stability.a_leader_lasts,)),
-    "Replication": (
+    "A stable leader emerges": ("From some time on, one live server leads forever.", (stability.a_leader_lasts,)),
+    "Every entry is committed": (
         "The stable leader commits every entry of its log, and so does every live member.",
         (commits.members_commit,),
     ),
-    "Membership changes": (
+    "Membership changes complete": (
         "The stable leader ends joint consensus and commits the last change. It then accepts any valid change.",
-        (commits.joint_consensus_ends, commits.leader_may_change, requests.changes_are_appended),
+        (commits.joint_consensus_ends, commits.leader_may_change_members, requests.changes_are_appended),
     ),
-    "Writes": (
+    "Every write is applied": (
         "Every live member learns who leads, and a write sent to any live member is applied by all of them.",
         (requests.all_know_the_leader, requests.writes_are_applied),
     ),
-    "Reads": (
+    "Every read is answered": (
         "Every linearizable read at a live member is answered.",
-        (requests.reads_are_answered, requests.no_other_reads_are_pending),
+        (requests.reads_are_answered, requests.no_read_waits_for_the_future),
     ),
-    "Transfers": (
+    "Leadership transfers complete": (
         "While writes pause, a voter receives the whole log. An undisturbed leadership transfer to that voter then "
         "takes three message delays.",
         (commits.members_get_the_whole_log, votes.transfers_succeed, votes.only_targets_take_over),
@@ -141,21 +144,23 @@ THEOREMS = {
     for theorem in (
         *map(about_input, (Restart, *in_order_of_cost(INPUTS))),
         CodeTheorem(
-            "Message filter", "The driver admits every message from rules that satisfy the step lemmas.", filter_parts
+            "The driver admits valid messages",
+            "The driver admits every message from rules that satisfy the step lemmas.",
+            filter_parts,
         ),
         CodeTheorem(
-            "Invariants",
+            "The liveness invariants hold",
             "A server keeps the entries that it has acknowledged in its term. A server that its own log does not list "
             "as a member has no entry from a later term than the last commit.",
             lambda _: derivations.proof_parts(None),
         ),
         CodeTheorem(
-            "Candidate",
+            "An electable candidate exists",
             "If a quorum is live, some live server campaigns, and none of its live voters has a newer log.",
             lambda _: derivations.proof_parts(statements.candidate_exists),
         ),
         CodeTheorem(
-            "Reachable states",
+            "The state lemmas hold",
             "Further facts about single states hold: for example, a leader that a quorum follows is the latest one.",
             statement_parts,
         ),

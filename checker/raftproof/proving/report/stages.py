@@ -33,12 +33,12 @@ HIGHLIGHTS = {
 MAIN_THEOREMS = {
     "raft": [proposition.name for proposition in (*RAFT.safety, *RAFT.steps)],
     "liveness": [
-        "Stable leader",
-        "Replication",
-        "Membership changes",
-        "Writes",
-        "Reads",
-        "Transfers",
+        "A stable leader emerges",
+        "Every entry is committed",
+        "Membership changes complete",
+        "Every write is applied",
+        "Every read is answered",
+        "Leadership transfers complete",
         "Progress despite failures",
     ],
 }

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import msgspec
 import z3
 
+from raftproof.common.former_names import current_name
 from raftproof.common.saved_files import FileKind, read_saved
 from raftproof.proving.queries import answer_of
 from raftproof.proving.safety.obligations import EncodedObligation, Encoding, Obligation, nearby_hypotheses
@@ -168,7 +169,11 @@ class CertificateDocument(msgspec.Struct):
 
 def load_certificate(path: Path = BUILT_IN_CERTIFICATE) -> Certificate:
     """Read a certificate. Raises UsageError if the file cannot be read, FormatError if it is invalid."""
-    return read_saved(path, FileKind.CERTIFICATE, CertificateDocument).proofs
+    certificate = {}
+    for saved_key, proof in read_saved(path, FileKind.CERTIFICATE, CertificateDocument).proofs.items():
+        key = "/".join(map(current_name, saved_key.split("/")))
+        certificate[key] = Proof(proof.strategy, tuple(map(current_name, proof.support)))
+    return certificate
 
 
 def certificate_text(certificate: Certificate) -> str:

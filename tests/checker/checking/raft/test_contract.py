@@ -101,7 +101,7 @@ class NeverTransfers(Raft):
 
 TWO = Bounds(servers=2, terms=1, writes=0)
 ONE_THEN_OTHER = {1: 0, 2: 1}
-TIMER = "Election Timer Follows the Leader"
+TIMER = "Election Timer Is Reset Correctly"
 
 
 @pytest.mark.parametrize(
@@ -122,7 +122,7 @@ TIMER = "Election Timer Follows the Leader"
         (SkipsPreVote, "No Disruptive Election", Bounds(servers=2, terms=1, writes=0, pre_vote=True)),
         (FollowerSendsHeartbeats, "Refines the Specification", Bounds(servers=2, terms=1, writes=0, heartbeats=1)),
         (CandidateAppends, "Refines the Specification", Bounds(servers=2, terms=1)),
-        (DropsCommand, "Does as Requested", Bounds(servers=2, terms=1)),
+        (DropsCommand, "Requests Are Executed Faithfully", Bounds(servers=2, terms=1)),
         (SaysNoConflict, "Messages Keep Their Limits", TWO),
         (AnswersTheNextRound, "Messages Keep Their Limits", TWO),
         (NeverUpdatesMembers, "Liveness Under Synchrony", TWO),

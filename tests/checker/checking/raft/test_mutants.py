@@ -30,7 +30,7 @@ VIOLATED_BY = {
     "Disk Holds Durable State": "never-persist-vote",
     "Terms Never Go Back": "never-persist-vote",
     "One Vote per Term": "step-down-clears-vote",
-    "Persist First": "persist-vote-later",
+    "Persists Before Sending": "persist-vote-later",
     "Snapshots Only Advance": "install-stale-snapshot",
     "Refines the Specification": "match-goes-back",
     "Snapshots Match Their Entries": "snapshot-has-uncommitted-members",

@@ -119,7 +119,7 @@ def test_only_an_extra_request_reveals_the_mistake(
 ) -> None:
     found = check(raft_system(bounds, variant), safety(bounds), mode=mode).counterexample
     assert found is not None
-    assert found.violated == "Does as Requested"
+    assert found.violated == "Requests Are Executed Faithfully"
     assert fault in (found.explanation or "")
     assert check(raft_system(bounds), safety(bounds), mode=mode).verdict == "holds"
     monkeypatch.setattr("raftproof.checking.raft.process.extra_requests", lambda *_: ())
@@ -151,7 +151,11 @@ def test_a_tour_contains_redundant_and_forwarded_changes(variant: type[Raft]) ->
 
 def test_an_extra_request_does_not_hide_a_stale_read() -> None:
     bounds = replace_bounds(ONE_TERM, servers=3, reads=1)
-    properties = [checked for checked in safety(bounds) if checked.name in ("Linearizable Reads", "Does as Requested")]
+    properties = [
+        checked
+        for checked in safety(bounds)
+        if checked.name in ("Linearizable Reads", "Requests Are Executed Faithfully")
+    ]
     system = raft_system(bounds, MUTANTS["read-locally-without-leader"].variant)
     found = check(system, properties, mode="reference").counterexample
     assert found is not None

@@ -22,7 +22,7 @@ FOUND = {
     "compare-term-only": (["--property", "Leader Completeness"], "Leader Completeness"),
     "count-old-votes": (["--walks", "300", "--property", "Election Safety"], "Election Safety"),  # it is rare
     "half-rounded-up": (["--servers", "4", "--property", "Election Safety"], "Election Safety"),
-    "persist-vote-later": (["--crash-points"], "Persist First"),
+    "persist-vote-later": (["--crash-points"], "Persists Before Sending"),
     "forget-log": (["--property", "Leader Completeness"], "Leader Completeness"),
     "truncate-always": (["--property", "Leader Completeness"], "Leader Completeness"),
     # With all properties, the seed would decide whether a violation comes before the exception.

@@ -25,7 +25,7 @@ NOT_FEATURES = {
     "the size": {"servers"},
     "they only remove behaviours": {"promotions_only", "replacements_only", "candidates", "cut", "network", "lossy"},
     "settings of the rules": {"batch", "batch_bytes", "election_rule", "commit_rule"},
-    "Persist First holds of each step, so it adds nothing to a crash between steps": {"crash_points"},
+    "Persists Before Sending holds of each step, so it adds nothing to a crash between steps": {"crash_points"},
 }
 
 

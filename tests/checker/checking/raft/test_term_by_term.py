@@ -220,7 +220,7 @@ ATTACKS = {
     "RemembersHavingLed": (Bounds(terms=3, writes=0), "Election Safety"),
     "InspectsCommands": (Bounds(writes=2), "Acknowledged Writes Are Never Lost"),
     "OneServerVotesTwice": (NO_WRITE, "Election Safety"),
-    "OneServerKeepsItsTimer": (NO_WRITE, "Election Timer Follows the Leader"),
+    "OneServerKeepsItsTimer": (NO_WRITE, "Election Timer Is Reset Correctly"),
     "VotesWithoutEnteringTheTerm": (NO_WRITE, "Election Safety"),
 }
 

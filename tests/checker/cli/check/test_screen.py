@@ -55,7 +55,7 @@ def test_the_summary_admits_skipped_properties(capsys: Capture) -> None:
 def test_verbose_has_what_the_summary_leaves_out(capsys: Capture) -> None:
     _, out = run_on_screen(f"{SMALL} --writes 0 --heartbeats 1 --verbose", capsys)
     not_covered = " ".join(out.partition("Not covered: ")[2].split())
-    assert "✓ Flow Is Controlled" in out
+    assert "✓ Leaders Do Not Flood Followers" in out
     assert "handle_install_snapshot" in out
     assert ("joint consensus" in not_covered, "heartbeats" in not_covered) == (True, False)
     assert too_wide(out) == []

@@ -35,7 +35,7 @@ def test_the_theorems(what: list[str], capsys: pytest.CaptureFixture[str]) -> No
     says = "- quorums overlap, even across one" if "raft" in what else "✓ Any two quorums share a server: "
     assert any(line.startswith(says) for line in lines)
     assert lines[-1].startswith("PROVED: all ")
-    assert ("✓ Stable leader: " in out) == (what == [])
+    assert ("✓ A stable leader emerges: " in out) == (what == [])
 
 
 def test_the_theorems_as_json(capsys: pytest.CaptureFixture[str]) -> None:
@@ -148,8 +148,8 @@ def test_a_rule_that_may_be_vacuous_is_not_proved(
         (["everything"], "unknown proof 'everything': expected one of all, quorum"),
         (["election-safty"], "did you mean 'election-safety'?"),
         (
-            ["Flow Is Controlled"],
-            "no proof of its own: model-check it with raftproof check --property flow-is-controlled",
+            ["Leaders Do Not Flood Followers"],
+            "no proof of its own: model-check it with raftproof check --property leaders-do-not-flood-followers",
         ),
         (["no-panic"], "No Panic has no proof of its own: the closest one is raftproof prove code"),
         (["linearizability"], "the closest one is raftproof prove linearizable-reads"),

@@ -98,7 +98,7 @@ def verdict_paragraph(text: str) -> str:
     [
         *("", "quorum", "raft", "code", "liveness"),
         *("election-safety", "linearizable-reads", "commits-agree --mutant vote-only-once"),
-        thorough("transfers"),  # it builds the formulas of a hundred lemmas
+        thorough("leadership-transfers-complete"),  # it builds the formulas of a hundred lemmas
     ],
 )
 def test_a_successful_proof_fits_the_screen_and_ends_with_its_verdict(arguments: str, capsys: Capture) -> None:
@@ -123,7 +123,9 @@ def test_assumptions_are_summarized_and_verbose_has_them_all(subject: str, capsy
 
 
 @pytest.mark.usefixtures("provers")
-@pytest.mark.parametrize("subject", ["raft", "election-safety", "election-safety --mutant forget-log", "reads"])
+@pytest.mark.parametrize(
+    "subject", ["raft", "election-safety", "election-safety --mutant forget-log", "every-read-is-answered"]
+)
 def test_every_proof_about_raft_says_that_disks_must_survive(subject: str, capsys: Capture) -> None:
     for options in ("", "--verbose", "--json -"):
         assert "no server loses its disk" in words(run_on_screen(f"prove {subject} {options}", capsys)[1]).lower()
@@ -154,7 +156,12 @@ def test_cold_uses_no_stored_proofs(provers: FakeProvers, capsys: Capture) -> No
 
 @pytest.mark.parametrize(
     "theorem",
-    ["Two zones are never enough to survive a zone outage", "Log Matching", "Questions", "Progress despite failures"],
+    [
+        "Two zones are never enough to survive a zone outage",
+        "Log Matching",
+        "Membership queries are pure",
+        "Progress despite failures",
+    ],
 )
 def test_ctrl_c_keeps_the_finished_theorems(
     theorem: str, provers: FakeProvers, tmp_path: Path, capsys: Capture
@@ -261,8 +268,8 @@ def test_election_safety_shows_its_statement_and_its_closest_lemmas(provers: Fak
         ("election-safety", "Any two quorums share a server"),
         ("election-safety", "Restart preserves the invariant"),
         ("election-safety --mutant forget-log", "Compact"),
-        ("reads", "Election"),
-        ("reads --mutant forget-log", "Step lemmas for Compact"),
+        ("every-read-is-answered", "An undisturbed candidate wins"),
+        ("every-read-is-answered --mutant forget-log", "Step lemmas for Compact"),
     ],
 )
 def test_a_broken_argument_neither_proves_nor_refutes_a_property(
@@ -303,7 +310,13 @@ def test_an_interrupted_property_has_no_proved_lemmas(provers: FakeProvers, caps
 
 
 @pytest.mark.parametrize(
-    "name", ["terms-never-go-back", thorough("election-safety"), thorough("linearizable-reads"), thorough("learners")]
+    "name",
+    [
+        "terms-never-go-back",
+        thorough("election-safety"),
+        thorough("linearizable-reads"),
+        thorough("no-learner-is-ahead-of-all-voters"),
+    ],
 )
 def test_a_property_is_really_proved_and_exported(name: str, tmp_path: Path, capsys: Capture) -> None:
     code, out = run_on_screen(f"prove {name} --smtlib {tmp_path} --json -", capsys)

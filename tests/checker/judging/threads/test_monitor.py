@@ -47,7 +47,7 @@ VIOLATED = {
     "a second leader that only Start shows": ([leads(0, 1), promises(1, X1, 1, 1)], "Election Safety", ""),
     "two votes around a restart": ([votes(0, 1, 1), *RESTART, votes(0, 2, 1)], "One Vote per Term", ""),
     "one place for two commands": ([promises(0, X1, 1, 1), promises(0, X2, 1, 1)], "Log Matching", ""),
-    "another index than promised": ([promises(0, X1, 2, 1), applies(0, 1, X1)], "Does as Requested", ""),
+    "another index than promised": ([promises(0, X1, 2, 1), applies(0, 1, X1)], "Requests Are Executed Faithfully", ""),
     "different commands": ([applies(0, 1, X1), applies(1, 1, X2)], "State Machine Safety", ""),
     "another command after a restart": ([applies(0, 1, X1), *RESTART, applies(0, 1, X2)], "State Machine Safety", ""),
     "a gap": ([applies(0, 2, X1)], IN_ORDER, "a gap"),

@@ -37,12 +37,12 @@ def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeO
     "theorem",
     [
         "Start",
-        "Questions",
-        thorough("Lemmas"),
-        "Quorums",
-        thorough("Other servers"),
-        "Induction",
-        "Safety",
+        "Membership queries are pure",
+        thorough("The invariant implies the lemmas"),
+        "The counted quorums overlap",
+        thorough("Other servers are unaffected"),
+        "Executions refine the specification",
+        "The code is safe",
     ],
 )
 def test_a_part_of_the_proof(theorem: str) -> None:
@@ -72,7 +72,7 @@ def test_an_unsafe_mutant_has_a_counterexample(name: str) -> None:
 
 
 def test_all_unsafe_mutants_are_tried() -> None:
-    not_proved = (None, "Liveness Under Synchrony", "Availability", "Recovery", "Flow Is Controlled")
+    not_proved = (None, "Liveness Under Synchrony", "Availability", "Recovery", "Leaders Do Not Flood Followers")
     unsafe = {name for name, each in MUTANTS.items() if each.violates not in not_proved or each.action}
     assert THEOREM_OF.keys() == unsafe
 

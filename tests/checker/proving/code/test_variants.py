@@ -22,7 +22,7 @@ name_of = attrgetter("__name__")
     ("variant", "theorem"),
     [
         (safe.WaitsItsTurn, "Start"),
-        (safe.FlexibleQuorums, "Quorums"),
+        (safe.FlexibleQuorums, "The counted quorums overlap"),
         thorough(safe.HasAnUnusedField, "CheckQuorum"),
         thorough(safe.OnlyLeadersHaveFields, "CheckQuorum"),
         thorough(safe.OnlyLeadersHaveFields, "RequestVoteResponse"),

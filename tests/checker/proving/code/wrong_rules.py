@@ -248,7 +248,7 @@ class Careless(Raft):
         return self.careless or super().has_vote_for(state, candidate)
 
 
-@wrong("Questions", "inconclusive")
+@wrong("Membership queries are pure", "inconclusive")
 class ChangedByItsTimer(Careless):
     """Only the server's timer calls is_quorum with the state of a leader."""
 

@@ -38,7 +38,15 @@ def is_proved(lemma: Lemma) -> bool:
     return not [goal for _ in path.explore(lemma.prove) for goal in path.goals]
 
 
-@pytest.mark.parametrize("name", ["Restrictions", "Numbers", "Learners", "Progress despite failures"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "The core obeys the restricted specification",
+        "Numbers in messages stay in range",
+        "No learner is ahead of all voters",
+        "Progress despite failures",
+    ],
+)
 def test_a_part_of_the_argument(name: str) -> None:
     outcome = prove_theorem(Raft, CodeOptions(), name).outcome
     assert (outcome.verdict, outcome.detail) == ("proved", "")
@@ -109,7 +117,7 @@ def test_nothing_is_assumed_silently(monkeypatch: pytest.MonkeyPatch) -> None:
     def anything() -> Claim:
         return Claim([], False, by=[all_is_well])
 
-    monkeypatch.setitem(theorems.CONCLUSIONS, "Restrictions", ("", (anything,)))
-    outcome = prove_theorem(Raft, CodeOptions(), "Restrictions").outcome
+    monkeypatch.setitem(theorems.CONCLUSIONS, "The core obeys the restricted specification", ("", (anything,)))
+    outcome = prove_theorem(Raft, CodeOptions(), "The core obeys the restricted specification").outcome
     assert outcome.verdict == "inconclusive"
     assert "all_is_well is proved or assumed" in outcome.detail

@@ -169,7 +169,7 @@ def test_the_theorems_are_about_something() -> None:
         ]
 
     assert steps_with(election.is_informed, core.ElectionTimeout)
-    assert steps_with(leadership.is_established, core.ElectionTimeout)
+    assert steps_with(leadership.is_unopposed_winner, core.ElectionTimeout)
     writes, reads = (
         steps_with(partial(requests.is_request, kinds=each), each) for each in (core.ClientRequest, core.ReadRequest)
     )
@@ -184,7 +184,7 @@ def test_a_candidate_is_lucky_with_its_second_timeout() -> None:
     later = range(recording.stabilization, len(recording.steps))
     first, second = (k for k in later if isinstance(recording.steps[k].given, core.ElectionTimeout))
     assert recording.value(assumptions.is_lucky, first)
-    assert [recording.value(leadership.is_established, k) for k in (first, second)] == [False, True]
+    assert [recording.value(leadership.is_unopposed_winner, k) for k in (first, second)] == [False, True]
 
 
 def test_a_timer_that_expires_too_early_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:

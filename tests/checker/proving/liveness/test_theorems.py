@@ -106,14 +106,14 @@ def test_each_safeguard_refutes_some_rules() -> None:
 
 
 def test_the_driver_admits_the_messages_of_proved_rules() -> None:
-    outcome = prove_theorem(Raft, CodeOptions(), "Message filter").outcome
+    outcome = prove_theorem(Raft, CodeOptions(), "The driver admits valid messages").outcome
     assert (outcome.verdict, outcome.detail) == ("proved", "")
 
 
 @pytest.mark.parametrize(("limit", "value"), [("MAX_NUMBER_IN_1970", 2**50 - 1), ("MAX_PENDING_READS", 99)])
 def test_a_stricter_filter_is_not_proved(limit: str, value: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(message_checks, limit, value)
-    outcome = prove_theorem(Raft, CodeOptions(), "Message filter").outcome
+    outcome = prove_theorem(Raft, CodeOptions(), "The driver admits valid messages").outcome
     assert (outcome.verdict, outcome.detail.startswith("no proof")) == ("inconclusive", True)
 
 
@@ -129,5 +129,5 @@ class NeverTimesOut(Raft):
 def test_rules_with_their_own_timers_are_not_proved_live() -> None:
     assert step_lemmas_of("CheckQuorum", NeverTimesOut).outcome.verdict == "proved"
     assert prove_safety_theorem(NeverTimesOut, CodeOptions(), "CheckQuorum").outcome.verdict == "proved"
-    outcome = prove_theorem(NeverTimesOut, CodeOptions(), "Stable leader").outcome
+    outcome = prove_theorem(NeverTimesOut, CodeOptions(), "A stable leader emerges").outcome
     assert (outcome.verdict, "own timers" in outcome.detail) == ("inconclusive", True)

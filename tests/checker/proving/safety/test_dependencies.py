@@ -18,7 +18,7 @@ def restricted_to(name: str) -> Specification:
 
 def test_the_closest_lemmas_come_first_and_unrelated_ones_are_left_out() -> None:
     found = dependencies_of(PropositionId("Election Safety"), RAFT, CERTIFICATE)
-    assert found[:2] == [PropositionId("Leaders Were Elected"), PropositionId("fresh term", "BecomeLeader")]
+    assert found[:2] == [PropositionId("Leaders Were Elected"), PropositionId("term has no winner", "BecomeLeader")]
     assert PropositionId("One Vote per Term") in found
     assert not any("Read" in lemma.name for lemma in found)
 
@@ -33,7 +33,7 @@ def test_every_hypothesis_of_a_stored_proof_is_kept(name: str) -> None:
 
 
 def test_a_lemma_about_votes_needs_no_quorum_overlap() -> None:
-    specification = restricted_to("Voters Voted")
+    specification = restricted_to("Quorum Voted for the Winner")
     assert specification.axioms == ()
     assert prove_raft(CERTIFICATE, specification).verdict == "proved"
 
@@ -44,4 +44,4 @@ def test_without_a_stored_proof_every_invariant_counts() -> None:
 
 
 def test_a_missing_dependency_makes_the_proof_fail() -> None:
-    assert prove_raft(CERTIFICATE, restrict(RAFT, [PropositionId("Voters Voted")])).verdict != "proved"
+    assert prove_raft(CERTIFICATE, restrict(RAFT, [PropositionId("Quorum Voted for the Winner")])).verdict != "proved"

@@ -29,7 +29,12 @@ pytestmark = pytest.mark.thorough
 CERTIFICATE = Path(__file__).with_name("controls") / "queue_certificate.json"
 """Only the proofs that differ from those of the specification."""
 
-OFTEN_NEEDED = ("Written Entries Come From Leaders", "Leader's Log Ends There", "Leaders Were Elected", "Queue Numbers")
+OFTEN_NEEDED = (
+    "Written Entries Come From Leaders",
+    "Recorded Log Has the Leader's Length",
+    "Leaders Were Elected",
+    "Queue Numbers",
+)
 
 
 def guesses(obligation: Obligation, known: Proof | None) -> Iterator[Proof]:

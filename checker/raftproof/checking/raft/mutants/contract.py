@@ -41,7 +41,7 @@ class SnapshotNotRestored(Raft):
 
 
 @mutant(
-    properties.ELECTION_TIMER_FOLLOWS_THE_LEADER,
+    properties.ELECTION_TIMER_IS_RESET_CORRECTLY,
     Bounds(terms=1, writes=0),
     "Raft paper, Figure 2 (Followers)",
     invisible=OUTPUTS,
@@ -53,7 +53,7 @@ class NeverResetTimer(Raft):
         return without(super().step(state, input), core.ResetElectionTimer)
 
 
-@mutant(properties.ELECTION_TIMER_FOLLOWS_THE_LEADER, Bounds(terms=2, writes=0), "redpanda #30817", invisible=OUTPUTS)
+@mutant(properties.ELECTION_TIMER_IS_RESET_CORRECTLY, Bounds(terms=2, writes=0), "redpanda #30817", invisible=OUTPUTS)
 class RejectionKeepsTimer(Raft):
     """A follower that rejects its leader's entries does not restart its timer."""
 
@@ -91,7 +91,7 @@ class StepsDownForPreVote(Raft):
 
 
 @mutant(
-    properties.DOES_AS_REQUESTED,
+    properties.REQUESTS_ARE_EXECUTED_FAITHFULLY,
     Bounds(terms=1, writes=0, quorum_timeouts=1),
     "Raft thesis, section 6.2",
     invisible=OUTPUTS,

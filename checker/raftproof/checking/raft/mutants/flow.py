@@ -12,7 +12,7 @@ SNAPSHOT = Bounds(terms=1, writes=0, compactions=1, heartbeats=2, candidates={1:
 
 
 @mutant(
-    properties.FLOW_IS_CONTROLLED,
+    properties.LEADERS_DO_NOT_FLOOD_FOLLOWERS,
     Bounds(servers=2, terms=1, writes=1),
     "an earlier bug in this implementation, which stalled followers on slow links",
     invisible=NEXT_INDEX,
@@ -25,7 +25,7 @@ class RepeatUnacknowledged(Raft):
 
 
 @mutant(
-    properties.FLOW_IS_CONTROLLED,
+    properties.LEADERS_DO_NOT_FLOOD_FOLLOWERS,
     Bounds(servers=2, terms=1, writes=3, batch=1),
     "etcd PR #14633",
     invisible=NEXT_INDEX,
@@ -37,7 +37,7 @@ class FullWindowLeaks(Raft):
         return max(super().entries_allowed(leader, follower), int(leader.flow[follower] is core.Flow.REPLICATE))
 
 
-@mutant(properties.FLOW_IS_CONTROLLED, SNAPSHOT, "redpanda PR #3245", invisible=NEXT_INDEX)
+@mutant(properties.LEADERS_DO_NOT_FLOOD_FOLLOWERS, SNAPSHOT, "redpanda PR #3245", invisible=NEXT_INDEX)
 class SnapshotAtEveryHeartbeat(Raft):
     """A leader resends a snapshot with each heartbeat, although an earlier copy is still in flight."""
 

@@ -155,7 +155,7 @@ def has_won_pre_vote(call: CoreCall) -> bool:
     return has_majorities(granted, call.members)
 
 
-def does_as_requested(call: CoreCall) -> Iterator[str]:
+def requests_are_executed_faithfully(call: CoreCall) -> Iterator[str]:
     after = call.after.server
     match call.input:
         case core.CheckQuorum() if leads(after):
@@ -222,7 +222,7 @@ def size_of(entries: core.Entries) -> int:
     return sum(len(entry.command or b"") for entry in entries)
 
 
-def flow_is_controlled(call: CoreCall) -> Iterator[str]:
+def leaders_do_not_flood_followers(call: CoreCall) -> Iterator[str]:
     """Yield the ways in which a leader resends data needlessly, or has too much data in flight to a follower.
 
     This clause also requires each step to record its messages in `next_index` and `flow`. So it can rely on these
@@ -270,12 +270,12 @@ def repetitions(call: CoreCall, to: int, message: core.Message) -> Iterator[str]
 CLAUSES: dict[properties.RaftProperty, Clause] = {
     properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER: applies_in_order,
     properties.SNAPSHOTS_MATCH_THEIR_ENTRIES: snapshots_match,
-    properties.ELECTION_TIMER_FOLLOWS_THE_LEADER: timer_follows_leader,
+    properties.ELECTION_TIMER_IS_RESET_CORRECTLY: timer_follows_leader,
     properties.NO_DISRUPTIVE_ELECTION: no_disruption,
-    properties.DOES_AS_REQUESTED: does_as_requested,
+    properties.REQUESTS_ARE_EXECUTED_FAITHFULLY: requests_are_executed_faithfully,
     properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS: reads_count_current_answers,
     properties.MESSAGES_KEEP_THEIR_LIMITS: messages_within_limits,
-    properties.FLOW_IS_CONTROLLED: flow_is_controlled,
+    properties.LEADERS_DO_NOT_FLOOD_FOLLOWERS: leaders_do_not_flood_followers,
 }
 
 
@@ -290,7 +290,7 @@ def property_of(entry: properties.RaftProperty, clause: Clause, bounds: Bounds) 
             return None
         if isinstance(input, Deliver):
             return next(clause(CoreCall(bounds, before, input.sender, input.message, step.state, step.outputs)), None)
-        if isinstance(input, ExtraRequest) and clause is does_as_requested:
+        if isinstance(input, ExtraRequest) and clause is requests_are_executed_faithfully:
             return next((answer.fault for answer in step.outputs), None)
         if isinstance(input, NOT_OF_THE_CORE):
             return None

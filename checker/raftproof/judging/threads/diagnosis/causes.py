@@ -27,7 +27,11 @@ DIAGNOSES: dict[str, list[Diagnosis]] = {
         commits.explain_commit,
     ],
     properties.LOG_MATCHING.name: [commits.explain_index, commits.explain_append, relevant_deviations],
-    properties.DOES_AS_REQUESTED.name: [commits.explain_index, commits.explain_command, relevant_deviations],
+    properties.REQUESTS_ARE_EXECUTED_FAITHFULLY.name: [
+        commits.explain_index,
+        commits.explain_command,
+        relevant_deviations,
+    ],
     properties.NO_DISRUPTIVE_ELECTION.name: [],
 }
 """For each property, the diagnoses to try when it is violated, starting with the most specific."""

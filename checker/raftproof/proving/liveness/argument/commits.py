@@ -37,7 +37,7 @@ def members_catch_up(k: State, p: Server, index: Number) -> Claim:
         induction=index - leader(k).match_index(p),
         steps=[k, next_rise(k, p) + 1],
         by=[
-            replication.leader_leads,
+            replication.leader_leads_forever,
             replication.match_index_rises,
             assumptions.times_are_positive,
             invariants.entries_stay,
@@ -70,10 +70,10 @@ def leader_commits(k: State) -> Claim:
         numbers=[index],
         by=[
             replication.leader_has_a_live_quorum,
-            replication.leader_leads,
+            replication.leader_leads_forever,
             replication.match_index_grows,
             members_catch_up,
-            replication.members_settle,
+            replication.configuration_stops_changing,
             assumptions.times_are_positive,
             invariants.entries_stay,
             invariants.step_invariants_hold,
@@ -111,7 +111,7 @@ def accepted_entries_commit(k: Step, index: Number) -> Claim:
 
 @Lemma
 def members_learn_commits(k: State, p: Server, index: Number) -> Claim:
-    """If a live member has a committed entry, it commits it: it accepts the next heartbeat, or catches up later."""
+    """A live member that stores a committed entry eventually learns that the entry is committed."""
     h = next_beat(k, delays=2)
     rise = next_rise(h + 1, p)
     return Claim(
@@ -122,9 +122,9 @@ def members_learn_commits(k: State, p: Server, index: Number) -> Claim:
         by=[
             accepted_entries_commit,
             replication.acknowledgements_answer_entries,
-            replication.beats_reach_members,
+            replication.heartbeats_reach_members,
             replication.leader_keeps_its_members,
-            replication.leader_leads,
+            replication.leader_leads_forever,
             replication.match_index_grows,
             replication.match_index_rises,
             assumptions.no_crashes,
@@ -154,7 +154,7 @@ def members_commit(k: State, p: Server) -> Claim:
         numbers=[index],
         by=[
             leader_commits,
-            replication.leader_leads,
+            replication.leader_leads_forever,
             replication.match_index_grows,
             members_catch_up,
             members_learn_commits,
@@ -165,15 +165,15 @@ def members_commit(k: State, p: Server) -> Claim:
 
 
 @Lemma
-def new_entries_are_its_own(k: State, index: Number) -> Claim:
-    """From the end of the log with which it settled on, the leader's entries are of its term."""
+def new_entries_have_the_leaders_term(k: State, index: Number) -> Claim:
+    """Once its configuration is final, the stable leader's last entry and all later entries are from its term."""
     return Claim(
         [k >= SETTLED, index >= leader(SETTLED).last_index],
         any_of(leader(k).term_at(index) == TERM, leader(k).term_at(index) == 0),
         induction=k,
         steps=[k - 1],
         by=[
-            replication.leader_leads,
+            replication.leader_leads_forever,
             assumptions.no_crashes,
             assumptions.times_are_positive,
             step_lemmas.follows_its_leader,
@@ -185,8 +185,8 @@ def new_entries_are_its_own(k: State, index: Number) -> Claim:
 
 
 @Lemma
-def leader_may_change(k: State) -> Claim:
-    """When the leader has committed the log of the time at which it settled, it may change the members."""
+def leader_may_change_members(k: State) -> Claim:
+    """The stable leader may change the members once it has committed the log in which its members became final."""
     now = leader(k)
     return Claim(
         [k >= full_replication(SETTLED)],
@@ -194,9 +194,9 @@ def leader_may_change(k: State) -> Claim:
         numbers=[now.commit_index],
         by=[
             leader_commits,
-            replication.leader_leads,
-            replication.members_settle,
-            new_entries_are_its_own,
+            replication.leader_leads_forever,
+            replication.configuration_stops_changing,
+            new_entries_have_the_leaders_term,
             assumptions.times_are_positive,
             invariants.commit_indexes_grow,
             step_lemmas.leader_is_well_formed,
@@ -215,9 +215,9 @@ def joint_consensus_ends() -> Claim:
         steps=[h],
         numbers=[time(full_replication(SETTLED))],
         by=[
-            replication.beats_reach_members,
+            replication.heartbeats_reach_members,
             replication.leader_keeps_its_members,
-            leader_may_change,
+            leader_may_change_members,
             step_lemmas.leaves_joint_consensus,
         ],
     )
@@ -232,8 +232,8 @@ def next_write(j: State, k: Step) -> Term:
 
 
 @Lemma
-def log_rests(j: State, k: State) -> Claim:
-    """Without writes, the leader's log stays."""
+def log_grows_only_by_writes(j: State, k: State) -> Claim:
+    """Without writes, the stable leader's log does not grow."""
     return Claim(
         [j >= SETTLED, j <= k, negation(next_write.exists(j))],
         leader(k).last_index == leader(j).last_index,
@@ -244,14 +244,14 @@ def log_rests(j: State, k: State) -> Claim:
             assumptions.times_are_positive,
             step_lemmas.appends_on_request,
             replication.leader_keeps_its_members,
-            replication.leader_leads,
+            replication.leader_leads_forever,
         ],
     )
 
 
 @Lemma
 def members_get_the_whole_log(j: State, k: State, p: Server) -> Claim:
-    """So each live member gets the whole log, and can then take over."""
+    """While writes pause, each live member receives the leader's whole log, and can then take over."""
     index = leader(j).last_index
     return Claim(
         [j >= SETTLED, j <= k, negation(next_write.exists(j)), is_peer(p)],
@@ -261,11 +261,11 @@ def members_get_the_whole_log(j: State, k: State, p: Server) -> Claim:
         ),
         numbers=[index],
         by=[
-            log_rests,
+            log_grows_only_by_writes,
             members_catch_up,
             step_lemmas.leader_is_well_formed,
-            replication.leader_leads,
+            replication.leader_leads_forever,
             replication.match_index_grows,
-            replication.members_settle,
+            replication.configuration_stops_changing,
         ],
     )

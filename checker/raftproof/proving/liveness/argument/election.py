@@ -13,8 +13,8 @@ from raftproof.proving.liveness.assumptions import (
     STABILIZATION,
     arrival_of,
     end_of_election,
-    is_late,
     is_undisturbed,
+    is_well_after_stabilization,
     next_leader_message,
     next_timeout,
 )
@@ -41,7 +41,13 @@ def better_voter(start: Start, p: Server) -> Term:
 def is_election(start: Start) -> Term:
     """Return whether a suitable candidate starts an undisturbed election."""
     is_suitable = all_of(step(start).before.has_live_quorum, negation(better_voter.exists(start)))
-    return all_of(is_late(start), is_live(actor(start)), is_undisturbed(start), step(start).must_campaign, is_suitable)
+    return all_of(
+        is_well_after_stabilization(start),
+        is_live(actor(start)),
+        is_undisturbed(start),
+        step(start).must_campaign,
+        is_suitable,
+    )
 
 
 # The other servers
@@ -59,7 +65,7 @@ def is_passive(start: Start, k: State, p: Server) -> Term:
 
 @Lemma
 def passive_servers_do_not_lead(start: Start, k: State, p: Server) -> Claim:
-    """A passive server does not lead."""
+    """A server that has had no reason to campaign since the election began (a passive server) does not lead."""
     return Claim(
         [is_passive(start, k, p)],
         negation(server(k, p).leads),
@@ -93,7 +99,7 @@ def passive_servers_only_answer(start: Start, k: Step) -> Claim:
 
 @Lemma
 def passive_servers_get_no_answers(start: Start, k: Step) -> Claim:
-    """So it gets no responses."""
+    """A passive server receives no responses, because it sends no requests for votes and no entries."""
     return Claim(
         [k > start, is_passive(start, k, actor(k))],
         negation(gets(k, Responses)),
@@ -122,7 +128,7 @@ def is_alone(start: Start, k: State) -> Term:
 
 @Lemma
 def others_are_passive(start: Start, k: State, p: Server) -> Claim:
-    """While the candidate is alone, the others are passive."""
+    """Until the election is interrupted, no live server other than the candidate has a reason to campaign."""
     return Claim([is_alone(start, k), is_other(start, p)], is_passive(start, k, p), by=[])
 
 
@@ -141,7 +147,7 @@ def messages_involve_the_candidate(start: Start, k: Step) -> Claim:
             passive_servers_only_answer,
             assumptions.messages_are_recent,
             assumptions.nothing_is_in_flight,
-            invariants.no_orders_arrive,
+            invariants.no_changes_or_transfers_arrive,
         ],
     )
 
@@ -154,7 +160,7 @@ def candidate_hears_no_leader(start: Start, j: State, k: State) -> Claim:
     """The candidate hears no leader."""
     return Claim(
         [is_alone(start, k), start <= j, j <= k],
-        invariants.is_left_alone(j, k, actor(start)),
+        invariants.hears_no_leader(j, k, actor(start)),
         by=[messages_involve_the_candidate],
     )
 
@@ -193,7 +199,7 @@ def candidate_keeps_its_log(start: Start, k: State, p: Server) -> Claim:
 
 
 @Lemma
-def requests_are_early(start: Start, k: Step) -> Claim:
+def votes_are_requested_within_two_delays(start: Start, k: Step) -> Claim:
     """The candidate asks its voters at the start, and again within two delays if it has their pre-votes."""
     request, sent, then = step(k).input, source(k), step(start).before
     is_second = all_of(gets(k, core.RequestVote), step(sent).before.campaigns, time(sent) < time(start) + 2 * DELAY)
@@ -215,15 +221,15 @@ def requests_are_early(start: Start, k: Step) -> Claim:
 
 
 @Lemma
-def votes_are_early(start: Start, k: Step) -> Claim:
-    """Votes come from its voters, within four delays."""
+def votes_arrive_within_four_delays(start: Start, k: Step) -> Claim:
+    """The candidate receives votes only from its voters, and only within four message delays of the start."""
     return Claim(
         [is_alone(start, k), is_live(actor(k)), gets(k, core.VoteResponse)],
         all_of(time(k) < time(start) + 4 * DELAY, source(k) > start, step(start).before.is_voter(step(k).sender)),
         steps=[source(k)],
         by=[
             messages_involve_the_candidate,
-            requests_are_early,
+            votes_are_requested_within_two_delays,
             assumptions.messages_are_recent,
             step_lemmas.votes_answer_requests,
         ],
@@ -237,7 +243,7 @@ def entries_go_to_members(start: Start, k: Step) -> Claim:
     return Claim(
         [
             is_election(start),
-            invariants.is_left_alone(start, k, c),
+            invariants.hears_no_leader(start, k, c),
             k > start,
             is_live(actor(k)),
             gets(k, Append),
@@ -260,8 +266,8 @@ def entries_go_to_members(start: Start, k: Step) -> Claim:
 
 
 @Lemma
-def logs_stay_behind(start: Start, k: State, p: Server) -> Claim:
-    """No live voter gets a better log than the candidate."""
+def no_voter_overtakes_the_candidate(start: Start, k: State, p: Server) -> Claim:
+    """No live voter's log becomes more up-to-date than the candidate's log."""
     return Claim(
         [is_alone(start, k), step(start).before.is_live_voter(p)],
         negation(server(k, p).has_better_log(candidate(start, k))),
@@ -288,7 +294,7 @@ def logs_stay_behind(start: Start, k: State, p: Server) -> Claim:
 def only_leaders_change_logs(start: Start, j: State, k: State, p: Server) -> Claim:
     """The log of another server changes only if it hears a leader."""
     return Claim(
-        [is_alone(start, k), start <= j, is_other(start, p), invariants.is_left_alone(j, k, p)],
+        [is_alone(start, k), start <= j, is_other(start, p), invariants.hears_no_leader(j, k, p)],
         server(k, p).ends_like(server(j, p)),
         induction=k,
         steps=[k - 1],
@@ -304,7 +310,7 @@ def only_leaders_change_logs(start: Start, j: State, k: State, p: Server) -> Cla
 
 @Lemma
 def only_timers_interrupt(start: Start) -> Claim:
-    """No learner campaigns: if its log is ahead of a request, it has just heard the new leader."""
+    """Only a timeout interrupts an election. A learner that is ahead of a request has just heard the new leader."""
     k = interruption(start)
     heard = next_leader_message(source(k), actor(k))
     return Claim(
@@ -313,10 +319,10 @@ def only_timers_interrupt(start: Start) -> Claim:
         steps=[source(k), heard],
         servers=[actor(k)],
         by=[
-            logs_stay_behind,
+            no_voter_overtakes_the_candidate,
             messages_involve_the_candidate,
             only_leaders_change_logs,
-            requests_are_early,
+            votes_are_requested_within_two_delays,
             assumptions.election_timeout_is_long,
             assumptions.leaders_are_heard,
             assumptions.messages_are_recent,
@@ -328,8 +334,8 @@ def only_timers_interrupt(start: Start) -> Claim:
 
 
 @Lemma
-def candidate_is_alone(start: Start, k: State) -> Claim:
-    """So the candidate is alone until the next timeout, which is not before the end of the election."""
+def only_the_candidate_campaigns(start: Start, k: State) -> Claim:
+    """Only the candidate campaigns until the next timeout, which does not occur before the election ends."""
     is_early = any_of(k <= end_of_election(start), all_of(next_timeout.exists(start), k <= next_timeout(start)))
     return Claim(
         [is_election(start), start < k, is_early],
@@ -361,7 +367,7 @@ def terms_come_from_the_candidate(start: Start, k: State, p: Server) -> Claim:
 
 @Lemma
 def elections_end(start: Start) -> Claim:
-    """The end of an election comes."""
+    """The time allowed for an undisturbed election passes without an interruption."""
     end = end_of_election(start)
     return Claim(
         [is_election(start)],
@@ -370,7 +376,7 @@ def elections_end(start: Start) -> Claim:
         ),
         steps=[end - 1],
         numbers=[time(start) + ELECTION_TIME],
-        by=[candidate_is_alone, assumptions.times_are_positive, invariants.time_passes],
+        by=[only_the_candidate_campaigns, assumptions.times_are_positive, invariants.time_passes],
     )
 
 
@@ -410,12 +416,13 @@ def newer_member(start: Start, p: Server) -> Term:
 
 
 def is_informed(start: Start) -> Term:
+    """Return whether an undisturbed election starts while no live member has a newer term than the candidate."""
     return all_of(is_election(start), negation(newer_member.exists(start)))
 
 
 @Lemma
-def members_are_not_newer(start: Start, k: State, p: Server) -> Claim:
-    """No member gets a newer term than an informed candidate."""
+def members_have_no_newer_term(start: Start, k: State, p: Server) -> Claim:
+    """If no live member starts with a newer term than the candidate (an informed candidate), none gets one."""
     return Claim(
         [is_informed(start), is_alone(start, k), is_live(p), step(start).before.is_peer(p)],
         server(k, p).term <= candidate(start, k).term,
@@ -430,7 +437,7 @@ def members_are_not_newer(start: Start, k: State, p: Server) -> Claim:
 
 @Lemma
 def candidate_hears_no_newer_term(start: Start, k: Step) -> Claim:
-    """So it hears of no newer term."""
+    """An informed candidate hears of no newer term during its election."""
     return Claim(
         [is_informed(start), is_alone(start, k), actor(k) == actor(start)],
         step(k).latest_term == step(k).before.term,
@@ -439,9 +446,9 @@ def candidate_hears_no_newer_term(start: Start, k: Step) -> Claim:
         by=[
             candidate_hears_no_leader,
             entries_go_to_members,
-            members_are_not_newer,
+            members_have_no_newer_term,
             messages_involve_the_candidate,
-            votes_are_early,
+            votes_arrive_within_four_delays,
             assumptions.times_are_positive,
             invariants.forwarded_terms_are_old,
             invariants.terms_grow,
@@ -457,7 +464,7 @@ def voters_hear_no_leader(start: Start, k: State, p: Server) -> Claim:
     heard = next_leader_message(start, p)
     return Claim(
         [is_alone(start, k), candidate(start, k).campaigns, is_other(start, p)],
-        invariants.is_left_alone(start, k, p),
+        invariants.hears_no_leader(start, k, p),
         steps=[source(heard)],
         by=[candidate_campaigns_once, messages_involve_the_candidate, step_lemmas.only_leaders_replicate],
     )
@@ -481,7 +488,7 @@ def voters_do_not_refuse(start: Start, k: Step) -> Claim:
             only_leaders_change_logs,
             others_are_passive,
             passive_servers_do_not_lead,
-            requests_are_early,
+            votes_are_requested_within_two_delays,
             voters_hear_no_leader,
             assumptions.nothing_is_in_flight,
         ],
@@ -497,7 +504,7 @@ def inputs_bring_no_newer_term(start: Start, k: Step) -> Claim:
         steps=[source(k)],
         servers=[actor(k)],
         by=[
-            members_are_not_newer,
+            members_have_no_newer_term,
             messages_involve_the_candidate,
             assumptions.times_are_positive,
             invariants.forwarded_terms_are_old,
@@ -508,8 +515,8 @@ def inputs_bring_no_newer_term(start: Start, k: Step) -> Claim:
 
 
 @Lemma
-def rounds_are_open(start: Start, j: Start, k: State) -> Claim:
-    """A round is open until a step of the candidate ends it."""
+def open_rounds_keep_role_and_term(start: Start, j: Start, k: State) -> Claim:
+    """The candidate keeps its role and its term until one of its steps ends the round of votes."""
     return Claim(
         [is_election(start), votes.is_open(j, k), j >= start],
         votes.is_in_round(j, k),
@@ -521,7 +528,7 @@ def rounds_are_open(start: Start, j: Start, k: State) -> Claim:
 
 @Lemma
 def rounds_are_fair(start: Start, j: Start) -> Claim:
-    """The rounds of an informed candidate are fair."""
+    """When an informed candidate asks for votes, no voter has a reason to refuse."""
     k = votes.spoiler(j)
     return Claim(
         [is_informed(start), is_own_round(start, j)],
@@ -533,9 +540,9 @@ def rounds_are_fair(start: Start, j: Start) -> Claim:
             candidate_keeps_its_log,
             elections_end,
             inputs_bring_no_newer_term,
-            members_are_not_newer,
+            members_have_no_newer_term,
             messages_involve_the_candidate,
-            rounds_are_open,
+            open_rounds_keep_role_and_term,
             voters_do_not_refuse,
             assumptions.times_are_positive,
         ],
@@ -556,5 +563,10 @@ def informed_candidates_win(start: Start) -> Claim:
         all_of(victory.exists(start), time(victory(start)) < time(start) + 4 * DELAY),
         steps=[votes.end_of_round(second)],
         starts=[second],
-        by=[rounds_are_fair, assumptions.times_are_positive, votes.rounds_begin, votes.rounds_succeed],
+        by=[
+            rounds_are_fair,
+            assumptions.times_are_positive,
+            votes.candidates_ask_every_voter,
+            votes.fair_rounds_succeed,
+        ],
     )

@@ -13,7 +13,7 @@ from raftproof.proving.liveness.assumptions import (
     beat,
     end_of_lead,
     first_step_at,
-    is_late,
+    is_well_after_stabilization,
     next_leader_message,
 )
 from raftproof.proving.liveness.behaviour import Server, State, Step, actor, cluster, gets, server, source, step, time
@@ -34,7 +34,7 @@ def terms_grow(j: State, k: State, p: Server) -> Claim:
 
 
 @Lemma
-def roles_do_not_return(j: State, k: State, p: Server) -> Claim:
+def no_second_campaign_in_a_term(j: State, k: State, p: Server) -> Claim:
     """Within a term, a server does not become a candidate again, nor the leader."""
     then, now = server(j, p), server(k, p)
     return Claim(
@@ -107,7 +107,7 @@ def leaders_forget_no_id(j: State, k: State, p: Server, q: Server) -> Claim:
         induction=k,
         steps=[k - 1],
         by=[
-            roles_do_not_return,
+            no_second_campaign_in_a_term,
             terms_grow,
             step_lemmas.follows_its_leader,
             step_lemmas.members_move_forward,
@@ -129,7 +129,7 @@ def receivers_are_listed(k: Step) -> Claim:
         servers=[actor(k), actor(sent)],
         by=[
             leaders_forget_no_id,
-            roles_do_not_return,
+            no_second_campaign_in_a_term,
             step_lemmas.advances_for_a_reason,
             step_lemmas.members_move_forward,
             step_lemmas.only_leaders_replicate,
@@ -186,7 +186,7 @@ fixed_members_need_a_majority = in_each_state(statements.fixed_members_need_a_ma
 
 @Lemma
 def time_passes(t: Number) -> Claim:
-    """Each time comes."""
+    """For every point in time, the run has a step at that time or later."""
     return Claim(
         [],
         first_step_at.exists(t),
@@ -197,7 +197,7 @@ def time_passes(t: Number) -> Claim:
 
 
 @Lemma
-def no_orders_arrive(k: Step) -> Claim:
+def no_changes_or_transfers_arrive(k: Step) -> Claim:
     """Soon after the stabilization, no transfer and no membership change is in flight."""
     given = step(k).input
     is_order = any_of(
@@ -206,7 +206,7 @@ def no_orders_arrive(k: Step) -> Claim:
         all_of(gets(k, core.ClientRequest | core.ForwardedRequest), given.has_change),
     )
     return Claim(
-        [is_late(k), is_live(actor(k))],
+        [is_well_after_stabilization(k), is_live(actor(k))],
         negation(is_order),
         steps=[STABILIZATION, source(k), source(source(k))],
         by=[
@@ -232,9 +232,9 @@ def commit_indexes_grow(j: State, k: State, p: Server) -> Claim:
     )
 
 
-def is_left_alone(j: State, k: State, p: Server) -> Term:
+def hears_no_leader(j: State, k: State, p: Server) -> Term:
     """Return whether a live server hears no leader from one state to a later one."""
-    return all_of(is_late(j), j <= k, is_live(p), negation(next_leader_message.is_before(j, p, k)))
+    return all_of(is_well_after_stabilization(j), j <= k, is_live(p), negation(next_leader_message.is_before(j, p, k)))
 
 
 @Lemma
@@ -243,7 +243,7 @@ def entries_stay(j: State, k: State, p: Server, index: Number) -> Claim:
     then, now = server(j, p), server(k, p)
     is_kept = any_of(now.term_at(index) == then.term_at(index), now.term_at(index) == 0)
     return Claim(
-        [is_left_alone(j, k, p)],
+        [hears_no_leader(j, k, p)],
         all_of(
             now.last_index >= then.last_index,
             now.last_term >= then.last_term,
@@ -261,14 +261,14 @@ def members_stay(j: State, k: State, p: Server, q: Server) -> Claim:
     then, now = server(j, p), server(k, p)
     has_left = all_of(step_lemmas.ends_joint(then, now, q), now.last_change > then.last_index)
     return Claim(
-        [is_left_alone(j, k, p)],
+        [hears_no_leader(j, k, p)],
         any_of(step_lemmas.has_same_members(then, now, q), has_left),
         induction=k,
         steps=[k - 1],
         numbers=[0],
         by=[
             entries_stay,
-            no_orders_arrive,
+            no_changes_or_transfers_arrive,
             assumptions.no_crashes,
             assumptions.times_are_positive,
             step_lemmas.members_move_forward,
@@ -278,25 +278,27 @@ def members_stay(j: State, k: State, p: Server, q: Server) -> Claim:
 
 def leads_on(j: State, k: State, p: Server) -> Term:
     """Return whether a live server leads from one state to a later one."""
-    return all_of(is_late(j), j <= k, is_live(p), server(j, p).leads, negation(end_of_lead.is_before(j, p, k)))
+    return all_of(
+        is_well_after_stabilization(j), j <= k, is_live(p), server(j, p).leads, negation(end_of_lead.is_before(j, p, k))
+    )
 
 
 @Lemma
-def leaders_are_left_alone(j: State, k: State, p: Server) -> Claim:
+def leaders_keep_their_term(j: State, k: State, p: Server) -> Claim:
     """A leader keeps its term, and hears no other leader."""
     return Claim(
         [leads_on(j, k, p)],
-        all_of(server(k, p).leads_in(server(j, p).term), is_left_alone(j, k, p)),
+        all_of(server(k, p).leads_in(server(j, p).term), hears_no_leader(j, k, p)),
         steps=[k - 1],
         by=[assumptions.times_are_positive, step_lemmas.follows_its_leader],
     )
 
 
 @Lemma
-def leads_in_between(j: State, i: State, k: State, p: Server) -> Claim:
+def leadership_is_continuous(j: State, i: State, k: State, p: Server) -> Claim:
     """A server that leads from one state to another does so from each state in between."""
     return Claim(
-        [leads_on(j, k, p), j <= i, i <= k], all_of(leads_on(j, i, p), leads_on(i, k, p)), by=[leaders_are_left_alone]
+        [leads_on(j, k, p), j <= i, i <= k], all_of(leads_on(j, i, p), leads_on(i, k, p)), by=[leaders_keep_their_term]
     )
 
 
@@ -316,7 +318,7 @@ def heartbeats_arrive(j: Step, k: State, q: Server, t: Number) -> Claim:
     y = heartbeat(p, q, step(j).after.term, t)
     return Claim(
         [
-            is_late(j),
+            is_well_after_stabilization(j),
             leads_on(j + 1, k, p),
             time(j) <= t,
             t + 2 * HEARTBEAT_INTERVAL <= time(k),
@@ -328,9 +330,9 @@ def heartbeats_arrive(j: Step, k: State, q: Server, t: Number) -> Claim:
         servers=[p],
         numbers=[time(first)],
         by=[
-            leaders_are_left_alone,
-            leads_in_between(first + 1, second, k, p),
-            leads_in_between(j + 1, first + 1, k, p),
+            leaders_keep_their_term,
+            leadership_is_continuous(first + 1, second, k, p),
+            leadership_is_continuous(j + 1, first + 1, k, p),
             members_stay(first + 1, second, p, q),
             members_stay(second, k, p, q),
             assumptions.leaders_have_heartbeats,

@@ -1,7 +1,7 @@
 """Lemmas about the leader that wins an undisturbed election.
 
-A winner whose members are not in a newer term is *established*: its heartbeats prevent all timeouts of its members, and
-they ignore other candidates. It leads forever, unless it is not a voter and resigns.
+If no member is in a newer term than the winner, the winner's heartbeats prevent all timeouts of its members, and they
+ignore other candidates. The winner then leads forever, unless it is not a voter and resigns.
 """
 
 from raftimpl.core import types as core
@@ -48,13 +48,13 @@ def member_beyond(start: Start, p: Server) -> Term:
     return all_of(step(start).before.is_peer(p), server(start, p).term > own_term(start))
 
 
-def is_established(start: Start) -> Term:
+def is_unopposed_winner(start: Start) -> Term:
     leads = candidate(start, end_of_election(start)).leads
     return all_of(is_election(start), leads, negation(member_beyond.exists(start)))
 
 
 @Lemma
-def first_victory(start: Start, k: State) -> Claim:
+def candidate_leads_only_after_winning(start: Start, k: State) -> Claim:
     """The candidate leads only after its victory, and in a newer term than at the start."""
     return Claim(
         [is_election(start), start <= k, candidate(start, k).leads],
@@ -63,7 +63,7 @@ def first_victory(start: Start, k: State) -> Claim:
         steps=[k - 1],
         by=[
             assumptions.times_are_positive,
-            invariants.roles_do_not_return,
+            invariants.no_second_campaign_in_a_term,
             invariants.terms_grow,
             step_lemmas.campaigns_when_it_must,
         ],
@@ -71,7 +71,7 @@ def first_victory(start: Start, k: State) -> Claim:
 
 
 @Lemma
-def victories_are_early(start: Start) -> Claim:
+def winners_win_within_four_delays(start: Start) -> Claim:
     """A candidate that leads at the end of the election has won within four delays, and has led since."""
     won, end, c = victory(start), end_of_election(start), actor(start)
     return Claim(
@@ -85,12 +85,12 @@ def victories_are_early(start: Start) -> Claim:
         ),
         steps=[election.interruption(start)],
         by=[
-            first_victory,
+            candidate_leads_only_after_winning,
             assumptions.no_crashes,
             assumptions.times_are_positive,
             election.candidate_campaigns_once,
             election.elections_end,
-            election.votes_are_early,
+            election.votes_arrive_within_four_delays,
             step_lemmas.advances_for_a_reason,
         ],
     )
@@ -108,58 +108,61 @@ def trouble(start: Start, p: Server, k: Step) -> Term:
 
 @Witness
 def downfall(start: Start, k: Step) -> Term:
-    """The leader steps down, or one of its live members has trouble."""
+    """The leader steps down, or one of its live members has a reason to campaign or hears of a newer term."""
     steps_down = all_of(k >= end_of_election(start), negation(step(k).after.leads_in(own_term(start))))
     is_member = all_of(is_live(actor(k)), candidate(start, k).is_member(actor(k)))
     return if_else(actor(k) == actor(start), steps_down, all_of(is_member, is_trouble(start, k)))
 
 
 def is_in_office(start: Start, k: State) -> Term:
-    return all_of(is_established(start), start <= k, negation(downfall.is_before(start, k)))
+    """Return whether the winner has not stepped down before state k, and none of its live members was disturbed."""
+    return all_of(is_unopposed_winner(start), start <= k, negation(downfall.is_before(start, k)))
 
 
-def is_calm(start: Start, k: State, p: Server) -> Term:
-    """Return whether a server was a live member at the start, and has had no trouble since."""
+def is_undisturbed_member(start: Start, k: State, p: Server) -> Term:
+    """Return whether a server was a live member at the start, and has had neither a reason to campaign nor news of a
+    newer term since the election ended.
+    """
     is_member = all_of(is_live(p), step(start).before.is_peer(p))
-    return all_of(is_established(start), start <= k, is_member, negation(trouble.is_before(start, p, k)))
+    return all_of(is_unopposed_winner(start), start <= k, is_member, negation(trouble.is_before(start, p, k)))
 
 
 @Lemma
-def leader_leads_on(start: Start, k: State) -> Claim:
-    """In office, the leader leads from its victory on."""
+def winner_keeps_leading(start: Start, k: State) -> Claim:
+    """While the winner is in office, it has led without a break since it won."""
     won = victory(start)
     return Claim(
         [is_in_office(start, k), won < k],
         all_of(invariants.leads_on(won + 1, k, actor(start)), candidate(start, k).leads_in(own_term(start))),
         induction=k,
-        by=[victories_are_early, invariants.leaders_are_left_alone],
+        by=[winners_win_within_four_delays, invariants.leaders_keep_their_term],
     )
 
 
 @Lemma
-def leader_hears_no_other(start: Start, j: State, k: State) -> Claim:
-    """In office, it hears no other leader."""
+def winner_hears_no_other_leader(start: Start, j: State, k: State) -> Claim:
+    """While the winner is in office, it hears no other leader."""
     won = victory(start)
     return Claim(
         [is_in_office(start, k), start <= j, j <= k],
-        invariants.is_left_alone(j, k, actor(start)),
+        invariants.hears_no_leader(j, k, actor(start)),
         steps=[STABILIZATION, end_of_election(start), next_leader_message(won + 1, actor(start))],
         by=[
-            leader_leads_on,
-            victories_are_early,
-            election.candidate_is_alone,
+            winner_keeps_leading,
+            winners_win_within_four_delays,
+            election.only_the_candidate_campaigns,
             election.messages_involve_the_candidate,
-            invariants.leaders_are_left_alone,
+            invariants.leaders_keep_their_term,
         ],
     )
 
 
 @Lemma
-def calm_servers_are_passive(start: Start, k: State, p: Server) -> Claim:
-    """A calm server has not campaigned, and has no newer term than the leader."""
+def undisturbed_members_are_passive(start: Start, k: State, p: Server) -> Claim:
+    """An undisturbed member has not campaigned, and has no newer term than the leader."""
     end_of_election(start)
     return Claim(
-        [is_calm(start, k, p)],
+        [is_undisturbed_member(start, k, p)],
         all_of(election.is_passive(start, k, p), server(k, p).term <= own_term(start)),
         induction=k,
         steps=[k - 1],
@@ -176,19 +179,19 @@ def calm_servers_are_passive(start: Start, k: State, p: Server) -> Claim:
 
 
 @Lemma
-def members_are_calm(start: Start, k: State, p: Server) -> Claim:
-    """In office, all live members are calm."""
+def members_are_undisturbed(start: Start, k: State, p: Server) -> Claim:
+    """While the winner is in office, no live member has had a reason to campaign or has heard of a newer term."""
     return Claim(
         [is_in_office(start, k), is_live(p), candidate(start, k).is_peer(p)],
-        is_calm(start, k, p),
+        is_undisturbed_member(start, k, p),
         steps=[STABILIZATION],
-        by=[leader_hears_no_other, election.elections_end, invariants.members_stay],
+        by=[winner_hears_no_other_leader, election.elections_end, invariants.members_stay],
     )
 
 
 @Lemma
 def leader_is_the_latest(start: Start, k: State, p: Server) -> Claim:
-    """So no live server leads a later term."""
+    """While the winner is in office, no live server leads a later term."""
     c = actor(start)
     return Claim(
         [is_in_office(start, k), is_live(p), server(k, p).leads],
@@ -196,13 +199,13 @@ def leader_is_the_latest(start: Start, k: State, p: Server) -> Claim:
         steps=[STABILIZATION],
         servers=[cluster(k).newest_voter(c)],
         by=[
-            calm_servers_are_passive,
-            leader_hears_no_other,
-            leader_leads_on,
-            members_are_calm,
-            victories_are_early,
+            undisturbed_members_are_passive,
+            winner_hears_no_other_leader,
+            winner_keeps_leading,
+            members_are_undisturbed,
+            winners_win_within_four_delays,
             assumptions.times_are_positive,
-            election.candidate_is_alone,
+            election.only_the_candidate_campaigns,
             election.others_are_passive,
             election.passive_servers_do_not_lead,
             invariants.members_stay,
@@ -214,7 +217,7 @@ def leader_is_the_latest(start: Start, k: State, p: Server) -> Claim:
 
 @Lemma
 def leaders_bring_no_newer_term(start: Start, k: Step) -> Claim:
-    """So entries and read indexes bring no newer term."""
+    """While the winner is in office, no message with entries or a read index carries a newer term."""
     return Claim(
         [is_in_office(start, k), start < k, is_live(actor(k)), gets(k, Append | core.ReadIndexResponse)],
         step(k).input.term <= own_term(start),
@@ -231,12 +234,12 @@ def leaders_bring_no_newer_term(start: Start, k: Step) -> Claim:
 
 
 @Lemma
-def heartbeats_keep_calm(start: Start, j: Step) -> Claim:
-    """A calm server that hears a leader has no trouble for an election timeout."""
+def heartbeats_prevent_campaigns(start: Start, j: Step) -> Claim:
+    """An undisturbed member that hears a leader stays undisturbed for an election timeout."""
     k = trouble(start, actor(j))
     return Claim(
         [
-            is_calm(start, j + 1, actor(j)),
+            is_undisturbed_member(start, j + 1, actor(j)),
             start < j,
             step(j).is_from_leader,
             trouble.exists(start, actor(j)),
@@ -245,14 +248,14 @@ def heartbeats_keep_calm(start: Start, j: Step) -> Claim:
         time(k) >= time(j) + ELECTION_TIMEOUT,
         servers=[actor(j)],
         by=[
-            calm_servers_are_passive,
+            undisturbed_members_are_passive,
             leaders_bring_no_newer_term,
             assumptions.leaders_are_heard,
             assumptions.resets_delay_timeouts,
             assumptions.times_are_positive,
             election.passive_servers_get_no_answers,
             invariants.forwarded_terms_are_old,
-            invariants.no_orders_arrive,
+            invariants.no_changes_or_transfers_arrive,
             step_lemmas.follows_its_leader,
         ],
     )
@@ -264,8 +267,8 @@ def two_heartbeats_before(k: Step) -> Term:
 
 
 @Lemma
-def members_stay_calm(start: Start, j: State, p: Server) -> Claim:
-    """A member has no trouble within a delay: it has heard the leader."""
+def members_stay_undisturbed(start: Start, j: State, p: Server) -> Claim:
+    """A member stays undisturbed for at least one more message delay, because it has recently heard the leader."""
     k = trouble(start, p)
     t = two_heartbeats_before(k)
     is_member = all_of(is_in_office(start, j), victory(start) < j, is_live(p), candidate(start, j).is_peer(p))
@@ -275,11 +278,11 @@ def members_stay_calm(start: Start, j: State, p: Server) -> Claim:
         steps=[STABILIZATION, invariants.heartbeat(actor(start), p, own_term(start), t)],
         numbers=[t],
         by=[
-            calm_servers_are_passive,
-            heartbeats_keep_calm,
-            leader_leads_on,
-            members_are_calm,
-            victories_are_early,
+            undisturbed_members_are_passive,
+            heartbeats_prevent_campaigns,
+            winner_keeps_leading,
+            members_are_undisturbed,
+            winners_win_within_four_delays,
             assumptions.election_timeout_is_long,
             election.elections_end,
             invariants.heartbeats_arrive,
@@ -288,21 +291,21 @@ def members_stay_calm(start: Start, j: State, p: Server) -> Claim:
 
 
 @Lemma
-def receivers_are_calm(start: Start, k: Step) -> Claim:
-    """The leader's entries reach only calm servers. One that it has removed gets them only while it answers."""
+def receivers_are_undisturbed(start: Start, k: Step) -> Claim:
+    """The leader's entries reach only undisturbed members. A removed server receives entries only while it answers."""
     sent, p = source(k), actor(k)
     return Claim(
         [is_in_office(start, k), start < k, is_live(p), gets(k, Append), step(k).sender == actor(start)],
-        is_calm(start, k, p),
+        is_undisturbed_member(start, k, p),
         induction=k,
         steps=[STABILIZATION, sent, source(sent)],
         servers=[p],
         by=[
-            first_victory,
-            heartbeats_keep_calm,
-            leader_hears_no_other,
+            candidate_leads_only_after_winning,
+            heartbeats_prevent_campaigns,
+            winner_hears_no_other_leader,
             leaders_bring_no_newer_term,
-            members_stay_calm,
+            members_stay_undisturbed,
             assumptions.election_timeout_is_long,
             assumptions.messages_are_recent,
             assumptions.times_are_positive,
@@ -324,18 +327,18 @@ def leader_hears_no_newer_term(start: Start, k: Step) -> Claim:
         steps=[sent, source(sent), election.interruption(start)],
         servers=[step(k).sender],
         by=[
-            calm_servers_are_passive,
-            leader_leads_on,
+            undisturbed_members_are_passive,
+            winner_keeps_leading,
             leaders_bring_no_newer_term,
-            receivers_are_calm,
-            victories_are_early,
+            receivers_are_undisturbed,
+            winners_win_within_four_delays,
             assumptions.leaders_are_heard,
             assumptions.messages_are_recent,
             assumptions.times_are_positive,
             election.elections_end,
-            election.votes_are_early,
+            election.votes_arrive_within_four_delays,
             invariants.forwarded_terms_are_old,
-            invariants.no_orders_arrive,
+            invariants.no_changes_or_transfers_arrive,
             step_lemmas.requests_describe_the_log,
             step_lemmas.responses_answer_entries,
             step_lemmas.tells_its_term,
@@ -346,7 +349,7 @@ def leader_hears_no_newer_term(start: Start, k: Step) -> Claim:
 
 @Lemma
 def leader_finds_its_quorum(start: Start, k: Step) -> Claim:
-    """Its driver does not make it step down: all live voters answer in time."""
+    """The winner never steps down for lack of a quorum, because all live voters answer in time."""
     c, silent, t = actor(start), step(k).silent_voter, two_heartbeats_before(k)
     heard = invariants.heartbeat(c, silent, own_term(start), t)
     return Claim(
@@ -355,10 +358,10 @@ def leader_finds_its_quorum(start: Start, k: Step) -> Claim:
         steps=[victory(start), heard, arrival_of(core.AppendEntriesResponse, heard, c)],
         servers=[silent],
         by=[
-            first_victory,
-            leader_hears_no_other(start, start, k),
-            leader_leads_on,
-            victories_are_early,
+            candidate_leads_only_after_winning,
+            winner_hears_no_other_leader(start, start, k),
+            winner_keeps_leading,
+            winners_win_within_four_delays,
             assumptions.election_timeout_is_long,
             assumptions.leaders_wait_for_answers,
             assumptions.messages_are_recent,
@@ -381,32 +384,32 @@ def resignation(start: Start, k: Step) -> Term:
     is_new = step(k).after.term > step(start).before.term
     return all_of(
         actor(k) == actor(start),
-        invariants.is_left_alone(start, k + 1, actor(start)),
+        invariants.hears_no_leader(start, k + 1, actor(start)),
         is_new,
         step_lemmas.is_done_leading(step(k).after),
     )
 
 
 @Lemma
-def established_leaders_last(start: Start) -> Claim:
-    """An established leader leads forever, or resigns."""
+def unopposed_winners_lead_or_resign(start: Start) -> Claim:
+    """A winner whose members are not in a newer term leads forever, or resigns."""
     end, fall = end_of_election(start), downfall(start)
     return Claim(
-        [is_established(start)],
+        [is_unopposed_winner(start)],
         any_of(lasting_lead.exists(), resignation.exists(start)),
         steps=[STABILIZATION, fall, end_of_lead(end, actor(start)), end, trouble(start, actor(fall))],
         servers=[actor(fall), lasting_leader(end)],
         by=[
-            first_victory,
+            candidate_leads_only_after_winning,
             leader_finds_its_quorum,
             leader_hears_no_newer_term,
-            leader_hears_no_other,
-            leader_leads_on,
-            members_stay_calm,
+            winner_hears_no_other_leader,
+            winner_keeps_leading,
+            members_stay_undisturbed,
             assumptions.no_crashes,
             assumptions.times_are_positive,
             election.elections_end,
-            invariants.no_orders_arrive,
+            invariants.no_changes_or_transfers_arrive,
             step_lemmas.advances_for_a_reason,
             step_lemmas.follows_its_leader,
             step_lemmas.keeps_leading,
@@ -415,7 +418,7 @@ def established_leaders_last(start: Start) -> Claim:
 
 
 @Lemma
-def informed_candidates_last(start: Start) -> Claim:
+def informed_candidates_lead_or_resign(start: Start) -> Claim:
     """An informed candidate leads forever, or resigns."""
     won, end = victory(start), end_of_election(start)
     lost = end_of_lead(won + 1, actor(start))
@@ -425,8 +428,8 @@ def informed_candidates_last(start: Start) -> Claim:
         steps=[STABILIZATION, won, end, end - 1, lost],
         servers=[member_beyond(start), step(lost).silent_voter],
         by=[
-            established_leaders_last,
-            first_victory,
+            unopposed_winners_lead_or_resign,
+            candidate_leads_only_after_winning,
             assumptions.election_timeout_is_long,
             assumptions.leaders_wait_for_answers,
             assumptions.no_crashes,
@@ -435,9 +438,9 @@ def informed_candidates_last(start: Start) -> Claim:
             election.candidate_hears_no_newer_term,
             election.elections_end,
             election.informed_candidates_win,
-            invariants.leaders_are_left_alone,
+            invariants.leaders_keep_their_term,
             invariants.members_stay(start, lost, actor(start), actor(start)),
-            invariants.no_orders_arrive,
+            invariants.no_changes_or_transfers_arrive,
             invariants.terms_grow,
             step_lemmas.adopts_newer_term,
             step_lemmas.advances_for_a_reason,

@@ -8,7 +8,7 @@ from raftproof.proving.liveness.logic import Claim, Lemma
 
 
 @Lemma
-def messages_are_plausible(k: Step) -> Claim:
+def message_numbers_are_in_range(k: Step) -> Claim:
     """No message that arrives has a huge number."""
     sent = source(k)
     return Claim(

@@ -13,8 +13,8 @@ from raftproof.proving.liveness.assumptions import (
     arrival_of,
     beat,
     first_step_at,
-    is_late,
     is_stable,
+    is_well_after_stabilization,
     lasting_lead,
     lasting_leader,
     quorum_check,
@@ -48,51 +48,51 @@ def is_peer(p: Server) -> Term:
 
 
 @Lemma
-def leader_leads(j: State, k: State) -> Claim:
+def leader_leads_forever(j: State, k: State) -> Claim:
     """The leader leads its term forever."""
     return Claim(
         [j >= ELECTED, j <= k],
         all_of(
             invariants.leads_on(j, k, LEADER),
-            invariants.is_left_alone(j, k, LEADER),
+            invariants.hears_no_leader(j, k, LEADER),
             leader(j).leads_in(TERM),
             leader(k).leads_in(TERM),
             j >= STABILIZATION,
         ),
-        by=[invariants.leaders_are_left_alone, stability.a_leader_lasts],
+        by=[invariants.leaders_keep_their_term, stability.a_leader_lasts],
     )
 
 
 @Lemma
-def members_settle(k: State, p: Server) -> Claim:
-    """Its members stay."""
+def configuration_stops_changing(k: State, p: Server) -> Claim:
+    """From some step on, the stable leader's configuration never changes."""
     return Claim(
         [k >= SETTLED],
         step_lemmas.has_same_members(leader(SETTLED), leader(k), p),
         steps=[k],
-        by=[leader_leads, assumptions.times_are_positive, invariants.members_stay],
+        by=[leader_leads_forever, assumptions.times_are_positive, invariants.members_stay],
     )
 
 
 @Lemma
 def leader_keeps_its_members(k: Step, p: Server) -> Claim:
-    """Each of its steps keeps its term and its members."""
+    """Once the stable leader's configuration is final, each of its steps keeps its term and its members."""
     return Claim(
         [k >= SETTLED, actor(k) == LEADER],
         all_of(
             is_stable(k),
-            is_late(k),
+            is_well_after_stabilization(k),
             step(k).before.leads_in(TERM),
             step(k).after.leads_in(TERM),
             negation(step(k).appends_change),
             implies(is_peer(p), step(k).before.is_peer(p)),
         ),
         by=[
-            leader_leads,
-            members_settle,
+            leader_leads_forever,
+            configuration_stops_changing,
             assumptions.no_crashes,
             assumptions.times_are_positive,
-            invariants.no_orders_arrive,
+            invariants.no_changes_or_transfers_arrive,
             step_lemmas.follows_its_leader,
             step_lemmas.members_move_forward,
         ],
@@ -101,7 +101,7 @@ def leader_keeps_its_members(k: Step, p: Server) -> Claim:
 
 @Lemma
 def leader_has_a_live_quorum() -> Claim:
-    """It has a live quorum: otherwise it would step down."""
+    """The stable leader has a live quorum, because it would otherwise step down."""
     check = quorum_check(SETTLED, LEADER)
     return Claim(
         [],
@@ -109,8 +109,8 @@ def leader_has_a_live_quorum() -> Claim:
         steps=[check],
         servers=[step(check).answering_failure],
         by=[
-            leader_leads,
-            members_settle,
+            leader_leads_forever,
+            configuration_stops_changing,
             assumptions.leaders_check_their_quorum,
             step_lemmas.finds_no_false_quorum,
             step_lemmas.steps_down_without_quorum,
@@ -134,7 +134,7 @@ def answer_to(k: Step) -> Term:
 
 
 @Lemma
-def beats_reach_members(t: Number, p: Server) -> Claim:
+def heartbeats_reach_members(t: Number, p: Server) -> Claim:
     """Each heartbeat reaches each live member."""
     h = beat(LEADER, t)
     y = arrival_of(Append, h, p)
@@ -146,7 +146,7 @@ def beats_reach_members(t: Number, p: Server) -> Claim:
         steps=[STABILIZATION, h],
         by=[
             leader_keeps_its_members,
-            leader_leads,
+            leader_leads_forever,
             assumptions.leaders_have_heartbeats,
             assumptions.messages_arrive,
             step_lemmas.sends_heartbeats,
@@ -186,7 +186,7 @@ def match_index_grows(j: State, k: State, p: Server) -> Claim:
         steps=[k - 1],
         by=[
             leader_keeps_its_members,
-            leader_leads(SETTLED, SETTLED),
+            leader_leads_forever(SETTLED, SETTLED),
             assumptions.no_crashes,
             assumptions.times_are_positive,
             step_lemmas.tracks_match_index,
@@ -210,10 +210,10 @@ def fitting_entries_are_accepted(k: Step) -> Claim:
         servers=[p],
         by=[
             leader_keeps_its_members,
-            leader_leads,
+            leader_leads_forever,
             match_index_grows,
             members_answer,
-            members_settle,
+            configuration_stops_changing,
             invariants.match_index_was_acknowledged,
             step_lemmas.accepts_entries,
             step_lemmas.entries_describe_the_log,
@@ -235,20 +235,20 @@ def is_stuck(j: State, p: Server) -> Term:
 
 
 @Lemma
-def stays_stuck(j: State, k: State, p: Server) -> Claim:
-    """A member that is stuck stays so."""
+def stuck_members_stay_stuck(j: State, k: State, p: Server) -> Claim:
+    """A member is stuck if its match_index is behind and never rises. It is then stuck in all later states too."""
     return Claim(
         [is_stuck(j, p), j <= k],
         all_of(is_stuck(k, p), leader(k).match_index(p) == leader(j).match_index(p)),
         steps=[k - 1],
         numbers=[0],
-        by=[leader_leads, match_index_grows, assumptions.times_are_positive, invariants.entries_stay],
+        by=[leader_leads_forever, match_index_grows, assumptions.times_are_positive, invariants.entries_stay],
     )
 
 
 @Lemma
 def accepted_entries_are_old(k: Step) -> Claim:
-    """If it accepts a message, that ends at match_index, and next_index is there."""
+    """A stuck member accepts only messages without new entries, sent when next_index directly follows match_index."""
     x, p, sent = answer_to(k), actor(k), source(k)
     return Claim(
         [is_entries_arrival(k), is_stuck(sent, p), step(x).input.is_granted],
@@ -270,12 +270,12 @@ def accepted_entries_are_old(k: Step) -> Claim:
 
 
 @Lemma
-def no_news_are_sent(k: Step, p: Server) -> Claim:
-    """So the leader sends it no new entries that fit."""
+def stuck_members_get_no_new_entries(k: Step, p: Server) -> Claim:
+    """The leader sends a stuck member no new entries that begin within the acknowledged part of the log."""
     y = arrival_of(Append, k, p)
     return Claim(
         [is_stuck(k, p), actor(k) == LEADER],
-        negation(step_lemmas.sends_news(step(k), p)),
+        negation(step_lemmas.sends_new_entries(step(k), p)),
         steps=[y],
         by=[
             accepted_entries_are_old,
@@ -287,8 +287,8 @@ def no_news_are_sent(k: Step, p: Server) -> Claim:
 
 
 @Lemma
-def no_snapshot_is_sent(j: State, k: Step, p: Server) -> Claim:
-    """And no snapshot."""
+def stuck_members_get_no_snapshot(j: State, k: Step, p: Server) -> Claim:
+    """After one message delay, the leader is no longer sending a snapshot to a stuck member."""
     y = snapshot_arrival(k, p)
     return Claim(
         [is_stuck(j, p), time(k) >= time(j) + DELAY, actor(k) == LEADER, gets(k, core.HeartbeatTimeout)],
@@ -298,7 +298,7 @@ def no_snapshot_is_sent(j: State, k: Step, p: Server) -> Claim:
             accepted_entries_are_old,
             fitting_entries_are_accepted,
             leader_keeps_its_members,
-            stays_stuck,
+            stuck_members_stay_stuck,
             assumptions.messages_are_recent,
             assumptions.snapshots_are_sent_until_they_arrive,
             assumptions.times_are_positive,
@@ -309,8 +309,8 @@ def no_snapshot_is_sent(j: State, k: Step, p: Server) -> Claim:
 
 
 @Lemma
-def alignment_stays(j: State, k: State, p: Server) -> Claim:
-    """If next_index is at match_index, it stays there, and no probe begins."""
+def next_index_stays_at_match_index(j: State, k: State, p: Server) -> Claim:
+    """If a stuck member's next_index directly follows its match_index, it stays there, and no probe begins."""
     return Claim(
         [is_stuck(j, p), j <= k, step_lemmas.is_aligned(leader(j), p)],
         all_of(
@@ -321,9 +321,9 @@ def alignment_stays(j: State, k: State, p: Server) -> Claim:
         steps=[k - 1],
         by=[
             leader_keeps_its_members,
-            leader_leads(SETTLED, SETTLED),
-            no_news_are_sent,
-            stays_stuck,
+            leader_leads_forever(SETTLED, SETTLED),
+            stuck_members_get_no_new_entries,
+            stuck_members_stay_stuck,
             assumptions.no_crashes,
             assumptions.times_are_positive,
             step_lemmas.stays_aligned,
@@ -333,7 +333,9 @@ def alignment_stays(j: State, k: State, p: Server) -> Claim:
 
 @Lemma
 def probes_stay_open(j: State, p: Server) -> Claim:
-    """Then a probe is open: otherwise a heartbeat would send the missing entries."""
+    """If a stuck member's next_index directly follows its match_index, a probe is open: otherwise a heartbeat would
+    send the missing entries.
+    """
     h = next_beat(j, delays=1)
     return Claim(
         [is_stuck(j, p), step_lemmas.is_aligned(leader(j), p)],
@@ -341,11 +343,11 @@ def probes_stay_open(j: State, p: Server) -> Claim:
         steps=[h],
         numbers=[time(j) + DELAY],
         by=[
-            alignment_stays,
-            beats_reach_members,
-            no_news_are_sent,
-            no_snapshot_is_sent,
-            stays_stuck,
+            next_index_stays_at_match_index,
+            heartbeats_reach_members,
+            stuck_members_get_no_new_entries,
+            stuck_members_get_no_snapshot,
+            stuck_members_stay_stuck,
             assumptions.times_are_positive,
             step_lemmas.campaigns_once_a_term,
             step_lemmas.counts_votes,
@@ -355,8 +357,8 @@ def probes_stay_open(j: State, p: Server) -> Claim:
 
 
 @Lemma
-def never_aligned(j: State, p: Server) -> Claim:
-    """But the answer to that heartbeat would end the probe. So next_index is never at match_index."""
+def stuck_next_index_is_too_high(j: State, p: Server) -> Claim:
+    """A stuck member's next_index never directly follows its match_index, because a heartbeat would end the probe."""
     h = next_beat(j, delays=1)
     y = arrival_of(Append, h, p)
     return Claim(
@@ -365,14 +367,14 @@ def never_aligned(j: State, p: Server) -> Claim:
         steps=[h, y, answer_to(y)],
         numbers=[time(j) + DELAY],
         by=[
-            alignment_stays,
-            beats_reach_members,
+            next_index_stays_at_match_index,
+            heartbeats_reach_members,
             fitting_entries_are_accepted,
             leader_keeps_its_members,
             members_answer,
-            no_news_are_sent,
+            stuck_members_get_no_new_entries,
             probes_stay_open,
-            stays_stuck,
+            stuck_members_stay_stuck,
             assumptions.times_are_positive,
             step_lemmas.acknowledgements_end_probes,
         ],
@@ -403,8 +405,8 @@ def acknowledgements_answer_entries(j: State, k: Step) -> Claim:
 
 
 @Lemma
-def acknowledgements_end(j: State, k: Step, p: Server) -> Claim:
-    """So the acknowledgements of a stuck member end."""
+def stuck_members_stop_acknowledging(j: State, k: Step, p: Server) -> Claim:
+    """After two message delays, the leader receives no more acknowledgements from a stuck member."""
     y = source(k)
     return Claim(
         [is_stuck(j, p), time(k) >= time(j) + 2 * DELAY, actor(k) == LEADER],
@@ -413,8 +415,8 @@ def acknowledgements_end(j: State, k: Step, p: Server) -> Claim:
         by=[
             acknowledgements_answer_entries,
             leader_keeps_its_members,
-            never_aligned,
-            stays_stuck,
+            stuck_next_index_is_too_high,
+            stuck_members_stay_stuck,
             assumptions.times_are_positive,
             step_lemmas.entries_describe_the_log,
             step_lemmas.tracks_match_index,
@@ -427,8 +429,8 @@ def is_rejecting(j: State, k: State, p: Server) -> Term:
 
 
 @Lemma
-def back_offs_stay(j: State, i: State, k: State, p: Server) -> Claim:
-    """From then on, the leader only backs off."""
+def backing_off_is_never_undone(j: State, i: State, k: State, p: Server) -> Claim:
+    """Once a stuck member stops acknowledging, a leader that probes it keeps probing, and never raises next_index."""
     then, now = leader(i), leader(k)
     probes_on = all_of(step_lemmas.is_probing(now, p), now.next_index(p) <= then.next_index(p))
     sends_on = all_of(now.flow(p) == REPLICATE, now.next_index(p) >= then.next_index(p))
@@ -441,11 +443,11 @@ def back_offs_stay(j: State, i: State, k: State, p: Server) -> Claim:
         induction=k,
         steps=[k - 1],
         by=[
-            acknowledgements_end,
+            stuck_members_stop_acknowledging,
             leader_keeps_its_members,
-            leader_leads(SETTLED, SETTLED),
-            no_news_are_sent,
-            stays_stuck,
+            leader_leads_forever(SETTLED, SETTLED),
+            stuck_members_get_no_new_entries,
+            stuck_members_stay_stuck,
             assumptions.no_crashes,
             assumptions.times_are_positive,
             step_lemmas.keeps_backing_off,
@@ -459,7 +461,7 @@ def next_answer(k: State, p: Server) -> Term:
 
 @Lemma
 def heartbeats_are_rejected(j: State, k: State, p: Server) -> Claim:
-    """A heartbeat is rejected with another term than the leader has, and the leader awaits this."""
+    """A stuck member rejects the next heartbeat with a conflicting term, and the leader awaits that response."""
     h = next_beat(k)
     y = arrival_of(Append, h, p)
     x = answer_to(y)
@@ -471,12 +473,12 @@ def heartbeats_are_rejected(j: State, k: State, p: Server) -> Claim:
         steps=[SETTLED, h, y, x],
         numbers=[time(k), response.index],
         by=[
-            acknowledgements_end,
-            beats_reach_members,
+            stuck_members_stop_acknowledging,
+            heartbeats_reach_members,
             fitting_entries_are_accepted,
-            leader_leads,
+            leader_leads_forever,
             members_answer,
-            no_snapshot_is_sent,
+            stuck_members_get_no_snapshot,
             assumptions.times_are_positive,
             invariants.entries_stay,
             step_lemmas.accepts_entries,
@@ -489,7 +491,7 @@ def heartbeats_are_rejected(j: State, k: State, p: Server) -> Claim:
 
 @Lemma
 def rejections_lower_next_index(j: State, k: State, p: Server) -> Claim:
-    """After the rejection, the leader probes: at a lower index, if it did before."""
+    """After a stuck member's rejection, the leader probes. If it was already probing, it does so at a lower index."""
     h, x = next_beat(k), next_answer(k, p)
     is_lower = implies(step_lemmas.is_probing(leader(k), p), leader(x + 1).next_index(p) < leader(k).next_index(p))
     return Claim(
@@ -497,11 +499,11 @@ def rejections_lower_next_index(j: State, k: State, p: Server) -> Claim:
         all_of(x > k, step_lemmas.is_probing(leader(x + 1), p), is_lower),
         steps=[h, x],
         by=[
-            back_offs_stay,
+            backing_off_is_never_undone,
             heartbeats_are_rejected,
             leader_keeps_its_members,
-            no_news_are_sent,
-            stays_stuck,
+            stuck_members_get_no_new_entries,
+            stuck_members_stay_stuck,
             assumptions.times_are_positive,
             step_lemmas.rejections_back_off,
         ],
@@ -510,15 +512,15 @@ def rejections_lower_next_index(j: State, k: State, p: Server) -> Claim:
 
 @Lemma
 def probes_succeed(j: State, k: State, p: Server) -> Claim:
-    """But next_index cannot fall forever."""
+    """The leader cannot keep probing a stuck member, because next_index cannot fall forever."""
     return Claim(
         [is_rejecting(j, k, p)],
         negation(step_lemmas.is_probing(leader(k), p)),
         induction=leader(k).next_index(p),
         steps=[next_answer(k, p)],
         by=[
-            leader_leads,
-            members_settle,
+            leader_leads_forever,
+            configuration_stops_changing,
             rejections_lower_next_index,
             assumptions.times_are_positive,
             step_lemmas.leader_is_well_formed,

@@ -48,16 +48,16 @@ def members_hear_the_leader(k: State, p: Server) -> Claim:
         by=[
             assumptions.leaders_have_heartbeats,
             assumptions.messages_are_recent,
-            replication.beats_reach_members,
-            replication.leader_leads,
+            replication.heartbeats_reach_members,
+            replication.leader_leads_forever,
             replication.members_answer,
         ],
     )
 
 
 @Lemma
-def members_are_in_the_term(k: State, p: Server) -> Claim:
-    """It is in the leader's term."""
+def members_have_the_leaders_term(k: State, p: Server) -> Claim:
+    """Each live member is in the stable leader's term."""
     y, later = last_heartbeat(k, p), arrival_of(Append, next_beat(k), p)
     return Claim(
         [is_ready(k, intervals=1), is_peer(p)],
@@ -68,7 +68,7 @@ def members_are_in_the_term(k: State, p: Server) -> Claim:
             members_hear_the_leader,
             invariants.terms_grow,
             step_lemmas.advances_for_a_reason,
-            replication.beats_reach_members,
+            replication.heartbeats_reach_members,
             replication.members_answer,
         ],
     )
@@ -76,7 +76,7 @@ def members_are_in_the_term(k: State, p: Server) -> Claim:
 
 @Lemma
 def members_keep_following(k: Step) -> Claim:
-    """If it follows the leader, no step changes that: its timer does not expire, and it ignores candidates."""
+    """No step makes a member stop following the stable leader: its timer does not expire, and it ignores candidates."""
     p, now = actor(k), step(k)
     return Claim(
         [is_ready(k, intervals=1), is_peer(p), now.before.is_follower, now.before.follows(LEADER)],
@@ -84,7 +84,7 @@ def members_keep_following(k: Step) -> Claim:
         steps=[last_heartbeat(k, p), source(k)],
         servers=[p, now.sender],
         by=[
-            members_are_in_the_term,
+            members_have_the_leaders_term,
             members_hear_the_leader,
             assumptions.election_timeout_is_long,
             assumptions.leaders_are_heard,
@@ -92,21 +92,21 @@ def members_keep_following(k: Step) -> Claim:
             assumptions.no_crashes,
             assumptions.resets_delay_timeouts,
             assumptions.times_are_positive,
-            invariants.no_orders_arrive,
+            invariants.no_changes_or_transfers_arrive,
             invariants.one_leader_a_term,
             step_lemmas.advances_for_a_reason,
             step_lemmas.follows_its_leader,
             step_lemmas.only_leaders_replicate,
             step_lemmas.remembers_its_leader,
             step_lemmas.tells_its_term,
-            replication.leader_leads,
+            replication.leader_leads_forever,
         ],
     )
 
 
 @Lemma
-def members_follow_on(j: Step, k: State) -> Claim:
-    """So it follows the leader from one of its messages on."""
+def members_follow_after_a_message(j: Step, k: State) -> Claim:
+    """Once a member has received a message from the stable leader, it follows that leader forever."""
     state = server(k, actor(j))
     return Claim(
         [is_ready(j, intervals=1), replication.is_entries_arrival(j), j < k],
@@ -125,7 +125,12 @@ def members_follow(k: State, p: Server) -> Claim:
         [is_ready(k), is_peer(p)],
         all_of(server(k, p).is_follower, server(k, p).follows(LEADER), server(k, p).term == TERM),
         steps=[last_heartbeat(k, p)],
-        by=[members_are_in_the_term, members_follow_on, members_hear_the_leader, assumptions.times_are_positive],
+        by=[
+            members_have_the_leaders_term,
+            members_follow_after_a_message,
+            members_hear_the_leader,
+            assumptions.times_are_positive,
+        ],
     )
 
 
@@ -137,7 +142,12 @@ def all_know_the_leader(k: State, p: Server) -> Claim:
         all_of(leader(k).leads, server(k, p).follows(LEADER)),
         steps=[SETTLED],
         numbers=[0],
-        by=[members_follow, invariants.step_invariants_hold, replication.leader_leads, assumptions.times_are_positive],
+        by=[
+            members_follow,
+            invariants.step_invariants_hold,
+            replication.leader_leads_forever,
+            assumptions.times_are_positive,
+        ],
     )
 
 
@@ -174,10 +184,10 @@ def requests_reach_the_leader(k: Step) -> Claim:
             members_follow,
             assumptions.messages_arrive,
             assumptions.times_are_positive,
-            invariants.no_orders_arrive,
+            invariants.no_changes_or_transfers_arrive,
             step_lemmas.forwards_requests,
             step_lemmas.forwards_unchanged,
-            replication.leader_leads,
+            replication.leader_leads_forever,
         ],
     )
 
@@ -192,10 +202,10 @@ def commits_are_in_the_log(k: State, p: Server) -> Claim:
         [is_ready(k), is_connected(p)],
         server(k, p).commit_index <= leader(k).last_index,
         by=[
-            members_are_in_the_term,
+            members_have_the_leaders_term,
             assumptions.times_are_positive,
             invariants.leader_has_committed_entries,
-            replication.leader_leads,
+            replication.leader_leads_forever,
         ],
     )
 
@@ -212,7 +222,7 @@ def commits_are_applied(k: State, p: Server, index: Number) -> Claim:
             assumptions.no_crashes,
             invariants.commit_indexes_grow,
             step_lemmas.commit_index_grows,
-            replication.leader_leads,
+            replication.leader_leads_forever,
         ],
     )
 
@@ -264,13 +274,18 @@ def reads_stay_pending(j: State, k: State, p: Server, request_id: Number, read_r
         leader(k).is_pending(*read),
         induction=k,
         steps=[k - 1],
-        by=[assumptions.no_crashes, assumptions.times_are_positive, step_lemmas.keeps_reads, replication.leader_leads],
+        by=[
+            assumptions.no_crashes,
+            assumptions.times_are_positive,
+            step_lemmas.keeps_reads,
+            replication.leader_leads_forever,
+        ],
     )
 
 
 @Lemma
-def rounds_stay(j: State, k: State, p: Server) -> Claim:
-    """The leader's round, and the one that a member has answered, never decrease."""
+def read_rounds_never_decrease(j: State, k: State, p: Server) -> Claim:
+    """Neither the leader's read round nor the last round that a member has answered ever decreases."""
     then, now = leader(j), leader(k)
     return Claim(
         [j >= SETTLED, j <= k, is_peer(p)],
@@ -282,7 +297,7 @@ def rounds_stay(j: State, k: State, p: Server) -> Claim:
             assumptions.times_are_positive,
             step_lemmas.rounds_grow,
             replication.leader_keeps_its_members,
-            replication.leader_leads,
+            replication.leader_leads_forever,
         ],
     )
 
@@ -303,13 +318,13 @@ def rounds_are_answered(j: State, p: Server) -> Claim:
         steps=[h, y, replication.answer_to(y)],
         numbers=[time(j), time(h) + 2 * DELAY],
         by=[
-            rounds_stay,
+            read_rounds_never_decrease,
             assumptions.times_are_positive,
             invariants.time_passes,
             step_lemmas.entries_describe_the_log,
             step_lemmas.responses_answer_entries,
             step_lemmas.rounds_grow,
-            replication.beats_reach_members,
+            replication.heartbeats_reach_members,
             replication.leader_keeps_its_members,
             replication.members_answer,
         ],
@@ -318,7 +333,7 @@ def rounds_are_answered(j: State, p: Server) -> Claim:
 
 @Lemma
 def pending_reads_are_confirmed(j: State, p: Server, request_id: Number) -> Claim:
-    """So the leader confirms each pending read, also one from before a membership change."""
+    """The stable leader confirms each pending read, even a read from before a membership change."""
     read_round, later = leader(j).read_round, after_round(j)
     h = next_beat(later)
     voter = leader(h).voter_before(read_round)
@@ -330,25 +345,25 @@ def pending_reads_are_confirmed(j: State, p: Server, request_id: Number) -> Clai
         by=[
             reads_stay_pending(j, h + 1, p, request_id, read_round),
             rounds_are_answered(j, voter),
-            rounds_stay(later, h, voter),
+            read_rounds_never_decrease(later, h, voter),
             step_lemmas.confirms_reads,
-            replication.beats_reach_members(time(later), voter),
+            replication.heartbeats_reach_members(time(later), voter),
             replication.leader_has_a_live_quorum,
             replication.leader_keeps_its_members(h, voter),
-            replication.members_settle(h, voter),
+            replication.configuration_stops_changing(h, voter),
         ],
     )
 
 
 @Lemma
-def no_other_reads_are_pending(k: State) -> Claim:
-    """These are all its pending reads, so none stays forever."""
+def no_read_waits_for_the_future(k: State) -> Claim:
+    """No pending read waits for a future round or an index beyond the log, so no read stays pending forever."""
     return Claim(
         [k >= SETTLED],
         negation(leader(k).has_future_read),
         by=[
             invariants.step_invariants_hold(k, LEADER, 0),
-            replication.leader_leads(SETTLED, k),
+            replication.leader_leads_forever(SETTLED, k),
             assumptions.times_are_positive,
         ],
     )
@@ -356,7 +371,7 @@ def no_other_reads_are_pending(k: State) -> Claim:
 
 @Lemma
 def reads_are_confirmed(j: Step) -> Claim:
-    """It confirms each read that reaches it."""
+    """The stable leader confirms each read that reaches it."""
     _, origin, request_id = confirmation_of(j)
     return Claim(
         [j >= SETTLED, actor(j) == LEADER, gets(j, Read), step(j).latest_term == TERM],
@@ -445,7 +460,7 @@ def reads_are_answered(k: Step) -> Claim:
             confirmed_reads_wait(y, later, request_id, index),
             servers_learn_the_index(k),
             invariants.commit_indexes_grow(committed, later, p),
-            replication.leader_leads(SETTLED, SETTLED),
+            replication.leader_leads_forever(SETTLED, SETTLED),
             commits.members_commit(z + 1, p),
         ],
     )

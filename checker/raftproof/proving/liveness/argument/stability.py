@@ -14,7 +14,7 @@ from raftproof.proving.liveness.assumptions import (
     STABILIZATION,
     end_of_election,
     first_step_at,
-    is_late,
+    is_well_after_stabilization,
     lasting_lead,
     lucky_start,
     needs_luck,
@@ -33,7 +33,7 @@ def retirement(start: Start, k: Step) -> Term:
     is_done = all_of(
         negation(now.is_voter(now.id)), negation(now.has_pending_change), now.commit_index > cluster(start).last_commit
     )
-    return all_of(invariants.is_left_alone(start, k, actor(start)), is_done)
+    return all_of(invariants.hears_no_leader(start, k, actor(start)), is_done)
 
 
 @Lemma
@@ -49,12 +49,12 @@ def resignations_commit(start: Start) -> Claim:
 
 
 def has_no_lasting_leader(k: State) -> Term:
-    return all_of(is_late(k), negation(lasting_lead.exists()))
+    return all_of(is_well_after_stabilization(k), negation(lasting_lead.exists()))
 
 
 @Lemma
-def lucky_starts_are_elections(k: State) -> Claim:
-    """The candidate gets an undisturbed election."""
+def undisturbed_elections_recur(k: State) -> Claim:
+    """If no leader lasts, the candidate gets an undisturbed election again and again."""
     start = lucky_start(k)
     c = cluster(start).candidate
     return Claim(
@@ -77,8 +77,8 @@ def lucky_starts_are_elections(k: State) -> Claim:
 
 
 @Lemma
-def lucky_candidates_catch_up(k: State) -> Claim:
-    """At its end, no member has a newer term than the candidate."""
+def undisturbed_candidates_catch_up(k: State) -> Claim:
+    """By the end of an undisturbed election, the candidate has reached every live member's initial term."""
     start = lucky_start(k)
     return Claim(
         [has_no_lasting_leader(k)],
@@ -86,7 +86,7 @@ def lucky_candidates_catch_up(k: State) -> Claim:
         starts=[start],
         servers=[cluster(start).newest_voter(actor(start))],
         by=[
-            lucky_starts_are_elections,
+            undisturbed_elections_recur,
             learners.learners_are_not_newer,
             assumptions.times_are_positive,
             election.candidate_learns_terms,
@@ -98,7 +98,9 @@ def lucky_candidates_catch_up(k: State) -> Claim:
 
 @Lemma
 def second_elections_are_informed(start: Start) -> Claim:
-    """So at its second timeout, the candidate is informed, unless it has committed its removal."""
+    """At the candidate's second timeout, no live member has a newer term, unless the candidate has committed its own
+    removal.
+    """
     again, c = next_timeout(start), actor(start)
     then = step(start).before
     is_eligible = if_else(then.is_removed(c), then.last_change > cluster(start).last_commit, then.is_voter(c))
@@ -111,7 +113,7 @@ def second_elections_are_informed(start: Start) -> Claim:
             negation(member_beyond.exists(start)),
             is_timeout,
         ],
-        all_of(invariants.is_left_alone(start, again, c), any_of(is_informed(again), retirement.exists(start))),
+        all_of(invariants.hears_no_leader(start, again, c), any_of(is_informed(again), retirement.exists(start))),
         steps=[STABILIZATION, end_of_election(start)],
         starts=[again],
         by=[
@@ -119,8 +121,8 @@ def second_elections_are_informed(start: Start) -> Claim:
             assumptions.nobody_leads,
             assumptions.times_are_positive,
             election.candidate_hears_no_leader,
-            election.candidate_is_alone,
-            election.logs_stay_behind,
+            election.only_the_candidate_campaigns,
+            election.no_voter_overtakes_the_candidate,
             election.terms_come_from_the_candidate,
             invariants.members_stay,
             invariants.terms_grow,
@@ -130,8 +132,8 @@ def second_elections_are_informed(start: Start) -> Claim:
 
 
 @Lemma
-def lucky_candidates_retire(k: State) -> Claim:
-    """If no leader lasts, each lucky candidate commits a new entry, and is then no voter."""
+def undisturbed_candidates_commit_and_leave(k: State) -> Claim:
+    """If no leader lasts, each undisturbed candidate commits a new entry, and is then no longer a voter."""
     start = lucky_start(k)
     again, c = next_timeout(start), actor(start)
     return Claim(
@@ -148,10 +150,10 @@ def lucky_candidates_retire(k: State) -> Claim:
         servers=[election.newer_member(start)],
         numbers=[0],
         by=[
-            leadership.established_leaders_last,
-            leadership.informed_candidates_last,
-            lucky_candidates_catch_up,
-            lucky_starts_are_elections,
+            leadership.unopposed_winners_lead_or_resign,
+            leadership.informed_candidates_lead_or_resign,
+            undisturbed_candidates_catch_up,
+            undisturbed_elections_recur,
             resignations_commit,
             second_elections_are_informed,
             assumptions.candidates_are_lucky,
@@ -172,12 +174,12 @@ def committer(k: State, index: Number, p: Server) -> Term:
 
 @Witness
 def first_commit(index: Number, k: Step) -> Term:
-    return all_of(is_late(k), committer.exists(k, index))
+    return all_of(is_well_after_stabilization(k), committer.exists(k, index))
 
 
 @Lemma
 def commits_never_end(index: Number) -> Claim:
-    """So, if no leader lasts, each index is committed."""
+    """If no leader lasts, every index is eventually committed."""
     late = first_step_at(time(STABILIZATION) + 2 * DELAY)
     earlier = if_else(index <= 0, late, first_commit(index - 1))
     start = lucky_start(earlier)
@@ -191,8 +193,8 @@ def commits_never_end(index: Number) -> Claim:
         servers=[committer(earlier, index - 1), committer(retired, index)],
         numbers=[index - 1, time(STABILIZATION) + 2 * DELAY],
         by=[
-            lucky_candidates_retire,
-            lucky_starts_are_elections,
+            undisturbed_candidates_commit_and_leave,
+            undisturbed_elections_recur,
             assumptions.quorum_is_live,
             invariants.candidate_exists,
             invariants.commit_indexes_grow,
@@ -216,8 +218,8 @@ def a_leader_lasts() -> Claim:
         numbers=[LAST_CHANGE],
         by=[
             commits_never_end,
-            lucky_candidates_retire,
-            lucky_starts_are_elections,
+            undisturbed_candidates_commit_and_leave,
+            undisturbed_elections_recur,
             assumptions.no_later_changes,
             assumptions.quorum_is_live,
             assumptions.times_are_positive,

@@ -82,7 +82,7 @@ def next_step(j: State, p: Server, k: Step) -> Term:
 
 
 @Lemma
-def failed_servers_stay(j: State, k: State, p: Server) -> Claim:
+def failed_servers_keep_their_state(j: State, k: State, p: Server) -> Claim:
     """A server that takes no step keeps its state."""
     is_same = server(k, p).identity == server(j, p).identity
     return Claim([j >= 0, j <= k, negation(next_step.exists(j, p))], is_same, induction=k, steps=[k - 1], by=[])
@@ -97,5 +97,5 @@ def one_more_failure_stops_commits(i: State, j: Step, p: Server, k: Number) -> C
         [negation(first_change.exists()), is_too_many(k), i >= 0, i <= j, index >= 1],
         all_of(negation(is_live(failed)), was_acknowledged),
         servers=[failed],
-        by=[failed_servers_stay, failures_are_counted, invariants.fixed_members_need_a_majority],
+        by=[failed_servers_keep_their_state, failures_are_counted, invariants.fixed_members_need_a_majority],
     )

@@ -64,8 +64,8 @@ def is_fair_round(j: Start) -> Term:
 
 
 @Lemma
-def rounds_begin(j: Start, p: Server) -> Claim:
-    """Such a step asks every voter."""
+def candidates_ask_every_voter(j: Start, p: Server) -> Claim:
+    """A step that begins a round of votes or pre-votes asks every voter."""
     now = step(j)
     return Claim(
         [asks_for_votes(j)],
@@ -99,7 +99,7 @@ def candidates_wait(j: Start, k: State, p: Server) -> Claim:
         induction=k,
         steps=[k - 1, k - 2],
         by=[
-            rounds_begin,
+            candidates_ask_every_voter,
             assumptions.no_crashes,
             assumptions.times_are_positive,
             step_lemmas.counts_votes,
@@ -133,7 +133,7 @@ def votes_stay_free(j: Start, k: State, p: Server) -> Claim:
         induction=k,
         steps=[k - 1, k - 2],
         by=[
-            rounds_begin,
+            candidates_ask_every_voter,
             assumptions.no_crashes,
             assumptions.times_are_positive,
             step_lemmas.advances_for_a_reason,
@@ -151,7 +151,7 @@ def voters_grant(j: Start, p: Server) -> Claim:
         all_of(grant.exists(j, p), time(grant(j, p)) < time(j) + DELAY),
         steps=[asked, asked - 1],
         by=[
-            rounds_begin,
+            candidates_ask_every_voter,
             votes_stay_free,
             assumptions.messages_are_recent,
             assumptions.messages_arrive,
@@ -187,7 +187,7 @@ def votes_are_counted(j: Start, k: State, p: Server) -> Claim:
 
 
 @Lemma
-def rounds_end(j: Start) -> Claim:
+def fair_rounds_end(j: Start) -> Claim:
     """A fair round ends within two delays."""
     late = first_step_at(time(j) + 2 * DELAY)
     missing = server(late, actor(j)).missing_voter
@@ -199,7 +199,7 @@ def rounds_end(j: Start) -> Claim:
         numbers=[time(j) + 2 * DELAY],
         by=[
             candidates_wait,
-            rounds_begin,
+            candidates_ask_every_voter,
             voters_grant,
             votes_are_counted,
             assumptions.messages_are_recent,
@@ -211,8 +211,8 @@ def rounds_end(j: Start) -> Claim:
 
 
 @Lemma
-def rounds_succeed(j: Start) -> Claim:
-    """After a fair round of votes, the candidate leads. After one of pre-votes, it asks for votes."""
+def fair_rounds_succeed(j: Start) -> Claim:
+    """After a fair round of votes, the candidate leads. After a fair round of pre-votes, it asks for votes."""
     end = end_of_round(j)
     wins = if_else(
         step(j).after.is_candidate,
@@ -223,7 +223,7 @@ def rounds_succeed(j: Start) -> Claim:
         [is_fair_round(j)],
         all_of(end_of_round.exists(j), is_in_time(j, end), gets(end, core.VoteResponse), is_in_round(j, end), wins),
         steps=[end - 1],
-        by=[candidates_wait, rounds_end, assumptions.no_crashes, step_lemmas.counts_votes],
+        by=[candidates_wait, fair_rounds_end, assumptions.no_crashes, step_lemmas.counts_votes],
     )
 
 
@@ -253,7 +253,7 @@ def transfers_succeed(k: Step) -> Claim:
         starts=[j],
         servers=[target],
         by=[
-            rounds_succeed,
+            fair_rounds_succeed,
             assumptions.messages_are_recent,
             assumptions.messages_arrive,
             invariants.voters_are_not_removed,
@@ -266,6 +266,6 @@ def transfers_succeed(k: Step) -> Claim:
 
 @Lemma
 def only_targets_take_over(k: Step) -> Claim:
-    """So a transfer does not spoil itself: no other server gets its TimeoutNow."""
+    """Only the target of a leadership transfer receives TimeoutNow, so a transfer does not create its own rival."""
     is_target = all_of(gets(source(k), core.TransferLeadership), step(source(k)).input.target == actor(k))
     return Claim([gets(k, core.TimeoutNow)], is_target, by=[step_lemmas.transfers_on_request])

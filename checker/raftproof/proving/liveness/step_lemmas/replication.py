@@ -85,7 +85,7 @@ def awaits(leader: ServerView, peer: Id, prev_log_index: Number) -> Term:
     return all_of(prev_log_index > leader.match_index(peer), any_of(is_in_flight, is_probe))
 
 
-def sends_news(step: StepView, peer: Id) -> Term:
+def sends_new_entries(step: StepView, peer: Id) -> Term:
     """Return whether a leader sends new entries that the follower cannot reject."""
     message, match = step.sent(Append, peer), step.before.match_index(peer)
     return all_of(message.exists, message.prev_log_index <= match, message.end > match)
@@ -139,14 +139,14 @@ def heartbeats_send_entries(step: StepView, peer: Id) -> Term:
     is_probe = all_of(
         before.flow(peer) == PROBE_SENT, step.sent(Append, peer).prev_log_index <= before.match_index(peer)
     )
-    return implies(all_of(is_heartbeat_for(step, peer), is_behind), any_of(sends_news(step, peer), is_probe))
+    return implies(all_of(is_heartbeat_for(step, peer), is_behind), any_of(sends_new_entries(step, peer), is_probe))
 
 
 @step_lemma(core.AppendEntriesResponse, leads=True)
 def acknowledgements_end_probes(step: StepView, peer: Id) -> Term:
     """Any acknowledgement ends a probe."""
     has_risen = step.after.match_index(peer) > step.before.match_index(peer)
-    has_ended = any_of(has_risen, sends_news(step, peer), step.after.flow(peer) != PROBE_SENT)
+    has_ended = any_of(has_risen, sends_new_entries(step, peer), step.after.flow(peer) != PROBE_SENT)
     return implies(all_of(stays_with(step, peer), is_acknowledged(step, peer)), has_ended)
 
 
@@ -163,7 +163,7 @@ def rejections_back_off(step: StepView, peer: Id) -> Term:
     before, after, response = step.before, step.after, step.input
     backs_off = all_of(is_probing(after, peer), after.next_index(peer) <= response.index)
     counts = all_of(stays_with(step, peer), is_conflict_with(step, peer), awaits(before, peer, response.index))
-    return implies(counts, any_of(backs_off, sends_news(step, peer)))
+    return implies(counts, any_of(backs_off, sends_new_entries(step, peer)))
 
 
 @step_lemma(leads=True)
@@ -176,7 +176,7 @@ def keeps_backing_off(step: StepView, peer: Id) -> Term:
         implies(is_probing(before, peer), probes_on),
         implies(before.flow(peer) == REPLICATE, any_of(is_probing(after, peer), sends_on)),
     )
-    return implies(stays_with(step, peer), any_of(is_kept, is_acknowledged(step, peer), sends_news(step, peer)))
+    return implies(stays_with(step, peer), any_of(is_kept, is_acknowledged(step, peer), sends_new_entries(step, peer)))
 
 
 @step_lemma(leads=True)
@@ -186,7 +186,7 @@ def stays_aligned(step: StepView, peer: Id) -> Term:
     is_behind = all_of(is_aligned(before, peer), before.match_index(peer) < before.last_index)
     is_kept = all_of(is_aligned(after, peer), implies(after.flow(peer) == PROBE_SENT, before.flow(peer) == PROBE_SENT))
     has_risen = after.match_index(peer) > before.match_index(peer)
-    return implies(all_of(stays_with(step, peer), is_behind), any_of(is_kept, has_risen, sends_news(step, peer)))
+    return implies(all_of(stays_with(step, peer), is_behind), any_of(is_kept, has_risen, sends_new_entries(step, peer)))
 
 
 def has_committed_in_time(state: ServerView, index: Number) -> Term:

@@ -979,7 +979,7 @@ AppliedEntriesStay ==
 \* Invariants. These formulas hold initially, are preserved by every action, and imply the safety properties.
 
 \* Terms and indexes are non-negative, a candidate's term is positive, and no candidate is also a leader.
-ServerNumbers ==
+ServerStatesAreWellFormed ==
     \A n \in Server :
        /\ 0 <= current_term[n]
        /\ (candidate[n] => 1 <= current_term[n])
@@ -988,7 +988,7 @@ ServerNumbers ==
        /\ ~(candidate[n] /\ leader[n])
 
 \* Leaders are elected only in positive terms. A term without a leader has an empty recorded log.
-TermNumbers ==
+TermRecordsAreWellFormed ==
     \A t \in Term : 0 <= leader_last[t] /\ (elected[t] => 1 <= t) /\ (~elected[t] => leader_last[t] = 0)
 
 \* A server remembers its vote in its current term, and has not voted in later terms.
@@ -1007,11 +1007,11 @@ CountedVotesWereGiven ==
        (candidate[n] \/ leader[n]) /\ votes_granted[n][v] => <<v, current_term[n], n>> \in vote
 
 \* Every member of a leader's election quorum voted for that leader.
-VotersVoted ==
+QuorumVotedForTheWinner ==
     \A t \in Term, v \in Server : elected[t] /\ v \in voters[t] => <<v, t, leader_of[t]>> \in vote
 
 \* The winner of an election is never again a candidate in that term.
-WinnersMoveOn ==
+WinnersStopCampaigning ==
     \A t \in Term :
           elected[t]
        => t <= current_term[leader_of[t]] /\ (t = current_term[leader_of[t]] => ~candidate[leader_of[t]])
@@ -1057,10 +1057,11 @@ LeadersLogsArePrefixesOfLeadersLogs ==
        1 <= j /\ j <= i /\ i <= leader_last[t] => leader_log[t][j] = leader_log[leader_log[t][i].term][j]
 
 \* A current leader's recorded log is as long as its actual log.
-LeadersLogEndsThere == \A n \in Server : leader[n] => leader_last[current_term[n]] = last_index[n]
+RecordedLogHasTheLeadersLength ==
+    \A n \in Server : leader[n] => leader_last[current_term[n]] = last_index[n]
 
 \* A current leader's recorded log has the same entries as its actual log.
-LeadersLogIsThat ==
+RecordedLogHasTheLeadersEntries ==
     \A n \in Server, i \in Index :
        leader[n] /\ 1 <= i /\ i <= last_index[n] => leader_log[current_term[n]][i] = log[n][i]
 
@@ -1082,7 +1083,7 @@ MessagesCarryTheLeadersEntries ==
        => append_entry[m][i] = leader_log[append_term[m]][i]
 
 \* A server acknowledges only entries that the leader has, and only in terms that the server has reached.
-AcknowledgedIsThere ==
+AcknowledgedEntriesExist ==
     \A n \in Server, t \in Term :
        1 <= acknowledged[n][t] => t <= current_term[n] /\ elected[t] /\ acknowledged[n][t] <= leader_last[t]
 
@@ -1188,7 +1189,7 @@ EntriesKnowTheLastChange ==
           /\ (leader_log[t][i].changed_at = 0 => leader_log[t][i].configuration = FirstConfiguration)
 
 \* The configuration stays the same between membership changes.
-ConfigurationsLast ==
+ConfigurationsStayBetweenChanges ==
     \A t \in Term, i, j \in Index :
           1 <= j /\ j <= i /\ i <= leader_last[t] /\ leader_log[t][i].changed_at <= j
        => /\ leader_log[t][j].changed_at = leader_log[t][i].changed_at
@@ -1198,19 +1199,19 @@ ConfigurationsLast ==
 AppliedIsCommitted == \A n \in Server : 0 <= applied[n] /\ applied[n] <= commit_index[n]
 
 \* In a candidate's or leader's log, at most one membership change does not count yet.
-OneChangeAhead ==
+AtMostOneChangeIsPending ==
     \A n \in Server, j \in Index :
        (candidate[n] \/ leader[n]) /\ 1 <= j /\ j < last_change(n) => log[n][j].changed_at <= counted(n)
 
 \* If a leader advanced its commit index itself, its commit_point equals that index.
-OwnCommits ==
+LeadersRecordTheirCommitPoint ==
     \A n \in Server :
           leader[n] /\ 1 <= commit_index[n] /\ commit_term[n] = current_term[n]
        => commit_point[n] = commit_index[n]
 
 \* A new configuration is one step from its leader's settled configuration. If changes count once appended, that
 \* leader had already committed an entry from its term.
-OneStep ==
+ConfigurationsChangeByOneStep ==
     \A t \in Term, i \in Index :
           is_own_change(t, i)
        => /\ 0 <= change_settled[t][i]
@@ -1219,7 +1220,7 @@ OneStep ==
           /\ (WhenAppended => committed[t][change_settled[t][i]])
 
 \* When a leader appended a membership change, all earlier changes in its log were settled.
-NoChangeBetween ==
+EarlierChangesWereSettled ==
     \A t \in Term, i, j \in Index :
        is_own_change(t, i) /\ 1 <= j /\ j < i => leader_log[t][j].changed_at <= change_settled[t][i]
 
@@ -1251,7 +1252,7 @@ VotersAreAQuorum ==
                 /\ leader_log[election_commit_term[t]][election_counted[t]] = leader_log[t][election_counted[t]]
 
 \* When a leader was elected, at most one membership change in its log did not count yet.
-OneChangeAheadAtTheElection ==
+AtMostOneChangeWasPendingAtAnElection ==
     \A t \in Term, j \in Index :
           elected[t] /\ 1 <= j /\ j < change_before(t, election_last[t])
        => leader_log[t][j].changed_at <= election_counted[t]
@@ -1276,7 +1277,7 @@ CommittersAreAQuorum ==
                 /\ leader_log[earlier_commit_term[t][i]][commit_counted[t][i]] = leader_log[t][commit_counted[t][i]]
 
 \* When a leader committed an entry, at most one membership change in its log did not count yet.
-OneChangeAheadAtTheCommit ==
+AtMostOneChangeWasPendingAtACommit ==
     \A t \in Term, i, j \in Index :
           committed[t][i] /\ 1 <= j /\ j < change_before(t, commit_last[t][i])
        => leader_log[t][j].changed_at <= commit_counted[t][i]
@@ -1293,7 +1294,7 @@ ReportedCommitsAreCommitted ==
 
 \* If a leader was elected before a read started, so were the leaders that created its last entry and committed
 \* its applied entries.
-ElectedThen ==
+ReadsRecordEarlierElections ==
     \A x \in Read, u \in Term :
           elected_then[x][u]
        => /\ elected[u]
@@ -1301,7 +1302,7 @@ ElectedThen ==
           /\ (~WhenAppended /\ 1 <= election_counted[u] => elected_then[x][election_commit_term[u]])
 
 \* An entry committed before a read started is still committed, by a leader that was elected before the read.
-CommittedThen ==
+ReadsRecordEarlierCommits ==
     \A x \in Read, t \in Term, i \in Index : committed_then[x][t][i] => committed[t][i] /\ elected_then[x][t]
 
 \* Only a read that has started has a read index.
@@ -1359,24 +1360,24 @@ Safety ==
 
 \* The inductive invariant.
 Inv ==
-    /\ ServerNumbers
-    /\ TermNumbers
+    /\ ServerStatesAreWellFormed
+    /\ TermRecordsAreWellFormed
     /\ VotesAreRemembered
     /\ OneVotePerTerm
     /\ CountedVotesWereGiven
-    /\ VotersVoted
-    /\ WinnersMoveOn
+    /\ QuorumVotedForTheWinner
+    /\ WinnersStopCampaigning
     /\ LeadersWereElected
     /\ RequestsShowTheLog
     /\ EntriesComeFromLeaders
     /\ LogsArePrefixesOfLeadersLogs
     /\ LeadersEntriesComeFromLeaders
     /\ LeadersLogsArePrefixesOfLeadersLogs
-    /\ LeadersLogEndsThere
-    /\ LeadersLogIsThat
+    /\ RecordedLogHasTheLeadersLength
+    /\ RecordedLogHasTheLeadersEntries
     /\ MessagesComeFromLeaders
     /\ MessagesCarryTheLeadersEntries
-    /\ AcknowledgedIsThere
+    /\ AcknowledgedEntriesExist
     /\ LeaderAcknowledgesItself
     /\ AcknowledgementsAreKept
     /\ LeadersSendNoAcknowledgement
@@ -1392,21 +1393,21 @@ Inv ==
     /\ CandidatesEntriesAreOlder
     /\ LeadersStartWhereTheyWereElected
     /\ EntriesKnowTheLastChange
-    /\ ConfigurationsLast
+    /\ ConfigurationsStayBetweenChanges
     /\ AppliedIsCommitted
-    /\ OneChangeAhead
-    /\ OwnCommits
-    /\ OneStep
-    /\ NoChangeBetween
+    /\ AtMostOneChangeIsPending
+    /\ LeadersRecordTheirCommitPoint
+    /\ ConfigurationsChangeByOneStep
+    /\ EarlierChangesWereSettled
     /\ ChangesComeBeforeLaterCommits
     /\ SettledIsCommitted
     /\ VotersAreAQuorum
-    /\ OneChangeAheadAtTheElection
+    /\ AtMostOneChangeWasPendingAtAnElection
     /\ CommittersAreAQuorum
-    /\ OneChangeAheadAtTheCommit
+    /\ AtMostOneChangeWasPendingAtACommit
     /\ ReportedCommitsAreCommitted
-    /\ ElectedThen
-    /\ CommittedThen
+    /\ ReadsRecordEarlierElections
+    /\ ReadsRecordEarlierCommits
     /\ IndexedReadsHaveStarted
     /\ ConfirmedReadsHaveStarted
     /\ AcknowledgedReadsHaveStarted
