@@ -1,6 +1,6 @@
 """The formal specification of Raft, against which the implementation is model-checked and proved.
 
-Start with `raft`, which defines the actions and safety properties in the formula language of `logic`. `invariant` and
+Read `raft` first. It defines the actions and safety properties in the formula language of `logic`. `invariant` and
 `proof` contain the safety proof, and `universe` defines small clusters on which the specification can be executed.
 `properties` is the catalogue of named properties. `quorum` (quorum sizes) and `keyvalue` (the key-value store's
 semantics) are plain Python.

@@ -42,7 +42,7 @@ class VoterSets(NamedTuple):
 def smallest_quorums(servers: int, configurations: Sequence[VoterSets]) -> tuple[frozenset[int], ...]:
     """Return the minimal quorums of all the configurations: the quorums from which no server can be dropped."""
     subsets = [frozenset(chosen) for size in range(1, servers + 1) for chosen in combinations(range(servers), size)]
-    return tuple(subset for subset in subsets if any(each.is_minimal_quorum(subset) for each in configurations))
+    return tuple(subset for subset in subsets if any(members.is_minimal_quorum(subset) for members in configurations))
 
 
 class Entry(NamedTuple):

@@ -1,9 +1,14 @@
-"""Proofs: quorums and deployments, the safety of Raft for every cluster size, and the safety and liveness of the core.
+"""Proves that quorums overlap, that Raft is safe, and that the core is safe and live, for every cluster size.
 
-`quorum` proves that quorums intersect. `safety` assumes this, and proves the specification `raftspec` by induction.
-`code` proves that the Python code refines that specification; `interpreter` executes the code on Z3 terms for that
-proof. `liveness` proves that a cluster of this code with a live quorum answers all requests. `export` prints the
-specification as Markdown or TLA+. `smtlib` exports the queries of all proofs for another solver.
+Read `plan` first. It chooses the `stages` of a proof, which use these packages:
+
+- `quorum` proves that quorums intersect, and checks deployments.
+- `safety` assumes that intersection, and proves the specification `raftspec` by induction.
+- `code` proves that the Python code refines the specification. `interpreter` executes the code on Z3 terms for it.
+- `liveness` proves that a cluster of this code with a live quorum answers all requests.
+
+`report` describes the results. `export` prints the specification as Markdown or TLA+, and `smtlib` exports the queries
+of all proofs for another solver.
 
 Each exported name is imported on first use, so that a question about quorums does not load the provers of the code.
 """

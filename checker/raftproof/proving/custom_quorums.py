@@ -8,7 +8,7 @@ from raftimpl.core.types import ServerState
 from raftproof.common.errors import UsageError, unknown_name
 
 QuorumTest = Callable[[frozenset[int], frozenset[int]], bool]
-"""Gets some of the voters, and all of them; returns whether those are a quorum."""
+"""Takes a subset of the voters and the set of all voters, and returns whether the subset is a quorum."""
 
 
 @cache
@@ -49,7 +49,7 @@ def require_rules(*rules: object, servers: int) -> None:
 
 
 def with_quorums(variant: type[Raft], election_rule: str | None, commit_rule: str | None, servers: int) -> type[Raft]:
-    """Return a variant whose elections and commits follow these rules; a missing one is a majority."""
+    """Return a variant whose elections and commits use these quorum rules. A rule of None means a majority."""
     elects = quorum_test(election_rule, servers)
     commits = quorum_test(commit_rule, servers)
 

@@ -25,17 +25,17 @@ COMMIT_RULES = ("index_held_by_quorum", "leader_commit_index", "is_read_confirme
 def least_commit_size(
     election_size: Callable[[Any], Any], voters: Any, fixed_voters: bool, greater: Callable[[Any, Any], Any] = max
 ) -> Any:
-    """Return how many voters share a server with each election quorum. The numbers may be symbolic.
+    """Return the fewest voters that are sure to overlap every election quorum. The numbers may be symbolic.
 
     Unless the voters are fixed, this includes the election quorums with one voter more or less.
 
     >>> least_commit_size(majority, 4, fixed_voters=True), least_commit_size(majority, 4, fixed_voters=False)
     (2, 3)
     """
-    left_out = [voters - election_size(voters)]
+    outside = [voters - election_size(voters)]
     if not fixed_voters:
-        left_out += [voters + 1 - election_size(voters + 1), voters - election_size(voters - 1)]
-    return reduce(greater, left_out) + 1
+        outside += [voters + 1 - election_size(voters + 1), voters - election_size(voters - 1)]
+    return reduce(greater, outside) + 1
 
 
 class FlexibleQuorums(NamedTuple):
@@ -73,19 +73,21 @@ def has_enough(servers: Collection[Any], members: Any, size: Callable[[int], int
 
 
 def overrides(variant: type[Raft], rules: Iterable[str]) -> list[str]:
-    """Return those of some rules that a variant changes."""
+    """Return the names in `rules` whose methods `variant` overrides."""
     return [rule for rule in rules if getattr(variant, rule) is not getattr(Raft, rule)]
 
 
 def flexible_quorums(variant: type[Raft], options: Mapping[str, Any] | None = None) -> FlexibleQuorums | None:
-    """Return the quorums of rules with some options of their own; None if they must be judged by majorities."""
+    """Return the quorums of rules with the given custom options; None if they must be judged by majorities."""
     if not overrides(variant, COMMIT_RULES):
         return None
     with suppress(Exception):  # the check or the proof reports it, if a real state raises it, too
         clusters = trial_clusters(variant, options or {})
-        if any(each.commits_without_majority() for each in clusters):
+        if any(cluster.commits_without_majority() for cluster in clusters):
             found = quorums_in(clusters)
-            return found if any(found.commit_size(each.size) < majority(each.size) for each in clusters) else None
+            return (
+                found if any(found.commit_size(cluster.size) < majority(cluster.size) for cluster in clusters) else None
+            )
     return None
 
 
@@ -101,12 +103,12 @@ def trial_rules(variant: type[Raft], servers: int, options: Mapping[str, Any]) -
 
 
 def quorums_in(clusters: list["TrialCluster"]) -> FlexibleQuorums:
-    sizes = tuple(each.election_size() for each in clusters)
-    return FlexibleQuorums(sizes, fixed_voters=not any(each.changes_voters() for each in clusters))
+    sizes = tuple(cluster.election_size() for cluster in clusters)
+    return FlexibleQuorums(sizes, fixed_voters=not any(cluster.changes_voters() for cluster in clusters))
 
 
 class TrialCluster:
-    """Asks the rules of s0, the first leader of `size` voters."""
+    """Finds out which quorums some rules use, by calling them for s0 as the first leader of `size` voters."""
 
     def __init__(self, rules: Raft, size: int) -> None:
         self.size = size

@@ -410,7 +410,7 @@ Lemma = Proposition | Derivation
 
 @dataclass(frozen=True)
 class Specification:
-    """A transition system, together with its properties and the ingredients of their proof.
+    """A transition system, together with its properties and the invariants and lemmas that prove them.
 
     Attributes:
         functions: The state variables and constants.

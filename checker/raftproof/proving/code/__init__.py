@@ -1,5 +1,7 @@
 """The proof that the Python code of the core refines the specification, for every size. See docs/design/proof.md.
 
+Read `conditions` first.
+
 - `lemmas`: facts about reachable states of the specification, proved from its invariant.
 - `spec_state`: a state of the specification, and the meaning of its constants.
 - `relation`: when a server's state and a message agree with such a state.
@@ -12,5 +14,5 @@
 - `argument`: extends the proof from single steps to all executions.
 - `replay`: small examples, executed on CPython. `theorems` runs everything.
 
-The *driver* is the server around the core, which supplies the inputs and executes the outputs.
+The driver is the server around the core, which supplies the inputs and executes the outputs.
 """

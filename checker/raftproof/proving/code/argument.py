@@ -61,8 +61,8 @@ OTHER = z3.Int("other")
 
 
 def assume_safety(spec: SpecState, *wanted: properties.RaftProperty) -> None:
-    names = [each.name for each in wanted]
-    path.assume(*(spec.value(each.formula) for each in RAFT.safety if each.name in names))
+    names = [safety_property.name for safety_property in wanted]
+    path.assume(*(spec.value(proposition.formula) for proposition in RAFT.safety if proposition.name in names))
 
 
 # The lemmas
@@ -78,8 +78,8 @@ def lemma_parts() -> Iterator[ProofPart]:
 def history_changes_no_behaviour() -> None:
     path.require("the extended specification is well formed", not faults(lemmas.EXTENDED))
     for old, new in zip(RAFT.actions, lemmas.EXTENDED.actions, strict=True):
-        added = [each.function for each in new.update[len(old.update) :]]
-        is_history = all(each.kind is FunctionKind.GHOST and each not in RAFT.functions for each in added)
+        added = [assignment.function for assignment in new.update[len(old.update) :]]
+        is_history = all(function.kind is FunctionKind.GHOST and function not in RAFT.functions for function in added)
         is_same = new.guard is old.guard and new.update[: len(old.update)] == old.update
         path.require(f"{new.name} only has more history", is_same and is_history)
 
@@ -124,14 +124,16 @@ def assume_sizes_add_up(sets: list[Set]) -> None:
     sizes = {}
     for inside in product((True, False), repeat=len(sets)):
         if any(inside):
-            region = set_of(lambda x: all_of(*(each.has(x) == is_in for each, is_in in zip(sets, inside, strict=True))))  # noqa: B023
+            region = set_of(
+                lambda x: all_of(*(members.has(x) == is_in for members, is_in in zip(sets, inside, strict=True)))  # noqa: B023
+            )
             sizes[inside] = path.unknown("size")
             one = path.unknown("member")
             another = path.unknown("member")
             path.assume(sizes[inside] >= 0, implies(sizes[inside] >= 1, region.has(one)))
             path.assume(implies(sizes[inside] >= 2, all_of(region.has(another), one != another)))
-    for position, each in enumerate(sets):
-        path.assume(cardinality(each) == sum(size for inside, size in sizes.items() if inside[position]))
+    for position, members in enumerate(sets):
+        path.assume(cardinality(members) == sum(size for inside, size in sizes.items() if inside[position]))
 
 
 # Other servers and old messages
@@ -140,7 +142,7 @@ def assume_sizes_add_up(sets: list[Set]) -> None:
 def any_action(spec: SpecState, name: str, n: Term) -> tuple[Term, SpecState]:
     """Return the guard of the action `name`, taken by server `n` with arbitrary parameters, and the state after it."""
     action = lemmas.EXTENDED.action(name)
-    bindings = {each.name: any_value(each) for each in action.parameters[1:]}
+    bindings = {parameter.name: any_value(parameter) for parameter in action.parameters[1:]}
     actor = SpecState(spec.functions, n)
     guard = all_of(*(actor.value(formula, **bindings) for formula in action.guard.values()))
     return guard, SpecState(actor.after(action, bindings).functions, spec.n)
@@ -287,7 +289,7 @@ def induction_premises() -> tuple[dict[str, Term], Term]:
         "its actions keep the rest": keeps(SERVER, before, after),
     }
     goal = is_refined(
-        after, lambda n: z3.If(n == SERVER, result, servers(n)), lambda each: any_of(is_sent(each), is_output(each))
+        after, lambda n: z3.If(n == SERVER, result, servers(n)), lambda sent: any_of(is_sent(sent), is_output(sent))
     )
     return premises, goal
 
@@ -329,4 +331,4 @@ def same_committed_entries(leading: tuple[bool, ...]) -> None:
 
 def safety_parts() -> Iterator[ProofPart]:
     yield one_leader_a_term
-    yield from (partial(same_committed_entries, each) for each in product((False, True), repeat=2))
+    yield from (partial(same_committed_entries, leading) for leading in product((False, True), repeat=2))

@@ -94,7 +94,7 @@ def any_raft(variant: type[Raft]) -> tuple[RecordValue, dict[str, CustomOption]]
     path.assume(servers >= 1, servers <= MAX_SERVERS, OPTIONS["max_append_entries"] >= 1)
     first = configuration(FIRST)
     path.assume(for_all(lambda p: first.voters.has(p) == all_of(p >= 0, p < servers)))
-    path.assume(*(for_all(lambda p: negation(each.has(p))) for each in (first.learners, first.removed)))  # noqa: B023
+    path.assume(*(for_all(lambda p: negation(members.has(p))) for members in (first.learners, first.removed)))  # noqa: B023
     path.assume(equal(first.outgoing, None))
     if QUORUMS.get().fixed_voters:  # the solver cannot derive this size from the members
         path.assume(CARDINALITY(first.voters.name) == servers)

@@ -9,7 +9,7 @@ From a state that is related to a specification state, and for any input:
 - the state machine gets exactly the newly committed entries, in order;
 - it keeps its `contract` with the driver: requests, timers, elections and limits.
 
-The rules are *refuted* if a step raises or fails a goal of the kind "property". If only other goals fail, they deviate.
+The rules are refuted if a step raises or fails a goal of the kind "property". If only other goals fail, they deviate.
 """
 
 import ast
@@ -65,7 +65,7 @@ from raftproof.proving.interpreter.terms import Term, all_of, any_of, as_z3, if_
 from raftproof.proving.interpreter.values import ASCENDING, ItemRange, Items, RecordValue, Union, Value, cases, kind
 from raftspec import raft
 
-QUESTIONS = ("configuration", "peers", "is_quorum")
+MEMBERSHIP_QUERIES = ("configuration", "peers", "is_quorum")
 """The methods of `Raft` that a server calls besides `start`, `step` and `may_write_last`."""
 
 
@@ -118,10 +118,10 @@ def interpreter_for(variant: type[Raft], summaries: Mapping[object, Summary] | N
     def makes_a_log(function: FunctionType) -> bool:
         """Return whether a rule or a function that it names, also indirectly, returns a log."""
         named = [function]
-        for each in named:  # grows meanwhile
-            found = [getattr(variant, name, each.__globals__.get(name)) for name in each.__code__.co_names]
+        for caller in named:  # grows meanwhile
+            found = [getattr(variant, name, caller.__globals__.get(name)) for name in caller.__code__.co_names]
             named += [other for other in found if isinstance(other, FunctionType) and other not in named]
-        return any(each.__annotations__.get("return") is core.Log for each in named)
+        return any(reached.__annotations__.get("return") is core.Log for reached in named)
 
     return Interpreter(forks, {**SUMMARIES, **(summaries or {})})
 
@@ -139,8 +139,8 @@ def any_batch_size(result: Value, entries: Value, *_: Value) -> Value:
     size = length(entries)
     if not (is_number(result) and path.proves(any_of(result == size, all_of(result >= 1, result <= size)))):
         return result
-    left_out = natural("left_out")
-    return for_examples(if_else(left_out < size, size - left_out, size), result)
+    omitted = natural("left_out")
+    return for_examples(if_else(omitted < size, size - omitted, size), result)
 
 
 def is_number(value: Value) -> bool:
@@ -219,7 +219,7 @@ def require_natural_numbers(seen: SymbolicStep) -> None:
     for name, is_sent, value in seen.custom_fields.sent_numbers:
         is_natural, has_64_bits = (implies(is_sent, limit) for limit in number_limits(value))
         if seen.variant.step is not Raft.step:
-            subject = f"an own `step`, if a sent {name} may be negative or have more than 63 bits"
+            subject = f"a custom `step`, if a sent {name} may be negative or have more than 63 bits"
             path.require(subject, all_of(is_natural, has_64_bits), "support")
         path.require(f"a sent {name} is not negative", any_of(is_natural, *map(has_negative_number, given)))
 
@@ -286,8 +286,8 @@ def writing_last(seen: SymbolicStep, leads: bool) -> None:
     require_fields("the disk lacks only these entries: ", disk, durable(without_new_entries).fields)
 
 
-def questions(seen: SymbolicStep, leads: bool) -> None:
-    """Require that each method in QUESTIONS returns its declared type and never raises an exception.
+def membership_queries(seen: SymbolicStep, leads: bool) -> None:
+    """Require that each method in MEMBERSHIP_QUERIES returns its declared type and never raises an exception.
 
     Side effects need no check, because the interpreter supports only code that has none.
     """
@@ -295,7 +295,7 @@ def questions(seen: SymbolicStep, leads: bool) -> None:
     rules = seen.any_rules()
     state = seen.custom_fields.added(any_state(SpecState(), leads))
     servers = as_set(arbitrary(frozenset[int], "servers"), set)
-    for name in QUESTIONS:
+    for name in MEMBERSHIP_QUERIES:
         arguments = (state, servers) if name == "is_quorum" else (state,)
         answer = interpreter.call(interpreter.attribute(rules, name), *arguments)
         with_type(f"the result of {name}", answer, get_type_hints(getattr(Raft, name))["return"])
@@ -306,7 +306,9 @@ def first_start(seen: SymbolicStep) -> None:
     interpreter = interpreter_for(seen.variant)
     rules = seen.any_rules()
     path.assume(is_id(SERVER), *configurations_are_valid())
-    initial = {each.name: constant(each.initially) for each in EXTENDED.state if each.initially is not None}
+    initial = {
+        function.name: constant(function.initially) for function in EXTENDED.state if function.initially is not None
+    }
     for disk in ((), (lifted(core.EMPTY_DISK),)):
         result = interpreter.call(interpreter.attribute(rules, "start"), SERVER, *disk)
         state = seen.checked("the first state", result, core.ServerState)

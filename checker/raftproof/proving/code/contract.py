@@ -83,7 +83,7 @@ def require_limits(call: SymbolicCall) -> None:
     greatest = (MAX_INT64, call.after.current_term, last_index(call.after.log) + 1)
     for output in each_item(sent(call.outputs, core.AppendEntriesResponse)):
         for name in ("index", "conflict_index", "conflict_term"):
-            path.require(f"{name} has 64 bits", any_of(*(output.message.fields[name] <= each for each in greatest)))
+            path.require(f"{name} has 64 bits", any_of(*(output.message.fields[name] <= limit for limit in greatest)))
     for output in each_item(sent(call.outputs, core.AppendEntries)):
         is_within_limit = length(output.message.entries) <= OPTIONS["max_append_entries"]
         path.require("a message has at most max_append_entries entries", is_within_limit)

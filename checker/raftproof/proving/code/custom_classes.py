@@ -30,7 +30,7 @@ CustomClasses = Mapping[core.Role | type, tuple[type, ...]]
 
 def core_class(cls: type) -> type:
     """Return the core's state or message class that `cls` extends, or `cls` itself if it extends none of them."""
-    return next((each for each in EXTENSIBLE if issubclass(cls, each)), cls)
+    return next((base for base in EXTENSIBLE if issubclass(cls, base)), cls)
 
 
 def custom_classes(variant: type[Raft]) -> CustomClasses:
@@ -54,22 +54,24 @@ def custom_classes(variant: type[Raft]) -> CustomClasses:
 def trial_options(variant: type[Raft]) -> list[dict[str, Any]]:
     """Return constructor arguments to try: the defaults, and each bool option flipped, all with and without PreVote."""
     constructors = [vars(cls).get("__init__") for cls in variant.__mro__]
-    signatures = [signature(each) for each in constructors if isinstance(each, FunctionType)]
-    parameters = [parameter for each in signatures for parameter in each.parameters.values()]
-    switches = [each for each in parameters if isinstance(each.default, bool) and each.name != "pre_vote"]
-    switched = [{each.name: not each.default} for each in switches]
+    signatures = [signature(constructor) for constructor in constructors if isinstance(constructor, FunctionType)]
+    parameters = [parameter for declared in signatures for parameter in declared.parameters.values()]
+    switches = [
+        parameter for parameter in parameters if isinstance(parameter.default, bool) and parameter.name != "pre_vote"
+    ]
+    switched = [{switch.name: not switch.default} for switch in switches]
     return [{"pre_vote": pre_vote} | own for own, pre_vote in product(({}, *switched), (False, True))]
 
 
 def named_classes(variant: type[Raft]) -> set[type]:
     """Return the classes that the code of `variant` refers to, directly or through other functions and modules."""
     reached: list[Any] = list(variant.__mro__)
-    for each in reached:  # grows meanwhile
-        for value in named_by(each):
+    for owner in reached:  # grows meanwhile
+        for value in named_by(owner):
             inner = value.fget if isinstance(value, property) else getattr(value, "__func__", value)
             if isinstance(inner, type | FunctionType) and inner not in reached:
                 reached.append(inner)
-    return {each for each in reached if isinstance(each, type)}
+    return {owner for owner in reached if isinstance(owner, type)}
 
 
 def named_by(owner: type | FunctionType) -> list[Any]:
@@ -80,7 +82,7 @@ def named_by(owner: type | FunctionType) -> list[Any]:
         codes += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
     names = {name for code in codes for name in code.co_names}
     values = [owner.__globals__.get(name) for name in names]
-    return values + [vars(each).get(name) for each in values if isinstance(each, ModuleType) for name in names]
+    return values + [vars(value).get(name) for value in values if isinstance(value, ModuleType) for name in names]
 
 
 def random_run(rules: Raft) -> Iterator[core.ServerState | core.Message]:

@@ -67,7 +67,7 @@ class CustomFields:
             return record.but(message=self.added(record.message))
         possible = self._possible(record) or {record.cls: True}
         *others, last = possible
-        cls = next((each for each in others if path.fork(path.unknown("has_class", BOOL))), last)
+        cls = next((other for other in others if path.fork(path.unknown("has_class", BOOL))), last)
         path.assume(possible[cls])
         self.choices += [cls] if others else []
         fields = dict(record.fields)
@@ -109,14 +109,14 @@ class CustomFields:
 
     def _unusual_records(self, value: Value) -> Iterator[tuple[Term, RecordValue]]:
         """Yield each record in a value whose class must be checked, with the condition that the record exists."""
-        for condition, each in cases(value):
-            if isinstance(each, RecordValue) and each.cls is not dict:
-                possible = self._possible(each) or {each.cls: True}
-                if not is_of_core(each.cls) or possible.get(each.cls) is not True:
-                    yield condition, each
-                for field in core_fields(each).values():
+        for condition, alternative in cases(value):
+            if isinstance(alternative, RecordValue) and alternative.cls is not dict:
+                possible = self._possible(alternative) or {alternative.cls: True}
+                if not is_of_core(alternative.cls) or possible.get(alternative.cls) is not True:
+                    yield condition, alternative
+                for field in core_fields(alternative).values():
                     yield from ((all_of(condition, inner), found) for inner, found in self._unusual_records(field))
-            for part in each.parts if isinstance(each, Items) else ():
+            for part in alternative.parts if isinstance(alternative, Items) else ():
                 if any(self._unusual_records(part.item)):
                     x = None if part.is_single else path.unknown("position")
                     has, item = (part.keep, part.item) if part.is_single else (part.has(x), part.at(x))
@@ -163,7 +163,9 @@ def number_limits(field: Value, greatest: int = MAX_INT64) -> tuple[Term, Term]:
 def has_negative_number(value: Value) -> Term:
     match value:
         case Union():
-            return any_of(*(all_of(condition, has_negative_number(each)) for condition, each in value.cases))
+            return any_of(
+                *(all_of(condition, has_negative_number(alternative)) for condition, alternative in value.cases)
+            )
         case RecordValue():
             return any_of(*map(has_negative_number, value.fields.values()))
         case Items():

@@ -57,7 +57,7 @@ class Construction(Interpreter):
         for goal in list(path.goals):
             # No server runs with a value that its constructor refuses.
             if self._is_refusal(goal) and self.options and path.depends_on([goal.formula], path.names_since(first)):
-                path.goals = [each for each in path.goals if each is not goal]
+                path.goals = [other for other in path.goals if other is not goal]
                 path.assume(goal.formula)
         return rules  # type: ignore[no-any-return]
 
@@ -73,11 +73,18 @@ class Construction(Interpreter):
         node = definition_of(function)
         path.place = SourceLine(function.__code__.co_filename, node.lineno, function.__code__.co_qualname)
         require_only_forwarded(node, self._standard)
-        for each in inside(node, ast.Raise, ast.Assert):
-            is_assert = isinstance(each, ast.Assert)
-            error = "AssertionError" if is_assert else ast.unparse(getattr(each.exc, "func", each.exc or each))
-            self._refusals.add((path.place._replace(line=each.lineno), error))
-        unknowns = {each.name: self._any_value(function, each) for each in self._unset(function, arguments, keywords)}
+        for statement in inside(node, ast.Raise, ast.Assert):
+            is_assert = isinstance(statement, ast.Assert)
+            error = (
+                "AssertionError"
+                if is_assert
+                else ast.unparse(getattr(statement.exc, "func", statement.exc or statement))
+            )
+            self._refusals.add((path.place._replace(line=statement.lineno), error))
+        unknowns = {
+            parameter.name: self._any_value(function, parameter)
+            for parameter in self._unset(function, arguments, keywords)
+        }
         self._gets_callers_arguments = bool(node.args.vararg or node.args.kwarg)
         try:
             return super().initialize(instance, classes, arguments, keywords | unknowns)
@@ -93,7 +100,7 @@ class Construction(Interpreter):
         known = {*given, *(self._standard if function is Raft.__init__ else ())}
         starred = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
         parameters = signature(function).parameters.values()
-        return [each for each in parameters if each.name not in known and each.kind not in starred]
+        return [parameter for parameter in parameters if parameter.name not in known and parameter.kind not in starred]
 
     def _any_value(self, function: FunctionType, parameter: Parameter) -> Value:
         name = parameter.name
@@ -138,14 +145,16 @@ def require_only_forwarded(constructor: ast.FunctionDef, standard: Collection[st
 
     Such an option has no declared type, so the proof cannot create an arbitrary value for it.
     """
-    starred = {each.arg for each in (constructor.args.vararg, constructor.args.kwarg) if each}
+    starred = {parameter.arg for parameter in (constructor.args.vararg, constructor.args.kwarg) if parameter}
     harmless: list[ast.AST] = []
     for node in ast.walk(constructor):
         match node:
             case ast.Call(ast.Attribute(ast.Call(ast.Name("super")), "__init__"), arguments, keywords):
-                harmless += [each.value for each in arguments[-1:] if isinstance(each, ast.Starred)]
+                harmless += [argument.value for argument in arguments[-1:] if isinstance(argument, ast.Starred)]
                 # `kwargs | {...}` only forwards, because the caller's arguments cannot override the right operand.
-                harmless += [getattr(each.value, "left", each.value) for each in keywords if each.arg is None]
+                harmless += [
+                    getattr(keyword.value, "left", keyword.value) for keyword in keywords if keyword.arg is None
+                ]
             case ast.Subscript(owner, ast.Constant(key)) | ast.Call(
                 ast.Attribute(owner, "get"), [ast.Constant(key), *_]
             ):

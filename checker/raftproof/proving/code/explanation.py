@@ -170,7 +170,9 @@ def new_entry(spec: SpecState, made: RecordValue) -> Term:
     g = NEW_CONFIGURATION
     for _, members in cases(made.configuration):
         if members is not None:
-            has_members = all_of(*(SETS_OF[name](g) == name_of(as_set(each)) for name, each in members.fields.items()))
+            has_members = all_of(
+                *(SETS_OF[name](g) == name_of(as_set(servers)) for name, servers in members.fields.items())
+            )
             path.assume(implies(is_valid(members), all_of(has_members, IS_JOINT(g) == truth(members.outgoing))))
     is_change = truth(made.configuration)
     path.assume(

@@ -298,7 +298,7 @@ def in_term(formula: Expression) -> Expression:
 def lemma_obligations() -> Iterator[Obligation]:
     """Yield the obligations of the new invariants and of the lemmas."""
     for obligation in obligations(EXTENDED):
-        if any(obligation.proposition is each for each in (*INVARIANTS, NO_ROUND_YET)):
+        if any(obligation.proposition is added for added in (*INVARIANTS, NO_ROUND_YET)):
             yield obligation
     of_sent = OF_MESSAGE | OF_ENTRIES | OF_SNAPSHOT
     for name, formula in (OF_SERVER | OF_TERMS | of_sent | FOR_EXAMPLES).items():

@@ -52,7 +52,7 @@ def quorums_of(variant: type[Raft]) -> Quorums:
 
 def refuses_all_changes(variant: type[Raft]) -> bool:
     rule = definition_of(class_member(variant.__mro__, "configuration_after"))
-    return all(ast.unparse(each) in ("return", "return None") for each in inside(rule, ast.Return))
+    return all(ast.unparse(statement) in ("return", "return None") for statement in inside(rule, ast.Return))
 
 
 def table_of(quorums: FlexibleQuorums) -> Term:

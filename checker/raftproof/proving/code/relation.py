@@ -1,8 +1,8 @@
 """The refinement relation, which defines when a server state or a message agrees with a specification state.
 
-The relation is assumed before a step and proved after it. It has two parts. Some fields are *determined*: they are
-functions of the specification's state. For the other fields, the relation defines named conditions, which include the
-invariant of the fields that the specification does not have, such as `next_index`.
+The relation is assumed before a step and proved after it. It has two parts. Some fields
+(`determined_fields`) are functions of the specification's state. For the other fields, the relation defines named
+conditions, which include the invariant of the fields that the specification does not have, such as `next_index`.
 """
 
 from collections.abc import Iterator
@@ -161,7 +161,7 @@ def leader_conditions(spec: SpecState, state: RecordValue) -> Conditions:
 
     yield "its last entry is of its term", all_of(spec.last >= 1, spec.term_of(spec.log(n, spec.last)) == spec.term)
     others = (state.next_index, state.flow, state.acked_round)
-    yield "its tuples have one length", all_of(*(length(each) == count for each in others))
+    yield "its tuples have one length", all_of(*(length(per_server) == count for per_server in others))
     yield "its tuples have a place for each id", all_of(n < count, GREATEST_ID(spec.members) < count)
     yield "match_index", for_all(has_match_index)
     yield "its own match_index is its last index", by_server(state.match_index, n) == spec.last

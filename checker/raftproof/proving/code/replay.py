@@ -17,7 +17,7 @@ from raftimpl.core.raft import Raft, persisted
 from raftproof.common.verdict import Verdict
 from raftproof.proving.code import lemmas
 from raftproof.proving.code.assumptions import OPTIONS, RECEIVED, SENDER, made_with
-from raftproof.proving.code.conditions import QUESTIONS, SymbolicStep
+from raftproof.proving.code.conditions import MEMBERSHIP_QUERIES, SymbolicStep
 from raftproof.proving.code.custom_classes import core_class
 from raftproof.proving.code.custom_fields import core_part
 from raftproof.proving.code.explanation import NEW_CONFIGURATION
@@ -135,11 +135,11 @@ def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
             replay = example and replayed(seen, example)
             found = example and replay and confirmed(seen, goal, example, replay)
             if found and not is_excluded(seen, goal, found.replay):
-                return found._replace(rests_on=own_causes(seen, breakable, goal, found.replay))
+                return found._replace(rests_on=custom_causes(seen, breakable, goal, found.replay))
     return None
 
 
-def own_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: StepReplay) -> tuple[str, ...]:
+def custom_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: StepReplay) -> tuple[str, ...]:
     """Return the names of the custom fields on which the violated goal depends.
 
     If there are none, name the state and message classes that this path chose and that may have caused the violation.
@@ -173,7 +173,7 @@ def confirmed(seen: SymbolicStep, goal: Goal, example: PathExample, replay: Step
 def is_excluded(seen: SymbolicStep, goal: Goal, replay: StepReplay) -> bool:
     """Return whether an example is spurious, which is the case if `goal` can be proved for the example's values.
 
-    Such an example contradicts one of the facts that the search for examples left out.
+    Such an example contradicts one of the facts that the search for examples omitted.
     """
     pairs = [
         (seen.before, replay.before),
@@ -213,19 +213,21 @@ def search_for(seen: SymbolicStep, size: Size) -> ExampleSearch:
     domains = {
         "Int": [*range(max(size.ids + 1, size.entries + 2)), *(size.indexes if size.is_far else ())],
         "Configuration": [FIRST, NEW_CONFIGURATION, *map(spec.configuration_of, entries)],
-        "Read": [READ_OF(*each) for each in read_ids],
+        "Read": [READ_OF(*read_id) for read_id in read_ids],
     }
     ids = [SERVER, SENDER, *(read.origin for read in reads)]
-    ids += [each for value in (seen.before.voted_for, seen.before.leader_id) for _, each in cases(value)]
+    ids += [server for value in (seen.before.voted_for, seen.before.leader_id) for _, server in cases(value)]
     ids += [change.server for _, change in cases(request.fields.get("change")) if kind(change) is core.Change]
     terms = [spec.term, *([request.term] if "term" in request.fields else [])]
     own = [
-        each for value in (*options_of(seen).values(), *seen.custom_fields.values.values()) for _, each in cases(value)
+        alternative
+        for value in (*options_of(seen).values(), *seen.custom_fields.values.values())
+        for _, alternative in cases(value)
     ]
     limits = [
-        *(length(each) <= size.ids for each in own if isinstance(each, Items)),
-        *(spec.value(lemmas.in_term(each), t=term) for each in lemmas.OF_ROUNDS.values() for term in terms),
-        *(all_of(each >= 0, each < size.ids) for each in ids if each is not None),
+        *(length(value) <= size.ids for value in own if isinstance(value, Items)),
+        *(spec.value(lemmas.in_term(formula), t=term) for formula in lemmas.OF_ROUNDS.values() for term in terms),
+        *(all_of(server >= 0, server < size.ids) for server in ids if server is not None),
         OPTIONS["servers"] + OPTIONS["spares"] == size.ids,
         OPTIONS["spares"] >= 0,
         seen.before.role is not core.Role.LEADER or length(seen.before.match_index) == size.ids,
@@ -247,7 +249,7 @@ def search_for(seen: SymbolicStep, size: Size) -> ExampleSearch:
 def entries_of(size: Size) -> list[Term]:
     """Return the entries that the server and the message can have."""
     spec = SpecState()
-    return [each for i in size.indexes for each in (spec.log(SERVER, i), spec.append_entry(RECEIVED, i))]
+    return [entry for i in size.indexes for entry in (spec.log(SERVER, i), spec.append_entry(RECEIVED, i))]
 
 
 def content_of(given: RecordValue | None) -> RecordValue:
@@ -283,7 +285,7 @@ def preferences(seen: SymbolicStep, size: Size) -> list[Term]:
         plain += [negation(truth(members.outgoing)), IS_NO_OP(e), spec.changed_at(e) == 0]
         plain += [all_of(*(negation(all_of(a.has(p), b.has(p))) for a, b in overlap for p in range(size.ids)))]
     defaults = [OPTIONS["max_append_entries"] == 64, OPTIONS["max_append_bytes"] == 1 << 20, OPTIONS["spares"] == 0]
-    defaults += [condition for each in seen.custom_options.values() for condition in small_numbers(each.value)]
+    defaults += [condition for option in seen.custom_options.values() for condition in small_numbers(option.value)]
     return [*plausible, *small_numbers(seen.before), *small_numbers(seen.given), *defaults, *plain]
 
 
@@ -329,7 +331,7 @@ def called(rules: Raft, state: core.ServerState, given: core.Input | core.Durabl
 
 def tracer(variant: type[Raft], calls: list[RuleCall]) -> Callable[..., Any]:
     """Return a trace function that records the calls of rules, in the order in which they return."""
-    rules = {each.__code__ for cls in variant.__mro__ for each in vars(cls).values() if hasattr(each, "__code__")}
+    rules = {member.__code__ for cls in variant.__mro__ for member in vars(cls).values() if hasattr(member, "__code__")}
     lines = count()
 
     def on_call(frame: FrameType, _event: str, _argument: Any) -> Any:
@@ -378,7 +380,7 @@ def blamed_place(replay: StepReplay) -> SourceLine:
     """
     own = tuple(f"{cls.__name__}." for cls in Raft.__mro__)
     changed = [call for call in replay.calls if not call.place.function.startswith(own)]
-    for name in () if changed else QUESTIONS:  # a step lemma may concern a method that only the driver calls
+    for name in () if changed else MEMBERSHIP_QUERIES:  # a step lemma may concern a method that only the driver calls
         code = getattr(getattr(replay.rules, name, None), "__code__", None)
         if code and not code.co_qualname.startswith(own):
             return SourceLine(code.co_filename, code.co_firstlineno, code.co_qualname)

@@ -109,11 +109,13 @@ def as_set(servers: Value) -> Set:
     """Return a field of a configuration as a set, treating None as the empty set."""
     if isinstance(servers, Set):
         return servers
-    return set_of(lambda x: any_of(*(all_of(when, each.has(x)) for when, each in cases(servers) if each is not None)))
+    return set_of(
+        lambda x: any_of(*(all_of(when, members.has(x)) for when, members in cases(servers) if members is not None))
+    )
 
 
 def ids(members: RecordValue) -> Set:
-    return set_of(lambda x: any_of(*(as_set(each).has(x) for each in members.fields.values())))
+    return set_of(lambda x: any_of(*(as_set(servers).has(x) for servers in members.fields.values())))
 
 
 def is_id(number: Term) -> Term:
@@ -294,7 +296,9 @@ class SpecState:
 
     def after_outputs(self) -> "SpecState":
         """Return an over-approximation of the states that any number of OUTPUT_ACTIONS can reach from this state."""
-        return SpecState({**self.functions, **{each.name: self._grown(each) for each in CHANGED_BY_OUTPUTS}}, self.n)
+        return SpecState(
+            {**self.functions, **{function.name: self._grown(function) for function in CHANGED_BY_OUTPUTS}}, self.n
+        )
 
     def _grown(self, function: Function) -> Callable[..., Term]:
         old = self.functions[function.name]

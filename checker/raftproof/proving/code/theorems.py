@@ -62,8 +62,8 @@ def writing_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
     return (partial(conditions.writing_last, seen, leads) for leads in (False, True))
 
 
-def question_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
-    return (partial(conditions.questions, seen, leads) for leads in (False, True))
+def membership_query_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+    return (partial(conditions.membership_queries, seen, leads) for leads in (False, True))
 
 
 COSTS: dict[type, int] = {
@@ -101,7 +101,7 @@ THEOREMS = {
         CodeTheorem(
             "Membership queries are pure",
             "The methods that report members and quorums never raise an exception or change the state.",
-            question_parts,
+            membership_query_parts,
         ),
         *map(about_input, in_order_of_cost(INPUTS)),
         CodeTheorem(

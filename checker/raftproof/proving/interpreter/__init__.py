@@ -8,6 +8,6 @@ raises `UnsupportedError`. docs/reference/supported-python.md lists the supporte
 - `values`: records, unions, sets and sequences. `sequences` and `operators`: Python's operations on them.
 - `conversion`: symbolic values for real values and for types.
 - `built_ins`: built-in functions. `loops`: variables in loops of any length.
-- `expressions`, `statements` and `calls`: the syntax. Start with `calls.Interpreter`.
+- `expressions`, `statements` and `calls`: the syntax. Read `calls.Interpreter` first.
 - `examples` finds real values on a path. No proof depends on that module.
 """

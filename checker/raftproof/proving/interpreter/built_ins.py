@@ -98,24 +98,24 @@ def type_of(value: Value, /) -> Value:
 def is_instance(value: Value, classes: Value, /) -> Term:
     if isinstance(classes, Items) and classes.cls is tuple and classes.is_explicit:
         return any_of(*(is_instance(value, part.item) for part in classes.parts))
-    if any(
-        type(each) not in METACLASSES for each in (classes.__args__ if isinstance(classes, UnionType) else [classes])
-    ):
+    if any(type(cls) not in METACLASSES for cls in (classes.__args__ if isinstance(classes, UnionType) else [classes])):
         raise UnsupportedError(f"isinstance with {kind_name(classes)}")
-    return any_of(*(all_of(condition, issubclass(type_of(each), classes)) for condition, each in cases(value)))
+    return any_of(
+        *(all_of(condition, issubclass(type_of(alternative), classes)) for condition, alternative in cases(value))
+    )
 
 
 def replaced(base: type, record: Value, /, **changes: Value) -> Value:
-    def changed(each: Value) -> Value:
-        path.raises_unless(is_instance(each, base) and changes.keys() <= each.fields.keys(), "TypeError")
-        return each.but(**changes)
+    def changed(alternative: Value) -> Value:
+        path.raises_unless(is_instance(alternative, base) and changes.keys() <= alternative.fields.keys(), "TypeError")
+        return alternative.but(**changes)
 
     return split(record, changed)
 
 
 def as_dict(record: Value, /) -> Value:
     path.raises_unless(is_instance(record, msgspec.Struct), "TypeError")
-    return split(record, lambda each: RecordValue(dict, each.fields))
+    return split(record, lambda alternative: RecordValue(dict, alternative.fields))
 
 
 def as_key(value: Value) -> Value:
@@ -125,8 +125,8 @@ def as_key(value: Value) -> Value:
 
 
 def looked_up(table: RecordValue, key: Value, otherwise: Callable[[], Value]) -> Value:
-    def value_at(each: Value) -> Value:
-        return table.fields[each] if as_key(each) in table.fields else otherwise()
+    def value_at(alternative: Value) -> Value:
+        return table.fields[alternative] if as_key(alternative) in table.fields else otherwise()
 
     return split(key, value_at)
 
@@ -257,14 +257,14 @@ def enumerated(items: Value, /, start: Value = 0) -> Items:
 def zipped(items: Value, /, *more: Value, strict: Value = False) -> Items:
     one = by_position(items)
     others = list(map(by_position, more))
-    path.raises_unless(implies(truth(strict), all_of(*(count(one) == count(each) for each in others))), "ValueError")
-    if any(is_same(each.low, each.high) for each in (one, *others)):
+    path.raises_unless(implies(truth(strict), all_of(*(count(one) == count(other) for other in others))), "ValueError")
+    if any(is_same(part.low, part.high) for part in (one, *others)):
         return iterator([])
-    high = reduce(lesser, (simplified(one.low + count(each)) for each in others), one.high)
-    shifts = {each: distance(one.low, each.low) for each in others}
+    high = reduce(lesser, (simplified(one.low + count(other)) for other in others), one.high)
+    shifts = {other: distance(one.low, other.low) for other in others}
 
     def row(x: Term) -> Items:
-        return explicit([one.at(x), *(each.at(x + shifts[each]) for each in others)])
+        return explicit([one.at(x), *(other.at(x + shifts[other]) for other in others)])
 
     return iterator([ranged(one.low, high, row)])
 
@@ -331,8 +331,10 @@ def extreme_items(reverse: bool, size: Value, items: Value, /) -> Items:
 def some_items(items: Value, start: Value, stop: Value = MISSING, /) -> Items:
     if stop is MISSING:
         return some_items(items, None, start)
-    bounds = [None if each is None else number(each) for each in (start, stop)]
-    path.raises_unless(all_of(*(all_of(each >= 0, each < 2**63) for each in bounds if each is not None)), "ValueError")
+    bounds = [None if bound is None else number(bound) for bound in (start, stop)]
+    path.raises_unless(
+        all_of(*(all_of(bound >= 0, bound < 2**63) for bound in bounds if bound is not None)), "ValueError"
+    )
     return iterator(sliced(Items(parts_of(items)), *bounds).parts)
 
 

@@ -68,7 +68,7 @@ class Interpreter:
         """Return a call's result. Call within `path.explore`, which handles UnsupportedError and NoValueError."""
         match function:
             case Union():
-                return split(function, lambda each: self.call(each, *arguments, **keywords))
+                return split(function, lambda callee: self.call(callee, *arguments, **keywords))
             case BoundMethod():
                 return self.call(function.function, function.owner, *arguments, **keywords)
             case BuiltInMethod():
@@ -84,7 +84,9 @@ class Interpreter:
                 result = self._run(frame, variables)
                 if function not in self._summaries:
                     return result
-                return self._summaries[function](result, *(variables[each.arg] for each in frame.node.args.args))
+                return self._summaries[function](
+                    result, *(variables[parameter.arg] for parameter in frame.node.args.args)
+                )
             case _ if function is getattr or function is attrgetter or function is partial:
                 return self._call_reflective(function, arguments, keywords)
             case type():
@@ -162,7 +164,7 @@ class Interpreter:
     def attribute(self, owner: Value, name: str) -> Value:
         """Return `owner.name`."""
         if isinstance(owner, Union):
-            return split(owner, lambda each: self.attribute(each, name))
+            return split(owner, lambda alternative: self.attribute(alternative, name))
         if name.startswith("__"):
             raise UnsupportedError(f"the attribute {name}")
         if isinstance(owner, ModuleType):
@@ -219,7 +221,9 @@ class Constructor(Frame):
         statements = definition_of(self.function).body
         if inside(self.node, ast.Yield, ast.YieldFrom, ast.Lambda, ast.GeneratorExp, ast.For, ast.While):
             raise UnsupportedError("a constructor with a loop, a lambda or a generator")
-        if len(inside(self.node, ast.FunctionDef)) > 1 or any(each.value for each in inside(self.node, ast.Return)):
+        if len(inside(self.node, ast.FunctionDef)) > 1 or any(
+            statement.value for statement in inside(self.node, ast.Return)
+        ):
             raise UnsupportedError("a constructor with a nested function, or one that returns a value")
         if not self.function.__code__.co_argcount or binds(statements, self.own_name):
             raise UnsupportedError("a constructor that assigns its first parameter, or has none")
@@ -233,7 +237,7 @@ class Constructor(Frame):
                     new = self.caller.initialize(instance, variables[SUPER].classes, *self.arguments(call, variables))
                     return {**variables, self.own_name: new}
             case ast.Assign([ast.Attribute(ast.Name(self.own_name), name)], value):
-                is_of_class = any(name in vars(each) for each in instance.cls.__mro__)
+                is_of_class = any(name in vars(base) for base in instance.cls.__mro__)
                 if is_of_class or name.startswith("__") or not instance.cls.__dictoffset__:
                     raise UnsupportedError(f"a patched method or a replaced attribute of the class ({name})")
                 return {**variables, self.own_name: instance.but(**{name: eager(self.value(value, variables))})}
@@ -249,7 +253,7 @@ class Constructor(Frame):
 
 
 def is_of_enum(cls: type, name: str) -> bool:
-    return next(each for each in cls.__mro__ if name in vars(each)) is enum.Enum
+    return next(base for base in cls.__mro__ if name in vars(base)) is enum.Enum
 
 
 def call_model(model: Callable[..., Value], arguments: Any, keywords: dict[str, Value]) -> Value:
@@ -265,7 +269,7 @@ def first_variables(function: FunctionType, arguments: tuple[Value, ...], keywor
     node = definition_of(function)
     names = function.__code__.co_varnames[: function.__code__.co_argcount]
     real = dict(zip(names[::-1], (function.__defaults__ or ())[::-1], strict=False))
-    keyword_only = [each.arg for each in node.args.kwonlyargs]
+    keyword_only = [parameter.arg for parameter in node.args.kwonlyargs]
     real |= {name: value for name, value in (function.__kwdefaults__ or {}).items() if name in keyword_only}
     variables = bound_arguments(node.args, {name: lifted(value) for name, value in real.items()}, arguments, keywords)
     if function.__closure__ and names and not binds(node.body, names[0]):
@@ -280,7 +284,9 @@ def first_variables(function: FunctionType, arguments: tuple[Value, ...], keywor
 def bound_arguments(
     parameters: ast.arguments, defaults: dict[str, Value], arguments: tuple[Value, ...], keywords: dict[str, Value]
 ) -> Variables:
-    if any(each.arg in keywords for each in parameters.posonlyargs):  # `inspect` may bind it to that parameter
+    if any(
+        parameter.arg in keywords for parameter in parameters.posonlyargs
+    ):  # `inspect` may bind it to that parameter
         raise UnsupportedError("a keyword with the name of a positional-only parameter")
     signature = signature_of(parameters)
     try:
@@ -305,7 +311,7 @@ def signature_of(parameters: ast.arguments) -> inspect.Signature:
         inspect.Parameter.VAR_KEYWORD: [parameters.kwarg],
     }
     return inspect.Signature(
-        [inspect.Parameter(each.arg, kind) for kind, group in groups.items() for each in group if each]
+        [inspect.Parameter(parameter.arg, kind) for kind, group in groups.items() for parameter in group if parameter]
     )
 
 

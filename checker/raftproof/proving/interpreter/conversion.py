@@ -90,7 +90,7 @@ def lifted(value: Any) -> Value:
 def is_dispatch_table(table: dict[Any, Any]) -> bool:
     """Return whether a dict maps classes to functions or names. The proof assumes that such a dict never changes."""
     has_classes = all(type(key) in METACLASSES for key in table)
-    return bool(table) and has_classes and all(type(each) in (FunctionType, str) for each in table.values())
+    return bool(table) and has_classes and all(type(handler) in (FunctionType, str) for handler in table.values())
 
 
 def natural(stem: str) -> Term:
@@ -117,7 +117,7 @@ def arbitrary(hint: Any, stem: str) -> Value:
     if origin is tuple and get_args(hint)[1:] == (...,):
         return Items([ranged(0, natural(f"{stem}_length"), lambda _: arbitrary(get_args(hint)[0], stem))])
     if origin is UnionType or isinstance(hint, enum.EnumType):
-        options = [arbitrary(each, stem) for each in get_args(hint)] if origin else list(map(lifted, hint))
+        options = [arbitrary(option, stem) for option in get_args(hint)] if origin else list(map(lifted, hint))
         return reduce(lambda a, b: merged(path.unknown(f"{stem}_case", BOOL), a, b), options)
     names = None if origin or not isinstance(hint, type) else field_names(hint)
     if names is None:
@@ -139,9 +139,9 @@ def has_type(value: Value, hint: Any) -> Term:
     """Return whether a value is one that `arbitrary(hint)` stands for."""
     origin = get_origin(hint)
     if isinstance(value, Union):
-        return all_of(*(implies(condition, has_type(each, hint)) for condition, each in value.cases))
+        return all_of(*(implies(condition, has_type(alternative, hint)) for condition, alternative in value.cases))
     if origin is UnionType:
-        return any_of(*(has_type(value, each) for each in get_args(hint)))
+        return any_of(*(has_type(value, option) for option in get_args(hint)))
     if value is None or isinstance(value, enum.Enum):
         return type(value) is hint
     if kind(value) is not (origin or hint):
@@ -157,11 +157,15 @@ def narrowed(value: Value, hint: Any) -> Value:
     """Return `value` without the union cases that do not fit `hint`. The caller must have proved `has_type` first."""
     options = classes_in(hint)
     if isinstance(value, Union):
-        kept = [Case(condition, narrowed(each, hint)) for condition, each in value.cases if class_of(each) in options]
+        kept = [
+            Case(condition, narrowed(alternative, hint))
+            for condition, alternative in value.cases
+            if class_of(alternative) in options
+        ]
         return Union(kept) if len(kept) > 1 else kept[0].value if kept else value
     if isinstance(value, RecordValue) and value.cls in options:
         return RecordValue(
-            value.cls, {name: narrowed(each, field_types(value.cls)[name]) for name, each in value.fields.items()}
+            value.cls, {name: narrowed(field, field_types(value.cls)[name]) for name, field in value.fields.items()}
         )
     if isinstance(value, Items) and tuple in options:
         wanted = get_args(options[tuple])[0]
@@ -178,4 +182,6 @@ def class_of(value: Value) -> Any:
 
 def classes_in(hint: Any) -> dict[type, Any]:
     """Return the alternatives of a union type, keyed by their classes. Any other type is its only alternative."""
-    return {get_origin(each) or each: each for each in (get_args(hint) if get_origin(hint) is UnionType else [hint])}
+    return {
+        get_origin(option) or option: option for option in (get_args(hint) if get_origin(hint) is UnionType else [hint])
+    }

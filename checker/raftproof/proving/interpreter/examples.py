@@ -57,10 +57,14 @@ class ExampleSearch:
         self.members = members
         self._rlimit = effort * RLIMIT
         name = z3.Var(0, FINITE_SET)
-        self._has = any_of(*(all_of(z3.Var(1, INT) == each, IS_MEMBER(name, each)) for each in members))
-        self._size = sum(if_else(IS_MEMBER(name, each), 1, 0) for each in members)
+        self._has = any_of(*(all_of(z3.Var(1, INT) == member, IS_MEMBER(name, member)) for member in members))
+        self._size = sum(if_else(IS_MEMBER(name, member), 1, 0) for member in members)
         self._domains = {name: list(map(as_z3, values)) for name, values in domains.items()}
-        axioms = [axiom for each in path.definitions.values() for axiom in (*each.axioms, *each.example_axioms)]
+        axioms = [
+            axiom
+            for definition in path.definitions.values()
+            for axiom in (*definition.axioms, *definition.example_axioms)
+        ]
         facts = [instance for fact in (*path.facts, *axioms, *limits) for instance in self._instances(as_z3(fact))]
         self._solver = path.solver(rlimit=self._rlimit, mbqi=True)
         assert_all(self._solver, [self.finite(all_of(*facts)), self._extensionality()])
@@ -97,7 +101,7 @@ class ExampleSearch:
         """Return the axiom that two sets with the same members are equal."""
         name = z3.Const("name", FINITE_SET)
         with_members = z3.Function("with_members", *[BOOL] * len(self.members), FINITE_SET)
-        return z3.ForAll([name], with_members(*(IS_MEMBER(name, each) for each in self.members)) == name)
+        return z3.ForAll([name], with_members(*(IS_MEMBER(name, member) for member in self.members)) == name)
 
     def _expanded(self, formula: Any) -> Any:
         """Replace each quantifier in a goal by its instances for the values in the domains.
@@ -113,7 +117,7 @@ class ExampleSearch:
 
     def _instances(self, fact: Any) -> Iterator[Term]:
         if z3.is_and(fact) and any(map(z3.is_quantifier, fact.children())):
-            yield from (instance for each in fact.children() for instance in self._instances(each))
+            yield from (instance for conjunct in fact.children() for instance in self._instances(conjunct))
             return
         if not (z3.is_quantifier(fact) and fact.is_forall()):
             yield fact
@@ -138,14 +142,16 @@ class PathExample:
                 result = self._model.eval(self._search.finite(value), model_completion=True)
                 return z3.is_true(result) if z3.is_bool(result) else result.as_long()
             case Union():
-                return self.real(next((each for condition, each in value.cases if self.real(condition)), None))
+                return self.real(
+                    next((alternative for condition, alternative in value.cases if self.real(condition)), None)
+                )
             case RecordValue():
                 return value.cls(**{name: self.real(field) for name, field in value.fields.items()})
             case Bytes():
                 size = len(at_most(MAX_BYTES, range(self.real(value.size))))
                 return (self.real(value.content) % 256**size).to_bytes(size)
             case Set():
-                return value.cls(each for each in self._search.members if self.real(value.has(each)))
+                return value.cls(member for member in self._search.members if self.real(value.has(member)))
             case Items():
                 items = [item for part in value.parts for item in self._items(part)]
                 if value.sorted_order:

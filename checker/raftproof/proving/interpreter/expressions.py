@@ -93,7 +93,7 @@ def eager(value: Value) -> Value:
 def captured_names(node: ast.AST) -> frozenset[str]:
     """Return the names that occur in the lambdas, nested functions and generator expressions within a node."""
     lazy = inside(node, ast.Lambda, ast.FunctionDef, ast.GeneratorExp)
-    return frozenset(name.id for each in lazy for name in inside(each, ast.Name))
+    return frozenset(name.id for scope in lazy for name in inside(scope, ast.Name))
 
 
 class ExpressionEvaluator:
@@ -173,9 +173,11 @@ class ExpressionEvaluator:
         The interpreter discards any `:=` assignments after the expression. A name that is assigned in this way must
         therefore not be bound anywhere else in the function.
         """
-        for each in inside(test, ast.NamedExpr):
-            if bindings(definition_of(self.function)).count(each.target.id) > 1:
-                raise UnsupportedError(f"`:=` within an expression, to a name with another value ({each.target.id})")
+        for assignment in inside(test, ast.NamedExpr):
+            if bindings(definition_of(self.function)).count(assignment.target.id) > 1:
+                raise UnsupportedError(
+                    f"`:=` within an expression, to a name with another value ({assignment.target.id})"
+                )
         return self.condition(test, variables)
 
     def test(self, node: ast.expr, variables: Variables) -> Term:
@@ -218,7 +220,9 @@ class ExpressionEvaluator:
             case ast.IfExp():
                 return self._conditional(node, variables)
             case ast.Subscript(owner, index):
-                return split(self.value(owner, variables), lambda each: self._subscript(each, index, variables))
+                return split(
+                    self.value(owner, variables), lambda container: self._subscript(container, index, variables)
+                )
             case ast.Tuple(items):
                 return self._display(items, variables)
             case ast.List(items):
@@ -248,7 +252,7 @@ class ExpressionEvaluator:
             *zip(positional, parameters.defaults[::-1], strict=False),
             *zip(parameters.kwonlyargs, parameters.kw_defaults, strict=True),
         ]
-        defaults = {each.arg: self.value(default, variables) for each, default in pairs if default}
+        defaults = {parameter.arg: self.value(default, variables) for parameter, default in pairs if default}
         hidden = {SUPER, *bound_names(node)}
         visible = {name: value for name, value in variables.items() if name not in hidden}
         return Closure(self.function, node, visible, defaults)
@@ -270,9 +274,9 @@ class ExpressionEvaluator:
     def arguments(self, node: ast.Call, variables: Variables) -> tuple[list[Value], dict[str, Value]]:
         given = as_arguments(self._display(node.args, variables))
         keywords: dict[str, Value] = {}
-        for each in node.keywords:
-            value = self.value(each.value, variables)
-            new = {each.arg: value} if each.arg else fields_of_table(value)
+        for keyword in node.keywords:
+            value = self.value(keyword.value, variables)
+            new = {keyword.arg: value} if keyword.arg else fields_of_table(value)
             path.raises_unless(keywords.keys().isdisjoint(new), "TypeError")
             keywords |= new
         return given, keywords
@@ -283,11 +287,11 @@ class ExpressionEvaluator:
                 return Items(backwards(as_sequence(owner).parts), as_sequence(owner).cls)
             if index.step:
                 raise UnsupportedError("a slice with a step")
-            start, stop = (each and self.value(each, variables) for each in (index.lower, index.upper))
+            start, stop = (bound and self.value(bound, variables) for bound in (index.lower, index.upper))
             items = as_sequence(owner)
             return split(start, lambda low: split(stop, lambda high: sliced(items, bound_of(low), bound_of(high))))
         key = self.value(index, variables)
-        if any(owner is each for each in (tuple, list, set, frozenset, dict)):
+        if any(owner is cls for cls in (tuple, list, set, frozenset, dict)):
             return GenericAlias(owner, ())  # in an annotation; no operation supports it
         if isinstance(owner, RecordValue) and owner.cls is dict:
             return looked_up(owner, key, lambda: path.raises("KeyError"))

@@ -1,9 +1,9 @@
 """Models the variables of a loop over any number of items, without a hand-written invariant.
 
-The body is executed once, for an arbitrary iteration (a *round*). In that round, a variable that the loop assigns is
-UNASSIGNED at first, and reading it then is unsupported. A variable that the loop only extends starts empty. So no round
-depends on an earlier one, and the result of all rounds can be stated directly: the last assigned value, or all
-additions together. The one exception is a number that is computed from its own last value: see `RunningNumber`.
+The body is executed once, for an arbitrary iteration. In that iteration, a variable that the loop assigns is
+UNASSIGNED at first, and reading it then is unsupported. A variable that the loop only extends starts empty. So no
+iteration depends on an earlier one, and the result of all iterations can be stated directly: the last assigned value,
+or all additions together. The one exception is a number that is computed from its own last value: see `RunningNumber`.
 
 Changing a list or a set in place is modelled as an assignment. That is sound only if the object has no alias; see
 `is_unshared`.
@@ -64,41 +64,42 @@ def changed_variable(statement: ast.AST) -> ast.Name | None:
 
 
 def uses(node: ast.AST, name: str) -> list[ast.Name]:
-    return [each for each in inside(node, ast.Name) if each.id == name]
+    return [use for use in inside(node, ast.Name) if use.id == name]
 
 
 def measured_names(conditions: Iterable[ast.If]) -> list[ast.Name]:
     """Return the places in `if` conditions where a variable is used only for its truth value or its length."""
-    tested = [each.test for each in conditions]
-    for each in tested:  # grows meanwhile
-        match each:
+    tested = [condition.test for condition in conditions]
+    for test in tested:  # grows meanwhile
+        match test:
             case ast.BoolOp(values=operands):
                 tested += operands
             case ast.UnaryOp(ast.Not(), operand):
                 tested.append(operand)
             case ast.Compare(ast.Call(ast.Name("len"), [measured], [])):
                 tested.append(measured)
-    return [each for each in tested if isinstance(each, ast.Name)]
+    return [test for test in tested if isinstance(test, ast.Name)]
 
 
 @cache
 def size_reads(loop: ast.For) -> list[ast.Name]:
     """Return the places where a loop tests the size of a list that it appends to.
 
-    Tests inside nested loops are excluded, so each returned test runs at most once per round.
+    Tests inside nested loops are excluded, so each returned test runs at most once per iteration.
     """
     repeated = [
-        each for inner in inside(loop, ast.For, ast.While) if inner is not loop for each in inside(inner, ast.If)
+        test for inner in inside(loop, ast.For, ast.While) if inner is not loop for test in inside(inner, ast.If)
     ]
-    conditions = [each for statement in loop.body for each in inside(statement, ast.If) if each not in repeated]
-    methods = [ast.unparse(each) for each in inside(loop, ast.Attribute)]
+    conditions = [test for statement in loop.body for test in inside(statement, ast.If) if test not in repeated]
+    methods = [ast.unparse(attribute) for attribute in inside(loop, ast.Attribute)]
     return [use for use in measured_names(conditions) if f"{use.id}.append" in methods]
 
 
 def any_sizes(loop: ast.For, collected: list[str]) -> ItemRange:
     """Return placeholder lists for the `size_reads` of the variables in `collected`.
 
-    In every round, each size test gets its own list of arbitrary length, which it measures instead of the real list.
+    In every iteration, each size test gets its own list of arbitrary length, which it measures instead of the real
+    list.
     """
 
     def lists(_: Term) -> RecordValue:
@@ -112,7 +113,7 @@ def any_sizes(loop: ast.For, collected: list[str]) -> ItemRange:
 def accumulators(loop: ast.For) -> list[str]:
     """Return the variables that a loop only extends, and never reads except in `size_reads`."""
     extended = list(filter(None, map(extended_variable, inside(loop, ast.stmt))))
-    captured = {each.name for each in inside(loop, *NAMING_NODES)}
+    captured = {node.name for node in inside(loop, *NAMING_NODES)}
     names = dict.fromkeys(variable.id for variable in extended)
     return [
         name for name in names if name not in captured and {*extended, *size_reads(loop)}.issuperset(uses(loop, name))
@@ -126,22 +127,24 @@ def is_unshared(function: Function, name: str) -> bool:
     The function must create the object itself. Until the last mutation, the function may only mutate the object, test
     its size, or use it in a `return` statement.
     """
-    changes = [each for each in inside(function, ast.stmt) if changed_variable(each) in uses(function, name)]
+    changes = [
+        statement for statement in inside(function, ast.stmt) if changed_variable(statement) in uses(function, name)
+    ]
     loops = [loop for loop in inside(function, ast.For, ast.While) if set(changes) & set(inside(loop, ast.stmt))]
-    last_line = max((each.end_lineno or 0 for each in (*changes, *loops)), default=0)
+    last_line = max((statement.end_lineno or 0 for statement in (*changes, *loops)), default=0)
     created: list[ast.expr] = []
-    for each in inside(function, ast.Assign, ast.AnnAssign):
-        targets = each.targets if isinstance(each, ast.Assign) else [each.target]
-        if len(targets) == 1 and is_new_object(each.value):
+    for assignment in inside(function, ast.Assign, ast.AnnAssign):
+        targets = assignment.targets if isinstance(assignment, ast.Assign) else [assignment.target]
+        if len(targets) == 1 and is_new_object(assignment.value):
             created += targets
-    returned = [use for each in inside(function, ast.Return) for use in uses(each, name)]
-    nested = [use for each in inside(function, ast.FunctionDef) if each is not function for use in uses(each, name)]
+    returned = [use for statement in inside(function, ast.Return) for use in uses(statement, name)]
+    nested = [use for inner in inside(function, ast.FunctionDef) if inner is not function for use in uses(inner, name)]
     allowed = {*created, *returned, *map(changed_variable, changes), *measured_names(inside(function, ast.If))} - set(
         nested
     )
     others = [use for use in uses(function, name) if use not in allowed]
-    is_bound_otherwise = name in [each.arg for each in inside(function, ast.arg)] + [
-        each.name for each in inside(function, ast.MatchAs)
+    is_bound_otherwise = name in [parameter.arg for parameter in inside(function, ast.arg)] + [
+        pattern.name for pattern in inside(function, ast.MatchAs)
     ]
     is_created = any(use in created for use in uses(function, name))
     return is_created and not is_bound_otherwise and all(use.lineno > last_line for use in others)
@@ -155,7 +158,7 @@ def is_new_object(node: ast.AST | None) -> bool:
 
 
 def emptied(value: Value) -> Value:
-    """Return the value with which an accumulator starts a round."""
+    """Return the value with which an accumulator starts an iteration."""
     if isinstance(value, Items) and value.cls in (tuple, list):
         return Items([], value.cls)
     if isinstance(value, Set):
@@ -165,19 +168,19 @@ def emptied(value: Value) -> Value:
     return 0
 
 
-def accumulated(start: Value, rounds: ItemRange) -> Value:
-    """Return an accumulator's value after a loop, given its `start` value and what each of the `rounds` has added."""
-    added = rounds.item
+def accumulated(start: Value, iterations: ItemRange) -> Value:
+    """Return an accumulator's value after a loop, given its `start` value and what the `iterations` have added."""
+    added = iterations.item
     if kind(added) != kind(start):
         raise UnsupportedError("a loop that changes the type of a variable")
     if isinstance(start, Set):
-        members = set_of(lambda member: exists(Items([rounds]), lambda each: each.has(member)))
+        members = set_of(lambda member: exists(Items([iterations]), lambda additions: additions.has(member)))
         return computed(ast.BitOr(), start, members)
     if not isinstance(start, Items):
-        return start + total(rounds)
+        return start + total(iterations)
     if len(added.parts) > 1 or not all(part.is_single for part in added.parts):
-        raise UnsupportedError("a loop that appends several items in one round")
-    parts = [replace(rounds, item=part.item, keep=all_of(rounds.keep, part.keep)) for part in added.parts]
+        raise UnsupportedError("a loop that appends several items in one iteration")
+    parts = [replace(iterations, item=part.item, keep=all_of(iterations.keep, part.keep)) for part in added.parts]
     return Items(start.parts + list(map(without_needless_filter, parts)), start.cls)
 
 
@@ -193,29 +196,31 @@ def without_needless_filter(part: ItemRange) -> ItemRange:
     return whole if path.knows(all_of(part.low <= part.high, keeps_all)) else part
 
 
-def last_assigned(start: Value, rounds: ItemRange) -> Value:
-    """Return the value from the last of the `rounds` that assigns a variable, or `start` if no round assigns it."""
-    if rounds.order == UNORDERED:
+def last_assigned(start: Value, iterations: ItemRange) -> Value:
+    """Return the value from the last of the `iterations` that assigns a variable, or `start` if none assigns it."""
+    if iterations.order == UNORDERED:
         raise UnsupportedError("a result that depends on the order of a set")
-    assigned = [case for case in cases(rounds.item) if case.value is not UNASSIGNED]
+    assigned = [case for case in cases(iterations.item) if case.value is not UNASSIGNED]
     if not assigned:
         return start
     item = Union(assigned) if len(assigned) > 1 else assigned[0].value
-    keep = all_of(rounds.keep, any_of(*(case.condition for case in assigned)))
-    return first(backwards([replace(rounds, item=item, keep=keep)]), lambda: start)
+    keep = all_of(iterations.keep, any_of(*(case.condition for case in assigned)))
+    return first(backwards([replace(iterations, item=item, keep=keep)]), lambda: start)
 
 
 def running_names(loop: ast.For, variables: dict[Any, Value]) -> list[str]:
     """Return the integer variables, other than accumulators, that a loop computes from their own previous value."""
-    names = [name.id for each in inside(loop, ast.AugAssign) for name in inside(each.target, ast.Name)]
-    for each in inside(loop, ast.Assign):
-        names += [name.id for name in each.targets if isinstance(name, ast.Name) and uses(each.value, name.id)]
+    names = [name.id for assignment in inside(loop, ast.AugAssign) for name in inside(assignment.target, ast.Name)]
+    for assignment in inside(loop, ast.Assign):
+        names += [
+            name.id for name in assignment.targets if isinstance(name, ast.Name) and uses(assignment.value, name.id)
+        ]
     excluded = {*accumulators(loop), *bound_names(loop.target)}
     return [name for name in dict.fromkeys(names) if name not in excluded and kind(variables.get(name)) is int]
 
 
 class RunningNumber:
-    """An integer that each round computes from its previous value. Proofs treat it as arbitrary in every round."""
+    """An integer that each iteration computes from its previous value. Proofs treat all these values as arbitrary."""
 
     def __init__(self, part: ItemRange, start: Term) -> None:
         if not Items([part]).is_dense:
@@ -227,28 +232,30 @@ class RunningNumber:
         with path.bound() as self._x:
             self._value = path.unknown("running")
 
-    def before_round(self, x: Term) -> Term:
+    def before_iteration(self, x: Term) -> Term:
         return substitute(self._value, self._x, x)
 
-    def after_rounds(self, rounds: ItemRange, stop: Choice) -> Term:
-        """Return the number's value after the loop. `rounds` contains the value that each round computes.
+    def after_iterations(self, iterations: ItemRange, stop: Choice) -> Term:
+        """Return the number's value after the loop. `iterations` contains the value that each iteration computes.
 
-        If the loop ends early in the round `stop`, the result is the value at the start of that round.
+        If the loop ends early in the iteration `stop`, the result is the value at the start of that iteration.
         """
-        if kind(rounds.item) is not int:
+        if kind(iterations.item) is not int:
             raise UnsupportedError("a loop that changes the type of a variable")
-        follows = for_all(lambda x: implies(rounds.has(x), self.before_round(x + self._step) == rounds.at(x)))
-        path.describe_for_examples(all_of(self.before_round(self._first) == self._start, follows))
-        return self.before_round(if_else(stop.is_found, stop.value, self._end))
+        follows = for_all(
+            lambda x: implies(iterations.has(x), self.before_iteration(x + self._step) == iterations.at(x))
+        )
+        path.describe_for_examples(all_of(self.before_iteration(self._first) == self._start, follows))
+        return self.before_iteration(if_else(stop.is_found, stop.value, self._end))
 
 
 def assigned_value(name: str, value: Value) -> Value:
     """Return `value` as the result of reading the variable `name`. Reading an UNASSIGNED variable is unsupported."""
 
-    def checked(each: Value) -> Value:
-        if each is UNASSIGNED:
-            raise UnsupportedError(f"a variable that may have no value, or that of an earlier round ({name})")
-        return each
+    def checked(alternative: Value) -> Value:
+        if alternative is UNASSIGNED:
+            raise UnsupportedError(f"a variable that may have no value, or that of an earlier iteration ({name})")
+        return alternative
 
     return split(value, checked) if any(case.value is UNASSIGNED for case in cases(value)) else value
 
@@ -257,9 +264,9 @@ def assigned_value(name: str, value: Value) -> Value:
 def assigned_names(loop: ast.For) -> frozenset[str]:
     """Return the variables that a loop assigns or changes, without those of its comprehensions and lambdas."""
     changed = {variable.id for variable in filter(None, map(changed_variable, inside(loop, ast.stmt)))}
-    local = [name for each in inside(loop, ast.comprehension) for name in inside(each.target, ast.Name)]
-    stored = {each.id for each in inside(loop, ast.Name) if isinstance(each.ctx, ast.Store) and each not in local}
-    named = {each.name for each in inside(loop, *NAMING_NODES) if each.name}
+    local = [name for clause in inside(loop, ast.comprehension) for name in inside(clause.target, ast.Name)]
+    stored = {use.id for use in inside(loop, ast.Name) if isinstance(use.ctx, ast.Store) and use not in local}
+    named = {node.name for node in inside(loop, *NAMING_NODES) if node.name}
     return frozenset(changed | stored | named)
 
 
@@ -267,13 +274,17 @@ def assigned_names(loop: ast.For) -> frozenset[str]:
 def names_read_outside(function: Function, loop: ast.For) -> frozenset[str]:
     """Return the variables that a function reads outside the body of `loop`. Their values must survive the loop."""
     within = {name for statement in loop.body for name in inside(statement, ast.Name)}
-    own = {name for each in inside(function, ast.GeneratorExp, ast.ListComp, ast.SetComp) for name in own_names(each)}
-    names = [each for each in inside(function, ast.Name) if each not in within and each not in own]
-    extended = {each.target for each in inside(function, ast.AugAssign)}
-    return frozenset(each.id for each in names if isinstance(each.ctx, ast.Load) or each in extended)
+    own = {
+        name
+        for comprehension in inside(function, ast.GeneratorExp, ast.ListComp, ast.SetComp)
+        for name in comprehension_variables(comprehension)
+    }
+    names = [use for use in inside(function, ast.Name) if use not in within and use not in own]
+    extended = {assignment.target for assignment in inside(function, ast.AugAssign)}
+    return frozenset(use.id for use in names if isinstance(use.ctx, ast.Load) or use in extended)
 
 
-def own_names(node: ast.GeneratorExp | ast.ListComp | ast.SetComp) -> list[ast.Name]:
+def comprehension_variables(node: ast.GeneratorExp | ast.ListComp | ast.SetComp) -> list[ast.Name]:
     """Return the uses of a comprehension's own variables."""
     targets = {name.id for name in inside(node.generators[0].target, ast.Name)}
     return [name for name in inside(node, ast.Name) if name.id in targets]
@@ -302,8 +313,8 @@ def counting(loop: ast.While) -> Counting:
         case ast.Compare(ast.Name(counter), [sign], [end]), ast.AugAssign(ast.Name(name) as target, direction, amount):
             step = COUNTING_STEPS.get((type(sign), type(direction)))
             exits = [ast.If(test, [], [ast.Break(lineno=loop.lineno)], lineno=loop.lineno) for test in tests]
-            rounds = ast.For(target, end, [*exits, *body], [], lineno=loop.lineno)
-            is_end_fixed = assigned_names(rounds).isdisjoint(each.id for each in inside(end, ast.Name))
+            for_loop = ast.For(target, end, [*exits, *body], [], lineno=loop.lineno)
+            is_end_fixed = assigned_names(for_loop).isdisjoint(use.id for use in inside(end, ast.Name))
             is_regular = not inside(loop, ast.Continue) and not binds([*tests, *body], counter)
             if (
                 step
@@ -313,5 +324,5 @@ def counting(loop: ast.While) -> Counting:
                 and is_regular
                 and not loop.orelse
             ):
-                return Counting(rounds, counter, end, step, isinstance(sign, ast.LtE | ast.GtE))
+                return Counting(for_loop, counter, end, step, isinstance(sign, ast.LtE | ast.GtE))
     raise UnsupportedError("a `while` loop that does not count up or down to a fixed end")

@@ -151,7 +151,7 @@ HASHING_CLASSES: tuple[type, ...] = (set, frozenset, dict, type({}.items()))
 def contains(container: Value, item: Value) -> Term:
     """Return `item in container`."""
     if isinstance(container, Union) or isinstance(item, Union):
-        return split(container, lambda whole: split(item, lambda each: contains(whole, each)))
+        return split(container, lambda whole: split(item, lambda wanted: contains(whole, wanted)))
     is_hashed = isinstance(container, Set | RecordValue | Items) and container.cls in HASHING_CLASSES
     if is_hashed and isinstance(item, Items | RecordValue | Set | GenericAlias):
         raise UnsupportedError(f"the hash of {kind_name(item)}")

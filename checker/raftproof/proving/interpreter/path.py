@@ -138,8 +138,8 @@ SYMBOL = re.compile(r"\w+!\d+")
 class Path:
     """The state of the symbolic execution on the current path.
 
-    A condition in the code either *forks* the path, so that each outcome is explored separately, or is *merged*: both
-    branches are executed, each under a *guard*, and their values are combined.
+    A condition in the code either forks the path, so that each outcome is explored separately, or is merged: both
+    branches are executed, each under its condition (see `guards`), and their values are combined.
 
     Attributes:
         facts: The assumptions, and the conditions of the forks so far.
@@ -279,7 +279,9 @@ class Path:
     def depends_on(self, formulas: Sequence[Term], names: range) -> bool:
         """Return whether the formulas, or the definitions they need, use a symbol with a serial number in `names`."""
         needed = (*formulas, *self._axioms_for(formulas, set()))
-        return any(int(name.partition("!")[2]) in names for each in needed for name in self._symbols[each.get_id()][0])
+        return any(
+            int(name.partition("!")[2]) in names for formula in needed for name in self._symbols[formula.get_id()][0]
+        )
 
     def unknown(self, stem: str, sort: Any = INT) -> Term:
         """Return a new unconstrained value, which may differ in each iteration of the enclosing loops."""
@@ -491,7 +493,7 @@ def choose(x: Term, condition: Term, key: Term = 0, is_new: bool = False, likely
         axiom = as_z3(implies(condition, all_of(substitute(condition, x, chosen), substitute(key, x, chosen) >= key)))
         # When the least x is chosen, the solver needs the instance for x - 1, but would not find it by itself.
         hints = [substitute(axiom, x, chosen - 1)] if is_same(key, -x) else []
-        return SymbolDefinition([z3.ForAll([x], axiom), *hints, *(substitute(axiom, x, each) for each in likely)])
+        return SymbolDefinition([z3.ForAll([x], axiom), *hints, *(substitute(axiom, x, guess) for guess in likely)])
 
     chosen = path.define("chosen", INT, x, (condition, key, *([path.unknown("choice")] if is_new else [])), meaning)
     return Choice(substitute(condition, x, chosen), chosen)

@@ -66,7 +66,7 @@ def truth(value: Value) -> Term:
         return value
     match value:
         case Union():
-            return any_of(*(all_of(condition, truth(each)) for condition, each in value.cases))
+            return any_of(*(all_of(condition, truth(alternative)) for condition, alternative in value.cases))
         case int() | z3.ExprRef():
             return value != 0
         case Bytes():

@@ -60,7 +60,7 @@ class SourceFile(NamedTuple):
 @cache
 def inside(node: ast.AST, *kinds: type) -> list[Any]:
     """Return all nodes of the given classes in a syntax tree, including its root."""
-    return [each for each in ast.walk(node) if isinstance(each, kinds)]
+    return [inner for inner in ast.walk(node) if isinstance(inner, kinds)]
 
 
 def source_text(name: str) -> str:
@@ -108,12 +108,12 @@ def definition_in(file: str, code: CodeType) -> ast.FunctionDef:
     if code not in source.codes:
         raise UnsupportedError(f"a function that differs from its source file ({code.co_qualname} in {file})")
     for node in inside(source.tree, ast.FunctionDef):
-        first_line = min(each.lineno for each in (node, *node.decorator_list))
+        first_line = min(part.lineno for part in (node, *node.decorator_list))
         if (node.name, first_line) == (code.co_name, code.co_firstlineno):
             for refused in inside(node, *REFUSED_STATEMENTS):
                 path.place = SourceLine(file, refused.lineno, code.co_qualname)
                 raise UnsupportedError(f"the statement `{REFUSED_STATEMENTS[type(refused)]}`")
-            if any(getattr(each, "type_params", None) for each in inside(node, ast.FunctionDef)):
+            if any(getattr(function, "type_params", None) for function in inside(node, ast.FunctionDef)):
                 raise UnsupportedError(f"type parameters ({code.co_qualname})")
             for name in names_in(node):
                 if name.startswith("__") and not name.endswith("__"):
@@ -123,8 +123,10 @@ def definition_in(file: str, code: CodeType) -> ast.FunctionDef:
 
 
 def names_in(node: ast.AST) -> Iterator[str]:
-    for each in ast.walk(node):
-        yield from (name for field in ("id", "attr", "arg", "name") if isinstance(name := getattr(each, field, 0), str))
+    for inner in ast.walk(node):
+        yield from (
+            name for field in ("id", "attr", "arg", "name") if isinstance(name := getattr(inner, field, 0), str)
+        )
 
 
 @cache
@@ -135,10 +137,10 @@ def bound_names(node: ast.AST) -> frozenset[str]:
 
 def bindings(node: ast.AST) -> list[str]:
     """Return the names that are bound within a node, with one list item for each place that binds a name."""
-    stored = [each.id for each in inside(node, ast.Name) if isinstance(each.ctx, ast.Store)]
-    named = [each.name for each in inside(node, *NAMING_NODES) if each is not node]
-    rests = [each.rest for each in inside(node, ast.MatchMapping)]
-    return list(filter(None, [*stored, *named, *rests, *(each.arg for each in inside(node, ast.arg))]))
+    stored = [use.id for use in inside(node, ast.Name) if isinstance(use.ctx, ast.Store)]
+    named = [inner.name for inner in inside(node, *NAMING_NODES) if inner is not node]
+    rests = [pattern.rest for pattern in inside(node, ast.MatchMapping)]
+    return list(filter(None, [*stored, *named, *rests, *(parameter.arg for parameter in inside(node, ast.arg))]))
 
 
 def binds(nodes: Iterable[ast.AST], name: str) -> bool:
@@ -152,7 +154,9 @@ def global_value(names: Mapping[str, Any], name: str) -> Any:
     Raises UnsupportedError if the variable is undefined, or if a `global` statement in the module could let it change.
     """
     file = names.get("__file__") or ""
-    if file.endswith(".py") and any(name in each.names for each in inside(source_file(file).tree, ast.Global)):
+    if file.endswith(".py") and any(
+        name in statement.names for statement in inside(source_file(file).tree, ast.Global)
+    ):
         raise UnsupportedError(f"a global variable that changes ({name})")
     if name not in names:
         raise UnsupportedError(f"an unknown name ({name})")

@@ -156,7 +156,7 @@ class Frame(ExpressionEvaluator):
                 return variables
             case ast.FunctionDef(name, decorator_list=[]):
                 for annotation in filter(
-                    None, [node.returns, *(each.annotation for each in inside(node.args, ast.arg))]
+                    None, [node.returns, *(parameter.annotation for parameter in inside(node.args, ast.arg))]
                 ):
                     self.value(annotation, variables)  # CPython evaluates annotations, which may raise
                 self.pinned |= captured_names(node)
@@ -191,7 +191,7 @@ class Frame(ExpressionEvaluator):
         return old
 
     def require_unshared(self, name: str) -> None:
-        has_built_ins = all(self.load(each.__name__, {}) is each for each in (list, set, len))
+        has_built_ins = all(self.load(built_in.__name__, {}) is built_in for built_in in (list, set, len))
         if not (has_built_ins and loops.is_unshared(self.node, name)):
             raise UnsupportedError(f"a change of an object that may have an alias ({name})")
 
@@ -221,7 +221,7 @@ class Frame(ExpressionEvaluator):
         """Return whether a value matches a pattern, and add the names that it then binds to `captures`."""
         match pattern:
             case ast.MatchOr(patterns) if not bound_names(pattern):
-                return any_of(*(self.fits(each, subject, variables, captures) for each in patterns))
+                return any_of(*(self.fits(option, subject, variables, captures) for option in patterns))
             case ast.MatchAs(inner, name):
                 captures |= {name: subject} if name else {}
                 return self.fits(inner, subject, variables, captures) if inner else True
@@ -236,7 +236,7 @@ class Frame(ExpressionEvaluator):
 
                 def has_items() -> Term:
                     pairs = zip(patterns, unpacked(subject, patterns), strict=True)
-                    return all_of(*(self.fits(*each, variables, captures) for each in pairs))
+                    return all_of(*(self.fits(*pair, variables, captures) for pair in pairs))
 
                 return branch(can_unpack(subject, patterns), has_items, lambda: False)
             case ast.MatchClass():
@@ -253,7 +253,7 @@ class Frame(ExpressionEvaluator):
 
         def has_fields() -> Term:
             fields = [self.caller.attribute(subject, name) for name in names]
-            return all_of(*(self.fits(*each, variables, captures) for each in zip(patterns, fields, strict=True)))
+            return all_of(*(self.fits(*pair, variables, captures) for pair in zip(patterns, fields, strict=True)))
 
         return branch(is_instance(subject, cls), has_fields, lambda: False)
 
@@ -274,24 +274,28 @@ class Frame(ExpressionEvaluator):
         if not parts:
             return finish(variables)
         part = parts[0]
-        # Drop the arbitrary sizes that `any_rounds` has chosen earlier for this loop.
+        # Drop the arbitrary sizes that `any_iterations` has chosen earlier for this loop.
         variables = {key: value for key, value in variables.items() if key not in loops.size_reads(node)}
 
         def rest(new: Variables) -> Value:
             return self.loop(node, parts[1:], new, then, finish)
 
         if not part.is_single:
-            return self.any_rounds(node, part, variables, then, rest)
+            return self.any_iterations(node, part, variables, then, rest)
         if inside(node, ast.Return, ast.Break):
             within = Next(rest, then.at_return, then.at_end, rest)
-            return branch(part.keep, lambda: self.round(node, part.item, variables, within), lambda: rest(variables))
+            return branch(
+                part.keep, lambda: self.iteration(node, part.item, variables, within), lambda: rest(variables)
+            )
         within = then._replace(at_end=unchanged, at_continue=unchanged)
-        return rest(branch(part.keep, lambda: self.round(node, part.item, variables, within), lambda: variables))
+        return rest(branch(part.keep, lambda: self.iteration(node, part.item, variables, within), lambda: variables))
 
-    def round(self, node: ast.For, item: Value, variables: Variables, then: Next) -> Value:
+    def iteration(self, node: ast.For, item: Value, variables: Variables, then: Next) -> Value:
         return self.block(node.body, self.assign(node.target, item, variables), then)
 
-    def any_rounds(self, node: ast.For, part: ItemRange, variables: Variables, then: Next, rest: Continuation) -> Value:
+    def any_iterations(
+        self, node: ast.For, part: ItemRange, variables: Variables, then: Next, rest: Continuation
+    ) -> Value:
         """Execute a loop over a part of unknown length, as described in the module `loops`.
 
         All iterations before the first `break` or `return` are summarized together. The iteration that exits is then
@@ -308,41 +312,43 @@ class Frame(ExpressionEvaluator):
         sizes = loops.any_sizes(node, collected)
         kept = [*collected, *sorted(assigned & (loops.names_read_outside(self.node, node) | running.keys()))]
 
-        def next_round(last: Variables) -> Variables:
+        def next_iteration(last: Variables) -> Variables:
             return {EXITS: False} | {name: last[name] for name in kept}
 
         def exits(*_: object) -> Variables:
             return {EXITS: True} | {name: 0 if name in running else start[name] for name in kept}
 
-        def any_round(item: Value) -> tuple[Term, Variables]:
-            numbers = {name: each.before_round(path.binders[-1]) for name, each in running.items()}
-            before_round = start | numbers | sizes.at(path.binders[-1]).fields
-            return True, self.round(node, item, before_round, Next(next_round, exits, exits, next_round))
+        def any_iteration(item: Value) -> tuple[Term, Variables]:
+            numbers = {name: variable.before_iteration(path.binders[-1]) for name, variable in running.items()}
+            before_iteration = start | numbers | sizes.at(path.binders[-1]).fields
+            return True, self.iteration(
+                node, item, before_iteration, Next(next_iteration, exits, exits, next_iteration)
+            )
 
-        probed = mapped(Items([part]), any_round)
-        if not probed:
+        summaries = mapped(Items([part]), any_iteration)
+        if not summaries:
             return rest(variables)
-        rounds = probed[0]
-        exiting = replace(rounds, keep=all_of(rounds.keep, rounds.item[EXITS]))
+        iterations = summaries[0]
+        exiting = replace(iterations, keep=all_of(iterations.keep, iterations.item[EXITS]))
         stop = Choice(False, 0) if exiting.keep is False else first_position(exiting)
         after = {name: value for name, value in variables.items() if name not in assigned}
         for name in kept:
-            results = replace(rounds, item=rounds.item[name])
+            results = replace(iterations, item=iterations.item[name])
             if name in running:
-                after[name] = running[name].after_rounds(results, stop)
+                after[name] = running[name].after_iterations(results, stop)
             else:
                 combine = loops.accumulated if name in collected else loops.last_assigned
                 after[name] = combine(variables.get(name, UNASSIGNED), before(results, stop))
 
-        def last_round() -> Value:
+        def last_iteration() -> Value:
             within = Next(never, then.at_return, then.at_end, never)
-            return self.round(node, part.at(stop.value), after | sizes.at(stop.value).fields, within)
+            return self.iteration(node, part.at(stop.value), after | sizes.at(stop.value).fields, within)
 
-        return branch(stop.is_found, last_round, lambda: rest(after), self.forks)
+        return branch(stop.is_found, last_iteration, lambda: rest(after), self.forks)
 
 
 def never(_: Variables) -> Value:
-    raise UnsupportedError("a loop whose last round is not known to exit")
+    raise UnsupportedError("a loop whose last iteration is not known to exit")
 
 
 def is_used_up_at_once(argument: ast.expr, extended: str) -> bool:
@@ -350,4 +356,4 @@ def is_used_up_at_once(argument: ast.expr, extended: str) -> bool:
 
     That is the case if the generator does not mention `extended`, the name of the list or set that is being changed.
     """
-    return isinstance(argument, ast.GeneratorExp) and all(each.id != extended for each in inside(argument, ast.Name))
+    return isinstance(argument, ast.GeneratorExp) and all(use.id != extended for use in inside(argument, ast.Name))

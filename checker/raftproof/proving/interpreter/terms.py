@@ -74,7 +74,7 @@ def if_else(condition: Term, then: Term, otherwise: Term) -> Term:
         return implies(condition, then) if otherwise else all_of(condition, then)
     then = as_z3(then)
     otherwise = as_z3(otherwise)
-    wrapper = next(each for each in (z3.ArithRef, z3.BoolRef, z3.ExprRef) if isinstance(then, each))
+    wrapper = next(cls for cls in (z3.ArithRef, z3.BoolRef, z3.ExprRef) if isinstance(then, cls))
     return wrapper(z3.Z3_mk_ite(CONTEXT.ref(), condition.ast, then.ast, otherwise.ast), CONTEXT)
 
 
@@ -107,7 +107,7 @@ def shift_of(variable: Term, formula: Term) -> Term:
         if not z3.is_app(term) or term.get_id() in seen:
             continue
         seen.add(term.get_id())
-        operands = [each for each in term.children() if occurs(variable, each)]
+        operands = [child for child in term.children() if occurs(variable, child)]
         if term.decl().kind() == z3.Z3_OP_UNINTERPRETED and operands and z3.is_int(operands[0]):
             shift = simplified(operands[0] - variable)
             if not occurs(variable, shift):

@@ -91,7 +91,7 @@ UNORDERED = 0
 
 @dataclass(eq=False)
 class ItemRange:
-    """One *part* of a sequence: the items `item for x in range(low, high) if keep`, in the given `order` of x.
+    """One part of a sequence: the items `item for x in range(low, high) if keep`, in the given `order` of x.
 
     If `x` is None, the part is a single item, which is present only if `keep` is true. If only `low` and `high` are
     None, the part has an item for each of the finitely many x that satisfy `keep`.
@@ -222,7 +222,7 @@ def substituted(value: Value, x: Term, number: Term) -> Value:
             case RecordValue():
                 return RecordValue(inner.cls, {name: within(field) for name, field in inner.fields.items()})
             case Union():
-                return Union([Case(within(condition), within(each)) for condition, each in inner.cases])
+                return Union([Case(within(condition), within(alternative)) for condition, alternative in inner.cases])
             case Bytes():
                 return Bytes(within(inner.size), within(inner.content))
             case Set():
@@ -240,7 +240,7 @@ def substituted(value: Value, x: Term, number: Term) -> Value:
 def parts_of(value: Value) -> list[ItemRange]:
     """Return the items that iterating over a value yields, as a list of parts. An iterator is marked as consumed."""
     if isinstance(value, Union):
-        return parts_of(split(value, lambda each: Items(parts_of(each))))
+        return parts_of(split(value, lambda alternative: Items(parts_of(alternative))))
     if isinstance(value, Set):
         return [ItemRange(value.x, value.body, value.x, order=UNORDERED)]
     if isinstance(value, RecordValue) and issubclass(value.cls, tuple | dict):
@@ -314,9 +314,9 @@ def merged_cases(condition: Term, a: Value, b: Value) -> Union:
     left = {kind(case.value): case for case in cases(a)}
     right = {kind(case.value): case for case in cases(b)}
     found = []
-    for each, case in (left | right).items():
-        one = left.get(each, Case(False, case.value))
-        other = right.get(each, Case(False, case.value))
+    for case_kind, case in (left | right).items():
+        one = left.get(case_kind, Case(False, case.value))
+        other = right.get(case_kind, Case(False, case.value))
         found.append(
             Case(if_else(condition, one.condition, other.condition), merged(condition, one.value, other.value))
         )
@@ -374,7 +374,7 @@ def split(value: Value, use: Callable[[Value], Value]) -> Value:
     """Return `use(value)`. For a Union, call `use` on each case under its condition, and merge the results."""
     if not isinstance(value, Union):
         return use(value)
-    return alternatives((condition, partial(use, each)) for condition, each in value.cases)
+    return alternatives((condition, partial(use, alternative)) for condition, alternative in value.cases)
 
 
 def number(value: Value) -> Term:

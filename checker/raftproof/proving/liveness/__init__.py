@@ -1,5 +1,7 @@
 """The proof that the Python core is live, for every cluster size. See docs/design/liveness.md.
 
+Read `theorems` first, and then `assumptions`.
+
 - `views`: the quantities in a state, a message and a step that liveness depends on.
 - `step_lemmas`: how one step changes the views. `steps` proves them for the source code.
 - `statements`: facts about every reachable state, above all that a suitable candidate exists. `derivations`

@@ -77,7 +77,10 @@ TO_THE_LAST_COMMIT = (
 
 
 def steps_to_a_complete_voter() -> tuple[Proposition, ...]:
-    """Return steps to: the asker has all committed entries, because a live voter has helped to commit the last one."""
+    """Return proof steps which show that ASKER has all committed entries.
+
+    Some live voter helped to commit the last entry, and ASKER's log is at least as up-to-date as that voter's log.
+    """
     end = commit_last[LAST_TERM, LAST_INDEX]
     committer = configuration_after(LAST_TERM, end)
     change = change_before(LAST_TERM, end)
@@ -142,7 +145,10 @@ BETTER_LOGS_ARE_COMPLETE = Derivation(
 
 
 def one_change_is_pending() -> Derivation:
-    """Return: a complete log ends in the committed configuration, or in the one that the last committer appended."""
+    """Derive that a log with all committed entries has at most one pending membership change.
+
+    That change is the latest one in the log of the leader that made the last commit.
+    """
     change = last_change(n)
     term = term_of[log[n, change]]
     settled = change_settled[term, change]
@@ -350,14 +356,18 @@ def invariant_queries() -> Iterator[tuple[str, EncodedObligation]]:
         )
         for name, formula in (OF_SERVER | OF_MESSAGE).items()
     ]
-    of_restricted = (*MORE_INVARIANTS, *(each for steps in MORE_LEMMAS.values() for each in steps))
+    of_restricted = (*MORE_INVARIANTS, *(lemma for steps in MORE_LEMMAS.values() for lemma in steps))
     for specification, new, more in (
         (WITH_CORE_ACTIONS, [ACKNOWLEDGED_ENTRIES_STAY], of_steps),
         (RESTRICTED, of_restricted, []),
     ):
         encoding = Encoding(specification, IntegerServers())
-        own = (each for each in obligations(specification) if any(each.proposition is wanted for wanted in new))
-        yield from ((each.key, encoding.posed(each)) for each in (*own, *more))
+        own = (
+            obligation
+            for obligation in obligations(specification)
+            if any(obligation.proposition is wanted for wanted in new)
+        )
+        yield from ((obligation.key, encoding.posed(obligation)) for obligation in (*own, *more))
 
 
 STEPS_TO: dict[Callable[..., Term], Sequence[Lemma]] = {
@@ -377,10 +387,10 @@ def statement_queries(statement: Callable[..., Term]) -> Iterator[tuple[str, Enc
     """Yield the steps to a statement about any servers n and p, and then the statement."""
     encoding = Encoding(RESTRICTED, IntegerServers())
     case = Action(statement.__name__, "", "", (n, p, q), {**DEFINITIONS, "q": q == live_voters[configuration(n)]}, ())
-    known = (*(each.proposition for each in RAFT.derived), *RAFT.safety)
+    known = (*(derivation.proposition for derivation in RAFT.derived), *RAFT.safety)
     for lemma in STEPS_TO[statement]:
         if isinstance(lemma, Derivation):
-            yield from ((each.key, encoding.posed(each)) for each in derived(lemma, "lemma", known, case))
+            yield from ((part.key, encoding.posed(part)) for part in derived(lemma, "lemma", known, case))
             known = (*known, lemma.proposition)
         else:
             obligation = Obligation("lemma", lemma, case, known)

@@ -35,7 +35,8 @@ def is_named(kind: str, term: Term) -> Term:
 def variables_of(function: Callable[..., Any], suffix: str = "") -> list[tuple[str, Term]]:
     """Return, for each parameter of `function`, its kind (such as "step" or "server") and a Z3 constant."""
     return [
-        (get_args(each.annotation)[1], z3.Int(name + suffix)) for name, each in signature(function).parameters.items()
+        (get_args(parameter.annotation)[1], z3.Int(name + suffix))
+        for name, parameter in signature(function).parameters.items()
     ]
 
 
@@ -118,7 +119,7 @@ class Lemma(RunFact):
 
     @cached_property
     def premises(self) -> Sequence[RunFact]:
-        return [fact_of(each) if isinstance(each, StepLemma) else each for each in self.proof.by]
+        return [fact_of(premise) if isinstance(premise, StepLemma) else premise for premise in self.proof.by]
 
     def hypotheses(self, without: Iterable[RunFact] = ()) -> Iterator[Term]:
         """Yield every formula that the proof may assume, except for the facts in `without`."""

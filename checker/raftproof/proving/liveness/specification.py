@@ -157,7 +157,7 @@ OF_MESSAGE = {
         server_has(n, append_prev_term[m], append_prev[m]),
     )
 }
-"""`steps` uses OF_SERVER for a server n and OF_MESSAGE for a sent message m, like the lemmas in `prove.code.lemmas`."""
+"""`steps` uses OF_SERVER for a server n and OF_MESSAGE for a sent message m, like the lemmas in `code.lemmas`."""
 
 # Choices within one state. They exist because a state has finitely many commits and finitely many live servers.
 
@@ -288,7 +288,7 @@ class SpecClusterView(ClusterView):
 
 
 class SpecServerView(ServerView):
-    """The view of a server in a state of the specification. `prove.code.relation` ties these fields to the code."""
+    """The view of a server in a state of the specification. `code.relation` ties these fields to the code."""
 
     def __init__(self, value: Callable[..., Term], server: Term) -> None:
         own = partial(value, n=server)

@@ -93,8 +93,8 @@ def command_number(command: Value) -> Term:
     The numbering is an uninterpreted function, so a proof holds for every numbering, including one without collisions.
     """
     number = z3.Function("command_number", BOOL, INT, INT, INT)
-    size = by_cases(command, lambda each: each.size if each else 0)
-    content = by_cases(command, lambda each: each.content if each else 0)
+    size = by_cases(command, lambda given: given.size if given else 0)
+    content = by_cases(command, lambda given: given.content if given else 0)
     return number(*map(as_z3, (equal(command, None), size, content)))
 
 
@@ -147,7 +147,7 @@ class CodeServer(ServerView):
         self.flow = lambda server: (
             by_cases(by_server(state.flow, server), list(core.Flow).index) if state.flow.parts else 0
         )
-        self.is_voter = lambda server: any_of(*(each.has(server) for each in self._voter_sets))
+        self.is_voter = lambda server: any_of(*(voters.has(server) for voters in self._voter_sets))
         self.is_learner = lambda server: self.members.learners.has(server)
         self.is_removed = lambda server: self.members.removed.has(server)
         self.voter_without = lambda index: self._live_voter(lambda voter: self.match_index(voter) < index)
@@ -180,9 +180,9 @@ class CodeServer(ServerView):
         return self.is_quorum(set_named(live_servers()))
 
     def is_quorum(self, servers: Set) -> Term:
-        outgoing = [(when, each) for when, each in cases(self.members.outgoing) if each is not None]
+        outgoing = [(when, voters) for when, voters in cases(self.members.outgoing) if voters is not None]
         return all_of(
-            *(implies(when, is_majority(servers, each)) for when, each in [(True, self.members.voters), *outgoing])
+            *(implies(when, is_majority(servers, voters)) for when, voters in [(True, self.members.voters), *outgoing])
         )
 
     def _live_voter(self, test: Callable[[Term], Term]) -> Term:
@@ -430,7 +430,7 @@ class CodeStep(StepView):
     @cached_property
     def answering_failure(self) -> Term:
         return some_server(
-            lambda each: all_of(any_of(self.has_answered(each), each == SERVER), negation(is_live(each)))
+            lambda server: all_of(any_of(self.has_answered(server), server == SERVER), negation(is_live(server)))
         )
 
 
@@ -460,7 +460,7 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
         if lemma.messages is None:
             require_step_lemma(lemma, view)
             continue
-        for output in each_item([part for each in classes_of(lemma.messages) for part in sent(view.outputs, each)]):
+        for output in each_item([part for kind in classes_of(lemma.messages) for part in sent(view.outputs, kind)]):
             require_step_lemma(lemma, view, CodeMessage(fields_of(output.message)), output.to)
     for _, is_sent, value in seen.custom_fields.sent_numbers:  # the outputs of the view have only the core's fields
         custom_field = CodeMessage(

@@ -104,7 +104,7 @@ CONCLUSIONS: dict[str, tuple[str, tuple[Lemma, ...]]] = {
 def new_facts(name: str) -> list[RunFact]:
     """Return the facts that a theorem of the argument needs, and no earlier one does."""
     names = list(CONCLUSIONS)
-    earlier = needed_for(*(lemma for each in names[: names.index(name)] for lemma in CONCLUSIONS[each][1]))
+    earlier = needed_for(*(lemma for theorem in names[: names.index(name)] for lemma in CONCLUSIONS[theorem][1]))
     return [fact for fact in needed_for(*CONCLUSIONS[name][1]) if fact not in earlier]
 
 
@@ -116,9 +116,9 @@ OTHER_PROOFS = {
 
 
 def require_source(fact: RunFact) -> None:
-    """Require that a fact which is no lemma is proved by another theorem, or printed as an assumption."""
+    """Require that a fact without a proof in the argument is proved by another theorem, or is a stated assumption."""
     proved = [*(lemma.formula for lemma in STEP_LEMMAS), *derivations.STEPS_TO, *OTHER_PROOFS]
-    assumed = [each.function for assumption in ASSUMPTIONS for each in assumption.facts]
+    assumed = [premise.function for assumption in ASSUMPTIONS for premise in assumption.facts]
     path.require(f"{fact.name} is proved or assumed", fact.function in (*proved, *assumed))
 
 
@@ -131,7 +131,7 @@ def argument_parts(name: str, seen: SymbolicStep) -> Iterator[ProofPart]:
 
 
 def statement_parts(_: SymbolicStep) -> Iterator[ProofPart]:
-    others = (each for each in derivations.STEPS_TO if each is not statements.candidate_exists)
+    others = (statement for statement in derivations.STEPS_TO if statement is not statements.candidate_exists)
     return chain(OTHER_PROOFS.values(), *map(derivations.proof_parts, others))
 
 

@@ -1,8 +1,10 @@
-"""Quorums: theorems for every number of servers, your own rules, and deployments in zones.
+"""Quorums: theorems for every number of servers, custom quorum rules, and deployments in zones.
+
+Read `overlaps` first.
 
 - The model: `systems` defines quorum systems, and `overlaps` says which of their quorums must share a server.
 - Text: `formulas` reads rules in n, and `system_text` reads expressions over named servers.
-- Every size, by Z3: `theorems` about majorities, `rules` for your own formulas, `smallest` for the smallest deployment.
+- Every size, by Z3: `theorems` about majorities, `rules` for custom formulas, `smallest` for the smallest deployment.
 - One deployment, by the exact `search`: `deployments` and `domains` describe it, `survival` checks it,
   `plans` changes it, and `etcdctl` generates the commands for a plan. `encoding` exports the search's answers.
 """

@@ -117,7 +117,7 @@ class Deployment:
         depths = {zone.count("/") + 1 for zone in self.zones}
         if len(depths) > 1 or depths - LEVELS_BY_DEPTH.keys():
             yield "invalid zones: expected the same form for all names: ZONE, REGION/ZONE or REGION/ZONE/RACK"
-        for name, times in Counter(each.name for each in with_parts(self.domains)).items():
+        for name, times in Counter(domain.name for domain in with_parts(self.domains)).items():
             if times > 1:
                 yield f"invalid placement: {name} occurs twice; expected a name of its own for each server and zone"
 
@@ -252,7 +252,7 @@ class Deployment:
 
         rules: dict[str, Any] = {}
         if names.keys() & self.names_in_rules:
-            rules = {"rule": None} | {f"{kind}_rule": each.renamed(names) for kind, each in self.quorums.items()}
+            rules = {"rule": None} | {f"{kind}_rule": system.renamed(names) for kind, system in self.quorums.items()}
         return replace(
             self,
             zones={zone: renamed(members) for zone, members in self.zones.items()},
@@ -270,7 +270,7 @@ def is_server_name(text: str) -> bool:
 
 
 def names_servers(rule: Rule | None) -> bool:
-    """Return whether a rule is for one deployment, and not for every size. Raises UsageError for invalid text."""
+    """Return whether a quorum rule names servers or zones, instead of being a formula in n. Raises UsageError."""
     return isinstance(rule, QuorumSystem) or (isinstance(rule, str) and is_expression(rule))
 
 
@@ -320,7 +320,7 @@ def lists_numbered_servers(items: Sequence[str], known: Collection[str]) -> bool
 
 
 def zones_in(text: str, earlier: Zones) -> dict[str, Servers]:
-    """Like `read_zones`, but with the empty zones, which have a position."""
+    """Parse zones like `read_zones`, but keep the empty zones, because unnamed zones are matched by position."""
     items = re.sub(r"\s*([=+,])\s*", r"\1", text.strip()).split(",")
     if len(items) > MAX_SERVERS:
         raise UsageError(f"invalid zones: expected at most {MAX_SERVERS}, got {len(items):,}")
@@ -331,8 +331,8 @@ def zones_in(text: str, earlier: Zones) -> dict[str, Servers]:
     for position, item in enumerate(items):
         found = re.fullmatch(rf"(?:({PATH})=)?(?:([0-9]{{1,3}})|({NAME}(?:\+{NAME})*))", item)
         listed_names = {*found[3].split("+")} if found and found[3] else set()
-        doubtful_names = {name for name in listed_names - known if not (has_numbered_servers and name.isdigit())}
-        if not found or any(re.fullmatch(MISTYPED_COUNT, name) for name in doubtful_names):
+        unknown_names = {name for name in listed_names - known if not (has_numbered_servers and name.isdigit())}
+        if not found or any(re.fullmatch(MISTYPED_COUNT, name) for name in unknown_names):
             raise UsageError(f"invalid zone {item!r} in {text!r}: expected a list such as 2,2,1 or east=a+b,west=c")
         name, size, servers = found.groups()
         if size and has_numbered_servers:

@@ -45,7 +45,7 @@ def nested(zones: Zones, depth: int = 0) -> tuple[Domain, ...]:
     for name, inner in groups.items():
         levels = LEVELS_BY_DEPTH[next(iter(inner)).count("/") + 1]
         parts = single_servers(inner[name]) if name in inner else nested(inner, depth + 1)
-        domains.append(Domain(name, levels[depth], tuple(each for part in parts for each in part.servers), parts))
+        domains.append(Domain(name, levels[depth], tuple(server for part in parts for server in part.servers), parts))
     return tuple(domains)
 
 
@@ -108,7 +108,10 @@ def read_loss(loss: Loss | str) -> Loss:
 
 
 class Failure(NamedTuple):
-    """Whole domains of any level in `zones`, and other `servers` that fail. `lost` has all their servers."""
+    """A specific outage: the failed regions, zones or racks (`zones`), and the individually failed `servers`.
+
+    `lost` lists every server that is down as a result.
+    """
 
     zones: tuple[str, ...] = ()
     servers: Servers = ()
@@ -116,7 +119,7 @@ class Failure(NamedTuple):
 
     @property
     def size(self) -> tuple[int, int, int]:
-        """Fewer causes are a smaller failure; then fewer lost servers, then fewer zones."""
+        """The key by which failures are compared: the number of causes, then of lost servers, then of zones."""
         return len(self.zones) + len(self.servers), len(self.lost), len(self.zones)
 
     def plus(self, domain: Domain) -> "Failure":

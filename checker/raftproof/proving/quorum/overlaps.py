@@ -1,18 +1,18 @@
 """The kinds of quorums, and which of them must share a server.
 
-- *Any two election quorums.* A server votes once per term. If two leaders were elected in one term, their quorums would
+- Any two election quorums. A server votes once per term. If two leaders were elected in one term, their quorums would
   be disjoint, violating Election Safety (Raft paper, section 5.2, Figure 3). Flexible Paxos does not need this, because
   each ballot belongs to one proposer; in Raft all servers compete for the same terms.
-- *Any election quorum and any commit quorum.* Some voter for a new leader must have all committed entries, so that the
+- Any election quorum and any commit quorum. Some voter for a new leader must have all committed entries, so that the
   log comparison excludes candidates without them: Leader Completeness (sections 5.4.1 and 5.4.3). For the same reason,
   a leader that asks a commit quorum before it answers a read reaches a voter of any newer leader.
-- *Any read quorum and any commit quorum*, if a client reads the newest copy among a quorum.
-- *Any read quorum and any write quorum*, in a store without elections, such as Aurora. These are also the two phases of
+- Any read quorum and any commit quorum, if a client reads the newest copy among a quorum.
+- Any read quorum and any write quorum, in a store without elections, such as Aurora. These are also the two phases of
   Flexible Paxos.
-- *Two commit quorums may be disjoint.* Entries committed by two leaders agree because the second leader was elected by
+- Two commit quorums may be disjoint. Entries committed by two leaders agree because the second leader was elected by
   a quorum that intersects the first one's commit quorum; entries committed by one leader are in one log. See Howard,
   Malkhi and Spiegelman, "Flexible Paxos: Quorum Intersection Revisited" (OPODIS 2016).
-- *The same overlaps before and after a change.* While the members change, some servers use the old configuration and
+- The same overlaps before and after a change. While the members change, some servers use the old configuration and
   others use the new one (thesis 4.1). Committing with half of an even cluster is only safe with fixed members.
 
 If elections and commits use the same rule, any two quorums must intersect. A small commit quorum has a price: committed
@@ -35,9 +35,10 @@ WITHOUT_ELECTIONS = (
 
 
 class Overlap(NamedTuple):
-    """Each quorum of one kind must share a server with each of another kind, for a `reason`.
+    """The requirement that every quorum of the kind `first` shares a server with every quorum of the kind `second`.
 
-    If it `is_general`, both kinds have the same rule, and the words do not tell them apart.
+    `reason` says what the overlap guarantees. If `is_general`, both kinds use the same quorum rule, so reports say just
+    "quorum".
     """
 
     first: QuorumKind
@@ -85,7 +86,10 @@ OF_READS = (
 
 
 def required_overlaps(kinds: Collection[QuorumKind], has_one_rule: bool) -> list[Overlap]:
-    """Return the overlaps for some kinds of quorums. `has_one_rule` is about elections and commits."""
+    """Return which of the given kinds of quorums must overlap.
+
+    `has_one_rule` says that elections and commits use the same quorum rule, so that one requirement covers both.
+    """
     candidates = [OF_ONE_RULE, *OF_READS] if has_one_rule else [*OF_TWO_RULES, *OF_READS]
     return [overlap for overlap in candidates if overlap.first in kinds and overlap.second in kinds]
 

@@ -67,14 +67,14 @@ class Stage(NamedTuple):
 
 
 class Flaw(NamedTuple):
-    """Why a stage is not allowed: in words, and as a failure that it does not survive or as two quorums."""
+    """Why a stage is unsafe. The `cause` is a failure that the stage does not survive, or two disjoint quorums."""
 
     text: str
     cause: Failure | SplitQuorums
 
 
 class ChangePlan(NamedTuple):
-    """A way to change. With a `flaw`, its stages end with the one that has it."""
+    """A sequence of membership changes. If the plan has a `flaw`, `stages` ends with the unsafe stage."""
 
     name: str
     stages: tuple[Stage, ...]
@@ -316,7 +316,9 @@ class Planner:
             losses = [
                 loss
                 for loss in usual_losses(self._start)
-                if not any(inability(failures_of(self._search, each, loss)) for each in (self._start, self._end))
+                if not any(
+                    inability(failures_of(self._search, deployment, loss)) for deployment in (self._start, self._end)
+                )
             ]
         self.losses = tuple(dict.fromkeys(losses))
 
@@ -347,7 +349,7 @@ class Planner:
             yield from self._with_temporary_servers()
 
     def _one_step(self, allows_several: bool) -> Iterator[ChangePlan]:
-        """Rules that name servers ask whether they can follow each other directly."""
+        """Yield the plan that switches at once, if the new quorum rules name servers or no formula fits both ends."""
         is_single = len(self._added) + len(self._removed) <= 1
         is_asked = self._rules is None or (bool(self._end.names_in_rules) and not is_single)
         if is_asked and (is_single or allows_several):
@@ -383,10 +385,12 @@ class Planner:
         names = [name for number in range(len(used) + len(self._temporary)) if (name := f"temp{number}") not in used]
         self._spares = dict(zip(names, self._temporary, strict=False))
         if order := self._safe_order():
-            renamed = dict(zip(dict.fromkeys(each for each in order if each in self._spares), names, strict=False))
+            renamed = dict(
+                zip(dict.fromkeys(server for server in order if server in self._spares), names, strict=False)
+            )
             self._spares = {new: self._spares[old] for old, new in renamed.items()}
             self._flaws.clear()
-            yield self._checked(TEMPORARY, self._stages([renamed.get(each, each) for each in order]))
+            yield self._checked(TEMPORARY, self._stages([renamed.get(server, server) for server in order]))
 
     def _with_voters(self, voters: set[str], quorums: Any = None) -> Deployment:
         """Return the servers of both deployments, with these voters; by default under their common rules."""
@@ -396,7 +400,9 @@ class Planner:
             zone: tuple(dict.fromkeys((*start.zones.get(zone, ()), *end.zones.get(zone, ()))))
             for zone in {**start.zones, **end.zones}
         }
-        weights = {server: each.weights.get(server, 1) for each in (start, end) for server in each.servers}
+        weights = {
+            server: deployment.weights.get(server, 1) for deployment in (start, end) for server in deployment.servers
+        }
         for server, zone in self._spares.items():
             weights[server] = 1
             zones |= {zone: (*zones.get(zone, ()), server)} if zone else {}
@@ -462,7 +468,7 @@ class Planner:
         return None
 
     def _groups(self) -> Iterable[list[str]]:
-        """Return the servers that change, in groups of equals. The search keeps the order within a group."""
+        """Group the interchangeable servers that join or leave, so that the search tries one order per group."""
         everyone = self._with_voters({*self._start.voters, *self._end.voters})
         groups: dict[object, list[str]] = {}
         for server in dict.fromkeys(self._failed + self._added + self._removed):
@@ -491,6 +497,7 @@ class Planner:
         return None
 
     def _dependence(self, before: Deployment, after: Deployment) -> Flaw | None:
+        """Return a flaw if a voter is down, and the step makes the quorum depend on a server that it adds."""
         new = tuple(server for server in after.voters if server not in before.voters)
         running = {*after.voters} - {*after.down, *new}
         if {*after.down} & {*after.voters} and not all(q.is_quorum(running) for q in after.usable_quorums.values()):
@@ -535,7 +542,7 @@ def as_arguments(rules: Mapping[QuorumKind, Rule | None]) -> dict[str, Any]:
 
 
 def common_rules(start: Deployment, end: Deployment) -> Mapping[QuorumKind, Rule | None] | None:
-    """Return formulas in n that give the quorums of both deployments, and so those in between; None if none do."""
+    """Return quorum rules for the stages between two deployments: formulas in n that fit both, or else None."""
 
     def fit(rules: Mapping[QuorumKind, Rule | None], deployment: Deployment) -> bool:
         weights = {server: deployment.weights.get(server, 1) for server in deployment.servers}
@@ -559,11 +566,11 @@ def require_related(start: Deployment, end: Deployment) -> None:
         )
     before, after = (
         {
-            server: (zone, server in each.witnesses)
-            for zone, servers in (each.zones or {"": each.servers}).items()
+            server: (zone, server in deployment.witnesses)
+            for zone, servers in (deployment.zones or {"": deployment.servers}).items()
             for server in servers
         }
-        for each in (start, end)
+        for deployment in (start, end)
     )
     for server in before:
         if before[server] != after.get(server, before[server]):

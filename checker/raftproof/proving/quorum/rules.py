@@ -3,9 +3,9 @@
 A quorum is any set of at least as many servers as its rule demands. `overlaps` says which quorums must share a server.
 Two more requirements are for other protocols:
 
-- *Fast quorums*: any two of them and any election quorum share a server, so a new leader finds at most one value that
+- Fast quorums: any two of them and any election quorum share a server, so a new leader finds at most one value that
   may have been chosen (Lamport, "Fast Paxos", 2006).
-- *Byzantine quorums* share more servers than may be faulty (Malkhi and Reiter, "Byzantine Quorum Systems", 1998).
+- Byzantine quorums share more servers than may be faulty (Malkhi and Reiter, "Byzantine Quorum Systems", 1998).
 """
 
 import time
@@ -180,10 +180,10 @@ class RuleResult(ProofResult):
 
 @dataclass(frozen=True)
 class Requirement:
-    """Two rules whose quorums must intersect: `first` for n servers, `second` for these and `added` more.
+    """The requirement that a `first` quorum of n servers overlaps a `second` quorum of n + `added` servers.
 
-    With `faulty`, they must share more than so many servers. With `has_third`, they must share one with any other
-    quorum of `second`.
+    If `faulty` is set, the quorums must share more servers than may be Byzantine. If `has_third` is set, every other
+    `second` quorum must contain one of the shared servers.
     """
 
     name: str
@@ -214,7 +214,10 @@ class Requirement:
         return z3.And(a <= n, b <= n + self.added, a + b - n - self.added <= too_few)
 
     def counterexamples(self, least: int = 0) -> Iterator[DisjointQuorums]:
-        """Yield one for each unsafe cluster up to CHECKED_UP_TO. With a `least` size of 0, a quorum may be empty."""
+        """Yield a counterexample for each unsafe cluster size up to CHECKED_UP_TO.
+
+        Both quorums contain at least `least` servers, so by default a quorum may be empty.
+        """
         return filter(None, (self.disjoint_quorums(servers, least) for servers in range(1, CHECKED_UP_TO + 1)))
 
 
@@ -266,7 +269,7 @@ def check_quorum_rule(
     if fast_rule is not None and (byzantine is not None or write_rule is not None):
         raise UsageError("conflicting rules: expected fast quorums with elections, and without Byzantine servers")
     given = rules_by_kind(rule, election_rule, commit_rule, read_rule, write_rule)
-    sizes = {kind: sizes_of(each) for kind, each in given.items()}
+    sizes = {kind: sizes_of(given_rule) for kind, given_rule in given.items()}
     fast = None if fast_rule is None else sizes_of(fast_rule)
     faulty = None if byzantine is None else sizes_of(byzantine, is_maximum=True)
     first, second, *_ = sizes.values()
@@ -276,13 +279,13 @@ def check_quorum_rule(
     wanted = [requirement(overlap, sizes, faulty) for overlap in overlaps]
     wanted += [fast_requirement(first, fast)] if fast else []
     wanted += [] if fixed_members else [change_requirement(overlap, sizes) for overlap in across_a_change(overlaps)]
-    inconclusive_reasons = [require_defined(each) for each in (*sizes.values(), fast, faulty) if each]
-    examined = [examine(each, max(inconclusive_reasons)) for each in wanted]
+    inconclusive_reasons = [require_defined(size) for size in (*sizes.values(), fast, faulty) if size]
+    examined = [examine(required, max(inconclusive_reasons)) for required in wanted]
     outcomes = tuple(outcome for outcome, _ in examined)
     found = min((pair for _, pair in examined if pair), key=lambda pair: (pair.added, pair.servers), default=None)
     progress = progress_of(first, second)
     result = RuleResult(
-        {str(kind): each.text for kind, each in sizes.items()} | ({"fast": fast.text} if fast else {}),
+        {str(kind): size.text for kind, size in sizes.items()} | ({"fast": fast.text} if fast else {}),
         outcomes,
         counterexample=found,
         without_empty=smallest_without_empty(wanted, found),
@@ -293,7 +296,7 @@ def check_quorum_rule(
         fixed_members=fixed_members,
         byzantine=faulty.text if faulty else None,
         other_progress=tuple(progress_of(other, other) for other in (sizes.get("read"), fast) if other and not found),
-        uses_floats=any(each.uses_floats for each in (*sizes.values(), fast, faulty) if each),
+        uses_floats=any(size.uses_floats for size in (*sizes.values(), fast, faulty) if size),
     )
     if result.verdict in ("refuted", "vacuous"):
         return result
@@ -358,7 +361,7 @@ def examine(wanted: Requirement, unsure: str) -> tuple[TheoremResult, DisjointQu
             if is_recording():
                 record((n == pair.servers, wanted.may_be_disjoint), "sat", pair.as_clause())
     if pair is not None:
-        sizes = [f"{each.servers:,}" for each in executed[1:LISTED_SIZES]] + ["..."] * (len(executed) > LISTED_SIZES)
+        sizes = [f"{other.servers:,}" for other in executed[1:LISTED_SIZES]] + ["..."] * (len(executed) > LISTED_SIZES)
         detail = pair.with_cluster_size()
         detail += f"; this also happens for cluster sizes {', '.join(sizes)}" if sizes else ""
     elif verdict == "inconclusive":
@@ -369,7 +372,7 @@ def examine(wanted: Requirement, unsure: str) -> tuple[TheoremResult, DisjointQu
 
 
 def smallest_by_solver(wanted: Requirement, known: int) -> DisjointQuorums:
-    """Return two disjoint quorums of the smallest such cluster; `known` is the size of one."""
+    """Return the counterexample with the fewest servers, given that a cluster of `known` servers is unsafe."""
     servers = least_size(wanted.may_be_disjoint, known)
     pair = wanted.disjoint_quorums(servers)
     if pair is None:
@@ -384,5 +387,5 @@ def smallest_without_empty(wanted: list[Requirement], found: DisjointQuorums | N
     """Return the smallest counterexample without empty quorums, if `found` has an empty one."""
     if found is None or (found.first and found.second):
         return None
-    pairs = [next(each.counterexamples(least=1), None) for each in wanted]
+    pairs = [next(required.counterexamples(least=1), None) for required in wanted]
     return min((pair for pair in pairs if pair), key=lambda pair: (pair.added, pair.servers), default=None)

@@ -23,7 +23,10 @@ class SearchLimitError(Exception):
 
 
 class PartialFailure(NamedTuple):
-    """The condition on the undecided servers, the rest of the loss, and the failure so far."""
+    """A state of the search for a failure, in which only some servers are decided.
+
+    `failure` has happened so far, `allowed` may still fail, and `rest` says which further servers would be fatal.
+    """
 
     rest: QuorumSystem
     allowed: Loss
@@ -37,7 +40,7 @@ class QuorumSearch:
         self.steps = 0
 
     def _count(self, conditions: int, *systems: QuorumSystem) -> None:
-        """Count the work on one level. A condition costs as much as twenty servers, apart from its own."""
+        """Count the work on one level towards MAX_STEPS. Each condition costs its servers, plus an overhead of 20."""
         self.steps += 2 * conditions * sum(20 + sum(1 for _ in system.leaves()) for system in systems)
         if self.steps > MAX_STEPS:
             raise SearchLimitError
@@ -59,12 +62,12 @@ class QuorumSearch:
                 if domain.parts:
                     up = decided(level, domain.parts)
                 else:
-                    up = [each._replace(rest=each.rest.given(domain.servers, False)) for each in level]
+                    up = [branch._replace(rest=branch.rest.given(domain.servers, False)) for branch in level]
                 level = smallest_by_condition(up + down)
             return level
 
         ends = decided([PartialFailure(fatal.given((), True), most, Failure())], domains)
-        return min((each.failure for each in ends if each.rest is ALWAYS), key=lambda each: each.size, default=None)
+        return min((end.failure for end in ends if end.rest is ALWAYS), key=lambda failure: failure.size, default=None)
 
     def smallest_quorum(self, system: QuorumSystem) -> Servers | None:
         """Return a quorum with the fewest servers; None if there is no quorum."""
@@ -120,7 +123,7 @@ class QuorumSearch:
 
 
 def is_too_light(loss: Loss, domains: Sequence[Domain], fatal: QuorumSystem) -> bool:
-    """Return whether even the heaviest domains of all levels together stay below a plain threshold."""
+    """Return whether a loss cannot be fatal even if the heaviest domains fail, so that no search is needed."""
     weights = fatal.weights
     if weights is None:
         return False
@@ -138,12 +141,12 @@ def are_too_heavy(first: QuorumSystem, second: QuorumSystem) -> bool:
 
 
 def smallest_by_condition(level: Iterable[PartialFailure]) -> list[PartialFailure]:
-    """Keep the first smallest of the failures that can continue in the same ways."""
+    """Merge the search states that can continue in the same ways, and keep the one with the fewest lost servers."""
     kept: dict[tuple[QuorumSystem, Loss], PartialFailure] = {}
-    for each in level:
-        key = (each.rest, each.allowed)
-        if each.rest is not NEVER and (key not in kept or len(each.failure.lost) < len(kept[key].failure.lost)):
-            kept[key] = each
+    for branch in level:
+        key = (branch.rest, branch.allowed)
+        if branch.rest is not NEVER and (key not in kept or len(branch.failure.lost) < len(kept[key].failure.lost)):
+            kept[key] = branch
     return list(kept.values())
 
 

@@ -39,8 +39,8 @@ class Placement(HasVerdict):
     @property
     def sizes(self) -> tuple[int, ...]:
         """The servers in each zone."""
-        each, more = divmod(self.servers or 0, self.zones)
-        return tuple(filter(None, (each + (zone < more) for zone in range(self.zones))))
+        per_zone, more = divmod(self.servers or 0, self.zones)
+        return tuple(filter(None, (per_zone + (zone < more) for zone in range(self.zones))))
 
     @property
     def headline(self) -> str:
@@ -124,7 +124,7 @@ def smallest_deployment(
         UsageError: A quorum rule or an item of `survive` is invalid.
 
     Examples:
-        >>> [each.sizes for each in smallest_deployment(["zone+server"], max_zones=4).placements]
+        >>> [placement.sizes for placement in smallest_deployment(["zone+server"], max_zones=4).placements]
         [(), (), (3, 3, 3), (2, 2, 2, 1)]
     """
     losses = tuple(map(read_loss, [survive] if isinstance(survive, str | Loss) else survive))
@@ -135,9 +135,9 @@ def smallest_deployment(
             "invalid requirement: this search does not support regions or racks; expected zones and servers"
         )
     rules = rules_by_kind(rule, election_rule, commit_rule, read_rule, write_rule)
-    sizes = {kind: sizes_of(each) for kind, each in rules.items()}
+    sizes = {kind: sizes_of(given_rule) for kind, given_rule in rules.items()}
     is_unsure = any(map(require_defined, sizes.values()))
-    formulas = {kind: each.formula for kind, each in sizes.items()}
+    formulas = {kind: size.formula for kind, size in sizes.items()}
     placements = [
         Placement(zones, "inconclusive") if is_unsure else smallest_in(zones, formulas, losses)
         for zones in range(1, max_zones + 1)
@@ -148,7 +148,7 @@ def smallest_deployment(
 
 @recording("The smallest deployment")
 def smallest_in(zones: int, sizes: Mapping[QuorumKind, Any], losses: Sequence[Loss]) -> Placement:
-    conditions = [sizes[each.first] + sizes[each.second] > n for each in required_overlaps(sizes, False)]
+    conditions = [sizes[overlap.first] + sizes[overlap.second] > n for overlap in required_overlaps(sizes, False)]
     for loss in losses:
         whole = min(loss.zones, zones)
         lost = whole * (n / zones) + z3.If(n % zones < whole, n % zones, whole) + loss.servers

@@ -51,7 +51,7 @@ Failures = dict[Ability, Failure | None]
 
 
 class SplitQuorums(NamedTuple):
-    """Two quorums that break an overlap."""
+    """Two quorums that should overlap, but do not."""
 
     overlap: Overlap
     first: Servers
@@ -275,7 +275,10 @@ def check_overlaps(search: QuorumSearch, deployment: Deployment) -> Iterator[tup
 
 
 def split_quorums(search: QuorumSearch, overlap: Overlap, one: Deployment, other: Deployment) -> SplitQuorums | None:
-    """Return a quorum of each deployment that break an overlap. A witness has no copy for a reader."""
+    """Return a quorum of each deployment such that the two fail to overlap, or None if all such pairs overlap.
+
+    Sharing a witness is not enough for a read quorum, because a witness stores no data.
+    """
     useless = {*one.witnesses, *other.witnesses} if "read" in (overlap.first, overlap.second) else ()
     first = one.usable_quorums[overlap.first]
     second = other.usable_quorums[overlap.second]
@@ -305,7 +308,7 @@ def failures_of(search: QuorumSearch, deployment: Deployment, loss: Loss) -> Fai
 
 
 def inability(failures: Failures) -> tuple[str, Failure] | None:
-    """Return the smallest of the failures, after a sentence about it; None if all abilities survive."""
+    """Return a description of the smallest failure, and that failure. Return None if the cluster survives."""
     smallest = min(filter(None, failures.values()), key=lambda failure: failure.size, default=None)
     if smallest is None:
         return None
@@ -358,10 +361,10 @@ def risks_of(
         raise UsageError("invalid probability of a zone's failure: the deployment has no zones")
     domains = deployment.domains_by_name.values()
     if not isinstance(zone_failure, Mapping):
-        zone_failure = {each.name: zone_failure or 0 for each in domains if each.level == "zone"}
+        zone_failure = {domain.name: zone_failure or 0 for domain in domains if domain.level == "zone"}
     if not isinstance(server_failure, Mapping):
         server_failure = dict.fromkeys(deployment.servers, server_failure or 0)
-    of_zones = probabilities("zone", [each.name for each in domains if each.parts], zone_failure)
+    of_zones = probabilities("zone", [domain.name for domain in domains if domain.parts], zone_failure)
     return probabilities("server", deployment.servers, server_failure) | of_zones
 
 
@@ -373,7 +376,10 @@ def probabilities(kind: str, names: Sequence[str], given: Mapping[str, Probabili
 
 
 def read_probability(value: Probability) -> Fraction:
-    """Raises UsageError. The digits are limited, because exact products have as many for each server."""
+    """Parse a probability. Raises UsageError.
+
+    The number of digits is limited, because an exact product grows by that many digits for each server.
+    """
     found = re.fullmatch(r"([0-9]{0,3}\.?[0-9]{1,20}(?:e-[0-9]{1,2})?|[0-9]{1,20}/[1-9][0-9]{0,19})(%?)", str(value))
     probability = Fraction(found[1]) / (100 if found[2] else 1) if found else None
     if probability is None or probability > 1:

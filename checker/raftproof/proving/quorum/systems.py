@@ -140,7 +140,7 @@ NEVER = QuorumSystem(1, ())
 def subset_sums(weights: tuple[int, ...]) -> list[int]:
     sums = {0}
     for weight in weights:
-        sums |= {each + weight for each in sums}
+        sums |= {subtotal + weight for subtotal in sums}
     return sorted(sums)
 
 

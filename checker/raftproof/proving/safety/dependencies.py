@@ -34,9 +34,9 @@ def propositions_of(specification: Specification) -> dict[PropositionId, Proposi
 
 def proved_by(obligation: Obligation) -> PropositionId:
     """Return the proposition whose proof contains an obligation."""
-    if obligation.rule == "derived":
+    if obligation.kind == "derived":
         return PropositionId(obligation.part_of)
-    if obligation.rule != "lemma":
+    if obligation.kind != "lemma":
         return PropositionId(obligation.proposition.name)
     assert obligation.action
     _, _, derivation = obligation.action.name.partition(": ")

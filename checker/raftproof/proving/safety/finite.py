@@ -223,7 +223,7 @@ class FiniteSearch:
 
         Return None if this universe has none or Z3 gives up.
         """
-        if obligations[0].rule == "initial":
+        if obligations[0].kind == "initial":
             return self._broken_at_first(obligations)
         posed = [self._encoding.posed(replace(obligation, known=())) for obligation in obligations]
         constants = {constant: variable.sort for one in posed for variable, constant in one.constants}

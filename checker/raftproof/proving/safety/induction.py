@@ -66,7 +66,11 @@ def theorems(specification: Specification) -> tuple[SafetyTheorem, ...]:
     every = tuple(obligations(specification))
 
     def inductive(name: str, meaning: str, source: str, part: str = "") -> SafetyTheorem:
-        steps = tuple(each for each in every if each.part_of == part and each.rule not in ("follows", "step"))
+        steps = tuple(
+            obligation
+            for obligation in every
+            if obligation.part_of == part and obligation.kind not in ("follows", "step")
+        )
         return SafetyTheorem(name, meaning, source, steps, is_induction=True)
 
     at_first = "Every conjunct of the invariant holds when the servers start for the first time."
@@ -78,7 +82,7 @@ def theorems(specification: Specification) -> tuple[SafetyTheorem, ...]:
         name = preservation_name(action.name)
         found.append(inductive(name, action.meaning, action.source, part=action.name))
     for proposition in (*specification.safety, *specification.steps):
-        own = tuple(each for each in every if each.proposition is proposition)
+        own = tuple(obligation for obligation in every if obligation.proposition is proposition)
         found.append(SafetyTheorem(proposition.name, proposition.meaning, proposition.source, own))
     return tuple(found)
 
@@ -284,9 +288,9 @@ class Prover:
         """
         specification = self._specification
         goals = [failed]
-        if failed.rule == "lemma":
-            goals = [obligation for obligation in theorem.obligations if obligation.rule != "lemma"]
-        if failed.rule == "derived":
+        if failed.kind == "lemma":
+            goals = [obligation for obligation in theorem.obligations if obligation.kind != "lemma"]
+        if failed.kind == "derived":
             specification, goals = stated(specification, theorem.name)
         found = find_counterexample(specification, goals, SMALL)
         if not found and self._note(failed, self._portfolio.search(failed, MEDIUM_RLIMIT, LONG_RLIMIT)):
@@ -296,5 +300,5 @@ class Prover:
         found = found or find_counterexample(specification, goals, LARGE)
         if found:
             return replace(outcome, verdict="refuted", detail=summary(found), counterexample=counterexample_text(found))
-        name = f'the lemma "{failed.proposition.name}"' if failed.rule == "lemma" else failed.proposition.name
+        name = f'the lemma "{failed.proposition.name}"' if failed.kind == "lemma" else failed.proposition.name
         return replace(outcome, verdict="inconclusive", detail=f"no proof and no counterexample found: {name}")

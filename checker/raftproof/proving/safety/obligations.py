@@ -1,13 +1,13 @@
 """Proof obligations of a specification: one for each action and proposition.
 
-Each obligation belongs to one of these proof rules:
+Each obligation is of one of these kinds:
 
-- *initial*: The initial state satisfies an invariant.
-- *preserved*: An action preserves an invariant.
-- *derived*: A proposition follows from the invariants in every state.
-- *follows*: A safety property follows from the invariants and the derived propositions.
-- *step*: An action satisfies a proposition about steps.
-- *lemma*: A lemma follows from the invariants, the action's guard and the earlier lemmas. The action's later
+- "initial": The initial state satisfies an invariant.
+- "preserved": An action preserves an invariant.
+- "derived": A proposition follows from the invariants in every state.
+- "follows": A safety property follows from the invariants and the derived propositions.
+- "step": An action satisfies a proposition about steps.
+- "lemma": A lemma follows from the invariants, the action's guard and the earlier lemmas. The action's later
   obligations may assume the lemma.
 
 A derivation by induction is encoded as an action that changes nothing. The action's guard contains the proposition's
@@ -33,7 +33,7 @@ from raftspec.logic import (
     functions_in,
 )
 
-Rule = Literal["initial", "derived", "follows", "preserved", "step", "lemma"]
+ObligationKind = Literal["initial", "derived", "follows", "preserved", "step", "lemma"]
 
 GUARD = "guard"
 INITIAL_STATE = "initial state"
@@ -50,7 +50,7 @@ class Obligation:
     name of the derivation or action that the obligation belongs to, if there is one.
     """
 
-    rule: Rule
+    kind: ObligationKind
     proposition: Proposition
     action: Action | None = None
     known: tuple[Proposition, ...] = ()
@@ -59,7 +59,7 @@ class Obligation:
     @property
     def key(self) -> str:
         """A unique name."""
-        return "/".join((self.rule, *((self.action.name,) if self.action else ()), self.proposition.name))
+        return "/".join((self.kind, *((self.action.name,) if self.action else ()), self.proposition.name))
 
 
 def name_as_known(proposition: Proposition) -> str:
@@ -72,14 +72,18 @@ def nearby_hypotheses(specification: Specification, obligation: Obligation) -> t
 
     A hypothesis qualifies if each function that it mentions also occurs in the obligation's proposition or action.
     """
-    if obligation.rule == "initial":
+    if obligation.kind == "initial":
         return (INITIAL_STATE,)
     action = obligation.action or NO_CHANGE
-    assigned = (part for each in action.update for part in (each.function[each.arguments], each.value, each.where))
+    assigned = (
+        part
+        for assignment in action.update
+        for part in (assignment.function[assignment.arguments], assignment.value, assignment.where)
+    )
     nearby = set().union(*map(functions_in, (obligation.proposition.formula, *action.guard.values(), *assigned)))
-    named = {each.name: each for each in specification.invariants}
-    named |= {name_as_known(each): each for each in obligation.known}
-    return (*(name for name, each in named.items() if functions_in(each.formula) <= nearby), GUARD)
+    named = {invariant.name: invariant for invariant in specification.invariants}
+    named |= {name_as_known(known): known for known in obligation.known}
+    return (*(name for name, hypothesis in named.items() if functions_in(hypothesis.formula) <= nearby), GUARD)
 
 
 def obligations(specification: Specification) -> Iterator[Obligation]:
@@ -105,8 +109,11 @@ def obligations_of_actions(specification: Specification, known: tuple[Propositio
 
     `known` lists the derived propositions, which all of these obligations may assume.
     """
-    goals: dict[Rule, tuple[Proposition, ...]] = {"preserved": specification.invariants, "step": specification.steps}
-    mentioned = {each.name: functions_in(each.formula) for each in (*specification.invariants, *specification.steps)}
+    goals: dict[ObligationKind, tuple[Proposition, ...]] = {
+        "preserved": specification.invariants,
+        "step": specification.steps,
+    }
+    mentioned = {goal.name: functions_in(goal.formula) for goal in (*specification.invariants, *specification.steps)}
     for action in specification.actions:
         lemmas = known
         for lemma in specification.lemmas.get(action.name, ()):
@@ -116,10 +123,10 @@ def obligations_of_actions(specification: Specification, known: tuple[Propositio
             else:
                 yield Obligation("lemma", lemma, action, lemmas, action.name)
                 lemmas = (*lemmas, lemma)
-        for rule, propositions in goals.items():
+        for kind, propositions in goals.items():
             for proposition in propositions:
                 if is_affected(mentioned[proposition.name], action):
-                    yield Obligation(rule, proposition, action, lemmas, action.name)
+                    yield Obligation(kind, proposition, action, lemmas, action.name)
 
 
 def is_affected(mentioned: set[Function], action: Action) -> bool:
@@ -128,7 +135,7 @@ def is_affected(mentioned: set[Function], action: Action) -> bool:
 
 
 def derived(
-    derivation: Derivation, rule: Rule, known: tuple[Proposition, ...], action: Action | None = None
+    derivation: Derivation, kind: ObligationKind, known: tuple[Proposition, ...], action: Action | None = None
 ) -> Iterator[Obligation]:
     """Yield the obligations of a derivation.
 
@@ -152,7 +159,7 @@ def derived(
         Proposition("measure", all_of(*(number >= 0 for number in derivation.measure)), "The measure is natural.")
     ]
     for step in (*(measure if derivation.measure else ()), *derivation.steps, end):
-        yield Obligation(rule, step, case, known, action.name if action else derivation.name)
+        yield Obligation(kind, step, case, known, action.name if action else derivation.name)
         known = (*known, step)
 
 
@@ -186,10 +193,10 @@ class Encoding:
         self._known = cache(self._value)
 
     def posed(self, obligation: Obligation) -> EncodedObligation:
-        rule = obligation.rule
+        kind = obligation.kind
         proposition = obligation.proposition
         action = obligation.action
-        if rule == "initial":
+        if kind == "initial":
             return self._pose({INITIAL_STATE: self.initial_state()}, proposition, SymbolicScope(self.state))
         scope, guard = self._scope_and_guard(action) if action else (SymbolicScope(self.state), True)
         hypotheses = {**self.invariants, GUARD: guard}
@@ -197,7 +204,7 @@ class Encoding:
             hypotheses[name_as_known(known)] = self._known(action, known)
         parameters = tuple((p, scope.bindings[p.name]) for p in action.parameters) if action else ()
         return self._pose(
-            hypotheses, proposition, SymbolicScope(scope.after) if rule == "preserved" else scope, parameters
+            hypotheses, proposition, SymbolicScope(scope.after) if kind == "preserved" else scope, parameters
         )
 
     def initial_state(self) -> Any:

@@ -59,7 +59,7 @@ STRATEGIES = {
 SHORT_RLIMIT = 1_000_000
 MEDIUM_RLIMIT = 4_000_000
 LONG_RLIMIT = 20_000_000
-"""Limits per strategy in Z3's resource units: first round, second round, last resort.
+"""Limits per strategy in Z3's resource units: the first pass, the second pass, and the last resort.
 
 Measured with Z3 5.5: a new proof takes at most 0.7 million, a stored one 0.1 million.
 """
@@ -92,7 +92,7 @@ class Portfolio:
         Every strategy is tried with the first limit, then every one with the next.
         """
         # Among all hypotheses, Z3 can instantiate those about logs without end. Whether it finds even an easy proof
-        # then depends on luck. So the hypotheses about other functions are left out at first.
+        # then depends on luck. So the hypotheses about other functions are omitted at first.
         first = next(iter(STRATEGIES.values()))
         nearby = nearby_hypotheses(self._specification, obligation)
         if is_proved(self._posed(obligation, first), nearby, first, NEARBY_RLIMIT):

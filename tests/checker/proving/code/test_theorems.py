@@ -13,7 +13,7 @@ from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.proving import CodeOptions, prove_code
 from raftproof.proving.code import argument, spec_state
 from raftproof.proving.code.assumptions import OPTIONS, made_with
-from raftproof.proving.code.conditions import QUESTIONS, SUMMARIES
+from raftproof.proving.code.conditions import MEMBERSHIP_QUERIES, SUMMARIES
 from raftproof.proving.code.theorems import CodeOutcome, prove_theorem
 from raftproof.proving.interpreter.operators import is_subset
 from raftproof.proving.interpreter.path import path
@@ -172,7 +172,7 @@ def test_a_server_uses_the_rules_only_as_the_proof_does() -> None:
     ]
     nodes = [node for tree in trees for node in ast.walk(tree)]
     used = {node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value).endswith("raft")}
-    assert used == {"start", "step", "first_configuration", "may_write_last", *QUESTIONS}
+    assert used == {"start", "step", "first_configuration", "may_write_last", *MEMBERSHIP_QUERIES}
     (made,) = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == "parts.raft")
     shape = made_with(lambda *positional, **keywords: (len(positional), list(keywords)), **OPTIONS)
     assert (len(made.args), [each.arg for each in made.keywords]) == shape

@@ -541,7 +541,7 @@ class LateWalrus(Raft):
 
 @wrong("RequestVote", "inconclusive")
 class MeasuresAParameter(Raft):
-    """The `if` runs twice in a round, on other lists. Both once had one length."""
+    """The `if` runs twice in an iteration, on other lists. Both once had one length."""
 
     def has_vote_for(self, state, candidate):
         kept = []

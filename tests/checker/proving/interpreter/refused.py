@@ -271,8 +271,8 @@ def item_of_an_alias(a):
     return other
 
 
-def item_of_an_earlier_round(a):
-    "an earlier round"
+def item_of_an_earlier_iteration(a):
+    "an earlier iteration"
     xs = [0]
     for x in range(a):
         xs[0] = x
@@ -327,8 +327,8 @@ def iterator_used_in_a_loop(a):
     return [x in lazy for x in range(a)]
 
 
-def round_reads_an_earlier_one(a):
-    "an earlier round"
+def iteration_reads_an_earlier_one(a):
+    "an earlier iteration"
     last = None
     for x in range(a):
         last = x if last is None else last

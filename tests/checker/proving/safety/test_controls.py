@@ -53,7 +53,7 @@ def not_preserved(mutant: Mutant) -> list[Obligation]:
     """Return the obligations that the mutant breaks, without lemmas: it may break these instead."""
     every = obligations(replace(mutant.specification, lemmas={}))
     broken = [
-        o for o in every if (o.rule, o.part_of) == ("preserved", mutant.action) and o.proposition.name in mutant.breaks
+        o for o in every if (o.kind, o.part_of) == ("preserved", mutant.action) and o.proposition.name in mutant.breaks
     ]
     assert len(broken) == len(mutant.breaks)
     return broken

@@ -1,5 +1,7 @@
 """Derives liveness from the step lemmas and the assumptions. `logic` checks these lemmas, so they need not be trusted.
 
+Read `votes` first, which is a short example of the method.
+
 - `invariants`: facts about all runs.
 - `votes`: a fair round of votes succeeds. `election`: an undisturbed candidate has such rounds.
 - `learners`: no learner deposes the winner with a newer term.

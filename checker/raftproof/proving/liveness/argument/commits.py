@@ -51,7 +51,7 @@ def slowest(index: Number, p: Server) -> Term:
 
 
 def full_replication(k: State) -> Term:
-    """Return a state in which all live members have the leader's log of an earlier one."""
+    """Return a state in which all live members have every entry that the leader had in state k."""
     index = leader(k).last_index
     caught_up = catch_up(index, slowest(index))
     return if_else(all_of(slowest.exists(index), caught_up > k), caught_up, k)

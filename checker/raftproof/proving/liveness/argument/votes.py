@@ -49,7 +49,7 @@ def newer_voter(j: Start, p: Server) -> Term:
 
 
 def asks_for_votes(j: Start) -> Term:
-    """Return whether a step lemma says that a step begins a round."""
+    """Return whether the step lemmas require step j to begin a round of votes or pre-votes."""
     now = step(j)
     has_pre_votes = all_of(
         gets(j, core.VoteResponse), now.may_advance, now.before.is_pre_candidate, negation(now.after.is_pre_candidate)

@@ -1,4 +1,4 @@
-"""The step lemmas, which state what a single step must do for the cluster to be live.
+"""The step lemmas, which state what a single step must do for the cluster to be live. Read `base` first.
 
 `steps` proves that the code satisfies each step lemma, and the argument knows nothing else about the code. The step
 lemmas are sufficient but not necessary, so rules that break a step lemma may be live for another reason.

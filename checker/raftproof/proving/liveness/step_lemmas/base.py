@@ -14,9 +14,11 @@ Id = Number
 
 @dataclass(frozen=True)
 class StepLemma:
-    """A formula about a step with some `inputs`; None is all but Restart. It may be about `messages` of some classes.
+    """A formula that must hold for every step of the code, or for every state.
 
-    If `leads` is not None, it is only about leaders, or only about other servers.
+    `inputs` restricts the lemma to steps with inputs of these classes; None means every input except Restart. If
+    `messages` is set, the lemma describes each sent message of these classes. `leads` restricts the lemma to leaders if
+    it is True, and to all other servers if it is False.
     """
 
     formula: Callable[..., Term]

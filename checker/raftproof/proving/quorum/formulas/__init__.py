@@ -1,4 +1,4 @@
-"""Turns a quorum rule into a Z3 formula in n, the number of servers.
+"""Turns a quorum rule into a Z3 formula in n, the number of servers. Read `rule_text` first.
 
 - `rule_text` reads a rule that is given as text, after `rule_fractions` has rewritten its fractions as integers.
 - `rule_functions` follows a rule that is given as a Python function.
