@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from raftproof.proving.safety.counterexamples import state_propositions
 from raftproof.proving.safety.executions import ActionStep, GuardError, SpecExecution, usual_operation
-from raftproof.proving.safety.finite import state_propositions
 from raftspec.logic import Specification
 from raftspec.logic.evaluator import FormulaEvaluator
 from raftspec.proof import RAFT

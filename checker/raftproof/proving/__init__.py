@@ -21,9 +21,9 @@ from raftproof.common.report import hooks
 if TYPE_CHECKING:
     from raftproof.proving.code.theorems import CodeOptions, CodeProof, prove_code
     from raftproof.proving.liveness.theorems import prove_liveness
+    from raftproof.proving.quorum.change_plans import PlanResult, plan_change
     from raftproof.proving.quorum.deployments import Deployment, read_zones
-    from raftproof.proving.quorum.domains import Loss
-    from raftproof.proving.quorum.plans import PlanResult, plan_change
+    from raftproof.proving.quorum.failure_domains import Loss
     from raftproof.proving.quorum.rules import DisjointQuorums, RuleResult, check_quorum_rule
     from raftproof.proving.quorum.smallest import SmallestResult, smallest_deployment
     from raftproof.proving.quorum.survival import DeploymentResult, check_deployment
@@ -69,10 +69,10 @@ _MODULES = (
     "results",
     "smtlib",
     "quorum.systems",
-    "quorum.domains",
+    "quorum.failure_domains",
     "quorum.deployments",
     "quorum.survival",
-    "quorum.plans",
+    "quorum.change_plans",
     "quorum.smallest",
     "quorum.theorems",
     "quorum.rules",

@@ -7,7 +7,7 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.judging.threads.reproductions import read_saved_run
-from raftproof.proving.liveness import derivations
+from raftproof.proving.liveness import state_proofs
 from raftproof.proving.safety.obligations import obligations
 from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE, Portfolio, certificate_text, load_certificate
 from raftspec.proof import RAFT
@@ -38,7 +38,7 @@ def test_the_proofs_of_an_old_certificate_replay() -> None:
         assert portfolio.replay(by_key[key], proof), key
 
 
-@pytest.mark.parametrize("file", [BUILT_IN_CERTIFICATE, derivations.CERTIFICATE], ids=["safety", "liveness"])
+@pytest.mark.parametrize("file", [BUILT_IN_CERTIFICATE, state_proofs.CERTIFICATE], ids=["safety", "liveness"])
 def test_reading_and_writing_changes_no_proof_of_a_current_certificate(file: Path) -> None:
     _, _, written = certificate_text(load_certificate(file)).partition('"proofs"')
     _, _, stored = file.read_text().partition('"proofs"')

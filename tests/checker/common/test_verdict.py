@@ -52,7 +52,7 @@ from raftproof.proving import (
     read_zones,
 )
 from raftproof.proving.code.theorems import CodeOutcome
-from raftproof.proving.quorum.domains import Loss
+from raftproof.proving.quorum.failure_domains import Loss
 from raftproof.proving.quorum.smallest import Placement
 from raftproof.proving.report.quorums import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.proving.report.stages import Reporter

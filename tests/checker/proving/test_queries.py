@@ -6,7 +6,7 @@ import pytest
 import z3
 
 from raftproof.proving.queries import Query, answer_of, ask
-from raftproof.proving.safety.finite import FiniteSearch, UniverseSize
+from raftproof.proving.safety.counterexamples import FiniteSearch, UniverseSize
 from raftproof.proving.safety.portfolio import SHORT_RLIMIT, Portfolio
 from raftspec.proof import RAFT
 from tests.checker.proving.safety.test_induction import OBLIGATIONS

@@ -11,7 +11,7 @@ from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.raft import MAX_SERVERS, Raft
 from raftproof.proving.code import lemmas
 from raftproof.proving.code.custom_options import Construction, CustomOption
-from raftproof.proving.code.relation import (
+from raftproof.proving.code.refinement_relation import (
     APPENDS,
     carried_fields,
     determined_fields,

@@ -12,7 +12,7 @@ from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.types import Membership, Role
 from raftproof.proving.code.assumptions import OPTIONS, SENDER
 from raftproof.proving.code.outputs import each_item, has_output, sends, sent
-from raftproof.proving.code.relation import APPENDS, has_role, last_index, record
+from raftproof.proving.code.refinement_relation import APPENDS, has_role, last_index, record
 from raftproof.proving.code.spec_state import SpecState, as_set, is_quorum
 from raftproof.proving.interpreter.operators import equal, is_subset
 from raftproof.proving.interpreter.path import for_all, path

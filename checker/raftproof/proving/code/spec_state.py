@@ -272,7 +272,7 @@ class SpecState:
 
         A parameter may be given as a function without arguments, which is called only if the action may be taken.
         """
-        assert name in STEP_ACTIONS or name in OUTPUT_ACTIONS  # the module `argument` covers only these actions
+        assert name in STEP_ACTIONS or name in OUTPUT_ACTIONS  # `cluster_induction` covers only these actions
         if when is not True:
             when = path.fork(when) if path.may_fork and name not in MERGED_ACTIONS else path.settled(when)
         if when is False:

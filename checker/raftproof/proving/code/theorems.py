@@ -15,13 +15,13 @@ from raftimpl.core.raft import Raft
 from raftproof.common.arguments import checks_arguments
 from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import Conclusion, HasVerdict, Verdict
-from raftproof.proving.code import argument, conditions
-from raftproof.proving.code.argument import ProofPart
-from raftproof.proving.code.conditions import SymbolicStep
+from raftproof.proving.code import cluster_induction, step_theorem
+from raftproof.proving.code.cluster_induction import ProofPart
+from raftproof.proving.code.counterexamples import Refutation, agrees_with_cpython, refutation
 from raftproof.proving.code.custom_fields import custom_types
 from raftproof.proving.code.quorums import quorums_of
-from raftproof.proving.code.replay import Refutation, agrees_with_cpython, refutation
 from raftproof.proving.code.spec_state import QUORUMS
+from raftproof.proving.code.step_theorem import SymbolicStep
 from raftproof.proving.interpreter.conversion import type_name
 from raftproof.proving.interpreter.path import Effort, Goal, SourceLine, TooComplexError, UnsupportedError, path
 from raftproof.proving.results import ProofResult, TheoremResult, conclusion_of, describe_unattempted
@@ -46,24 +46,24 @@ class CodeTheorem(NamedTuple):
 
 def about_input(cls: type) -> CodeTheorem:
     def parts(seen: SymbolicStep) -> Iterator[ProofPart]:
-        return (partial(conditions.step, seen, leads, cls) for leads in (False, True))
+        return (partial(step_theorem.step, seen, leads, cls) for leads in (False, True))
 
     kind = "message" if issubclass(cls, core.Message) else "input"
     return CodeTheorem(cls.__name__, f"A server handles every {cls.__name__} {kind} as specified.", parts)
 
 
 def start_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
-    yield partial(conditions.first_start, seen)
-    yield from (partial(conditions.restart, seen, leads) for leads in (False, True))
-    yield partial(conditions.restart, seen, leads=True, has_written=False)
+    yield partial(step_theorem.first_start, seen)
+    yield from (partial(step_theorem.restart, seen, leads) for leads in (False, True))
+    yield partial(step_theorem.restart, seen, leads=True, has_written=False)
 
 
 def writing_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
-    return (partial(conditions.writing_last, seen, leads) for leads in (False, True))
+    return (partial(step_theorem.writing_last, seen, leads) for leads in (False, True))
 
 
 def membership_query_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
-    return (partial(conditions.membership_queries, seen, leads) for leads in (False, True))
+    return (partial(step_theorem.membership_queries, seen, leads) for leads in (False, True))
 
 
 COSTS: dict[type, int] = {
@@ -107,27 +107,31 @@ THEOREMS = {
         CodeTheorem(
             "The invariant implies the lemmas",
             "The facts that the steps rely on follow from the invariant.",
-            lambda _: argument.lemma_parts(),
+            lambda _: cluster_induction.lemma_parts(),
         ),
         CodeTheorem(
             "The counted quorums overlap",
             "The quorums that the code counts overlap, as the specification assumes.",
-            lambda _: argument.quorum_parts(),
+            lambda _: cluster_induction.quorum_parts(),
         ),
         CodeTheorem(
             "Other servers are unaffected",
             "After a step, all other servers and all earlier messages still match the specification.",
-            lambda _: argument.frame_parts(),
+            lambda _: cluster_induction.frame_parts(),
         ),
         CodeTheorem(
             "Executions refine the specification",
             "Every execution of the code corresponds to an execution of the specification.",
-            lambda _: [argument.the_start_refines, argument.sequences_keep, argument.every_step_refines],
+            lambda _: [
+                cluster_induction.the_start_refines,
+                cluster_induction.sequences_keep,
+                cluster_induction.every_step_refines,
+            ],
         ),
         CodeTheorem(
             "The code is safe",
             "In the code, a term has at most one leader, and all servers commit the same entries.",
-            lambda _: argument.safety_parts(),
+            lambda _: cluster_induction.safety_parts(),
         ),
     )
 }

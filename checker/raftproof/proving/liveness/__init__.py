@@ -3,8 +3,8 @@
 Read `theorems` first, and then `assumptions`.
 
 - `views`: the quantities in a state, a message and a step that liveness depends on.
-- `step_lemmas`: how one step changes the views. `steps` proves them for the source code.
-- `statements`: facts about every reachable state, above all that a suitable candidate exists. `derivations`
+- `step_lemmas`: how one step changes the views. `step_proofs` proves them for the source code.
+- `state_lemmas`: facts about every reachable state, above all that a suitable candidate exists. `state_proofs`
   proves them for the restricted `specification`.
 - `behaviour`: an infinite run of a cluster. `assumptions`: its network, its timers and its operator.
 - `argument`: the lemmas that derive liveness from all of the above. `logic` checks them, and `theorems` runs

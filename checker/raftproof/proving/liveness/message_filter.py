@@ -10,14 +10,14 @@ from raftimpl.core import types as core
 from raftimpl.node.driver.message_checks import MAX_PENDING_READS, MessageFilter, require_plausible
 from raftimpl.node.driver.pending_requests import PendingReads
 from raftproof.proving.code.assumptions import SENDER, any_input, any_state
-from raftproof.proving.code.conditions import SymbolicStep
 from raftproof.proving.code.spec_state import SpecState
+from raftproof.proving.code.step_theorem import SymbolicStep
 from raftproof.proving.interpreter.calls import Interpreter
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.sequences import exists, truth
 from raftproof.proving.interpreter.terms import Term, any_of
 from raftproof.proving.interpreter.values import RecordValue, Value
-from raftproof.proving.liveness.steps import is_plausible
+from raftproof.proving.liveness.step_proofs import is_plausible
 from raftspec.properties import MAX_MESSAGE_NUMBER
 
 

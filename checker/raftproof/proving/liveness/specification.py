@@ -2,8 +2,8 @@
 
 The specification allows more than the core does. RESTRICTED keeps only the actions that the core takes, adds a few
 guards, and narrows `may_follow`. `invariants.core_is_restricted` proves from the step lemmas that the core obeys these
-restrictions. RESTRICTED also adds four invariants. The module `derivations` proves these invariants, as well as the
-formulas in `statements`.
+restrictions. RESTRICTED also adds four invariants. The module `state_proofs` proves these invariants, as well as the
+formulas in `state_lemmas`.
 """
 
 from collections.abc import Callable, Mapping
@@ -157,7 +157,7 @@ OF_MESSAGE = {
         server_has(n, append_prev_term[m], append_prev[m]),
     )
 }
-"""`steps` uses OF_SERVER for a server n and OF_MESSAGE for a sent message m, like the lemmas in `code.lemmas`."""
+"""`step_proofs` uses OF_SERVER for a server n and OF_MESSAGE for a sent message m, as in `code.lemmas`."""
 
 # Choices within one state. They exist because a state has finitely many commits and finitely many live servers.
 
@@ -288,7 +288,7 @@ class SpecClusterView(ClusterView):
 
 
 class SpecServerView(ServerView):
-    """The view of a server in a state of the specification. `code.relation` ties these fields to the code."""
+    """The view of a server in a state of the specification. `code.refinement_relation` ties it to the code."""
 
     def __init__(self, value: Callable[..., Term], server: Term) -> None:
         own = partial(value, n=server)

@@ -8,10 +8,10 @@ from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, timers_of
 from raftproof.common.arguments import checks_arguments
 from raftproof.common.tasks import Tasks
-from raftproof.proving.code.argument import ProofPart
-from raftproof.proving.code.conditions import SymbolicStep
+from raftproof.proving.code.cluster_induction import ProofPart
 from raftproof.proving.code.custom_classes import MESSAGES
 from raftproof.proving.code.spec_state import MAJORITIES, QUORUMS
+from raftproof.proving.code.step_theorem import SymbolicStep
 from raftproof.proving.code.theorems import (
     INPUTS,
     CodeOptions,
@@ -23,7 +23,7 @@ from raftproof.proving.code.theorems import (
     prove_in_turn,
 )
 from raftproof.proving.interpreter.path import UnsupportedError, path
-from raftproof.proving.liveness import derivations, message_filter, statements, steps
+from raftproof.proving.liveness import message_filter, state_lemmas, state_proofs, step_proofs
 from raftproof.proving.liveness.argument import (
     commits,
     election,
@@ -44,9 +44,9 @@ from raftproof.proving.liveness.views import Restart
 def about_input(cls: type) -> CodeTheorem:
     def parts(seen: SymbolicStep) -> Iterator[ProofPart]:
         for leads in (False, True):
-            yield partial(steps.step, seen, leads, cls)
+            yield partial(step_proofs.step, seen, leads, cls)
             if cls is Restart:
-                yield partial(steps.states, leads)
+                yield partial(step_proofs.states, leads)
 
     subject = "Every state and every restart" if cls is Restart else f"Every step that handles {cls.__name__}"
     meaning = f"{subject} satisfies the step lemmas."
@@ -117,7 +117,7 @@ OTHER_PROOFS = {
 
 def require_source(fact: RunFact) -> None:
     """Require that a fact without a proof in the argument is proved by another theorem, or is a stated assumption."""
-    proved = [*(lemma.formula for lemma in STEP_LEMMAS), *derivations.STEPS_TO, *OTHER_PROOFS]
+    proved = [*(lemma.formula for lemma in STEP_LEMMAS), *state_proofs.STEPS_TO, *OTHER_PROOFS]
     assumed = [premise.function for assumption in ASSUMPTIONS for premise in assumption.facts]
     path.require(f"{fact.name} is proved or assumed", fact.function in (*proved, *assumed))
 
@@ -131,8 +131,8 @@ def argument_parts(name: str, seen: SymbolicStep) -> Iterator[ProofPart]:
 
 
 def statement_parts(_: SymbolicStep) -> Iterator[ProofPart]:
-    others = (statement for statement in derivations.STEPS_TO if statement is not statements.candidate_exists)
-    return chain(OTHER_PROOFS.values(), *map(derivations.proof_parts, others))
+    others = (statement for statement in state_proofs.STEPS_TO if statement is not state_lemmas.candidate_exists)
+    return chain(OTHER_PROOFS.values(), *map(state_proofs.proof_parts, others))
 
 
 def filter_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
@@ -152,12 +152,12 @@ THEOREMS = {
             "The liveness invariants hold",
             "A server keeps the entries that it has acknowledged in its term. A server that its own log does not list "
             "as a member has no entry from a later term than the last commit.",
-            lambda _: derivations.proof_parts(None),
+            lambda _: state_proofs.proof_parts(None),
         ),
         CodeTheorem(
             "An electable candidate exists",
             "If a quorum is live, some live server campaigns, and none of its live voters has a newer log.",
-            lambda _: derivations.proof_parts(statements.candidate_exists),
+            lambda _: state_proofs.proof_parts(state_lemmas.candidate_exists),
         ),
         CodeTheorem(
             "The state lemmas hold",

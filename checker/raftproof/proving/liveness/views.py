@@ -1,7 +1,8 @@
 """Views: the quantities in a state, a message and a step that liveness depends on.
 
-A step lemma is a formula about views. `steps` computes the views from the code and proves each step lemma. The rest
-of the proof, in `argument`, treats the views as uninterpreted functions that are constrained only by the step lemmas.
+A step lemma is a formula about views. `step_proofs` computes the views from the code and proves each step lemma. The
+rest of the proof, in `argument`, treats the views as uninterpreted functions that are constrained only by the step
+lemmas.
 
 Some fields are witnesses, such as `missing_voter`: a server with a property, if there is one. With them, a formula says
 "all live voters have voted" without a quantifier.

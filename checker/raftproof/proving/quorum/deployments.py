@@ -10,7 +10,15 @@ from typing import Any, NamedTuple
 
 from raftproof.common.arguments import checks_arguments
 from raftproof.common.errors import UsageError, unknown_name
-from raftproof.proving.quorum.domains import LEVELS_BY_DEPTH, Domain, Servers, Zones, nested, single_servers, with_parts
+from raftproof.proving.quorum.failure_domains import (
+    LEVELS_BY_DEPTH,
+    Domain,
+    Servers,
+    Zones,
+    nested,
+    single_servers,
+    with_parts,
+)
 from raftproof.proving.quorum.overlaps import QuorumKind, rules_by_kind
 from raftproof.proving.quorum.rule_sizes import QuorumRule, executed, function_of
 from raftproof.proving.quorum.system_text import EXPECTED, is_expression, read_system

@@ -16,7 +16,7 @@ from raftproof.common.errors import UsageError
 from raftproof.common.verdict import Conclusion, HasVerdict, Verdict
 from raftproof.common.wording import counted, listed
 from raftproof.proving.queries import Query, ask
-from raftproof.proving.quorum.domains import Loss, of_losses, read_loss
+from raftproof.proving.quorum.failure_domains import Loss, of_losses, read_loss
 from raftproof.proving.quorum.overlaps import WITHOUT_ELECTIONS, QuorumKind, required_overlaps, rules_by_kind
 from raftproof.proving.quorum.rule_sizes import QuorumRule, least_size, n, require_defined, sizes_of
 from raftproof.proving.quorum.survival import CRASH_FAULTS, FIXED_MEMBERS

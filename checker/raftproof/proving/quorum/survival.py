@@ -12,10 +12,10 @@ from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.verdict import Conclusion, Verdict
 from raftproof.common.wording import listed
 from raftproof.proving.quorum.deployments import Deployment
-from raftproof.proving.quorum.domains import LEVELS, Failure, Level, Loss, Servers, of_losses, read_loss
-from raftproof.proving.quorum.encoding import encode_disjoint_quorums, encode_failure
+from raftproof.proving.quorum.failure_domains import LEVELS, Failure, Level, Loss, Servers, of_losses, read_loss
 from raftproof.proving.quorum.overlaps import WITHOUT_ELECTIONS, Overlap, QuorumKind, required_overlaps
 from raftproof.proving.quorum.search import QuorumSearch, SearchLimitError
+from raftproof.proving.quorum.smt_encoding import encode_disjoint_quorums, encode_failure
 from raftproof.proving.quorum.systems import QuorumSystem, any_of
 from raftproof.proving.results import (
     ClusterCondition,

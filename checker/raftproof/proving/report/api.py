@@ -1,6 +1,6 @@
 """The text that `print` and `describe` show for the result of a proof."""
 
-from raftproof.proving.quorum.plans import PlanResult
+from raftproof.proving.quorum.change_plans import PlanResult
 from raftproof.proving.quorum.rules import RuleResult
 from raftproof.proving.quorum.smallest import SmallestResult
 from raftproof.proving.quorum.survival import DeploymentResult

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import counted, listed, sentence
+from raftproof.proving.quorum.change_plans import PlanResult
 from raftproof.proving.quorum.deployments import Deployment
-from raftproof.proving.quorum.domains import LEVELS
 from raftproof.proving.quorum.etcdctl import is_like_etcd
-from raftproof.proving.quorum.plans import PlanResult
+from raftproof.proving.quorum.failure_domains import LEVELS
 from raftproof.proving.quorum.survival import DeploymentResult, down_text
 from raftproof.proving.results import ClusterCondition
 

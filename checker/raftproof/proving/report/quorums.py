@@ -11,10 +11,7 @@ from rich.table import Column
 from raftproof.common.report.tables import number_column, plain_table, table_text
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.wording import counted, sentence
-from raftproof.proving.quorum.deployments import Deployment
-from raftproof.proving.quorum.domains import Failure, Loss, of_losses
-from raftproof.proving.quorum.etcdctl import etcdctl_script
-from raftproof.proving.quorum.plans import (
+from raftproof.proving.quorum.change_plans import (
     ALL_RUNNING,
     JOINT,
     NEW_SERVERS_MAY_FAIL,
@@ -24,6 +21,9 @@ from raftproof.proving.quorum.plans import (
     ChangePlan,
     PlanResult,
 )
+from raftproof.proving.quorum.deployments import Deployment
+from raftproof.proving.quorum.etcdctl import etcdctl_script
+from raftproof.proving.quorum.failure_domains import Failure, Loss, of_losses
 from raftproof.proving.quorum.rule_tolerance import Tolerance
 from raftproof.proving.quorum.rules import EQUAL_VOTES, NOT_BYZANTINE, SINGLE_CHANGES, DisjointQuorums, RuleResult
 from raftproof.proving.quorum.smallest import ONLY_EQUAL_VOTERS, Placement, SmallestResult

@@ -13,7 +13,7 @@ from raftimpl.core import types as core
 from raftproof.common.report.wrapping import wrapped
 from raftproof.common.wording import requirement_text
 from raftproof.proving.code.assumptions import OPTIONS
-from raftproof.proving.code.replay import Refutation
+from raftproof.proving.code.counterexamples import Refutation
 from raftspec.proof import RAFT
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.verdict import Conclusion, Verdict
 from raftproof.common.wording import counted
-from raftproof.proving.code.replay import Refutation
+from raftproof.proving.code.counterexamples import Refutation
 from raftproof.proving.code.theorems import CodeProof
 from raftproof.proving.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.proving.report.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines

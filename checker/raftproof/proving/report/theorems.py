@@ -7,7 +7,7 @@ import z3
 from raftproof.common.report.wrapping import wrapped
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import counted, listed, sentence
-from raftproof.proving.code.replay import Refutation
+from raftproof.proving.code.counterexamples import Refutation
 from raftproof.proving.code.theorems import CodeProof, theorem_phrase
 from raftproof.proving.liveness.theorems import CLAIM as LIVENESS_CLAIM
 from raftproof.proving.quorum.theorems import QuorumProof

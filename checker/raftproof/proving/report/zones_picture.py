@@ -8,9 +8,9 @@ from typing import NamedTuple
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import sentence
 from raftproof.narration.svg import svg_file
+from raftproof.proving.quorum.change_plans import PlanResult
 from raftproof.proving.quorum.deployments import Deployment
-from raftproof.proving.quorum.domains import Failure
-from raftproof.proving.quorum.plans import PlanResult
+from raftproof.proving.quorum.failure_domains import Failure
 from raftproof.proving.quorum.survival import DeploymentResult, SplitQuorums, inability
 
 # Sizes in pixels

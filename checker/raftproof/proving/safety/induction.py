@@ -15,9 +15,9 @@ from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import counted
 from raftproof.proving.results import ProofResult, TheoremResult, conclusion_of
+from raftproof.proving.safety.counterexample_text import counterexample_text, summary
+from raftproof.proving.safety.counterexamples import LARGE, SMALL, find_counterexample, state_propositions
 from raftproof.proving.safety.executions import GuardError, usual_operation
-from raftproof.proving.safety.finite import LARGE, SMALL, find_counterexample, state_propositions
-from raftproof.proving.safety.induction_text import counterexample_text, summary
 from raftproof.proving.safety.obligations import Obligation, obligations
 from raftproof.proving.safety.portfolio import (
     LONG_RLIMIT,

@@ -11,9 +11,9 @@ from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries, Persist, ServerState
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.proving import CodeOptions, prove_code
-from raftproof.proving.code import argument, spec_state
+from raftproof.proving.code import cluster_induction, spec_state
 from raftproof.proving.code.assumptions import OPTIONS, made_with
-from raftproof.proving.code.conditions import MEMBERSHIP_QUERIES, SUMMARIES
+from raftproof.proving.code.step_theorem import MEMBERSHIP_QUERIES, SUMMARIES
 from raftproof.proving.code.theorems import CodeOutcome, prove_theorem
 from raftproof.proving.interpreter.operators import is_subset
 from raftproof.proving.interpreter.path import path
@@ -146,7 +146,7 @@ def test_a_replaced_result_must_keep_its_contract(monkeypatch: pytest.MonkeyPatc
 
 
 def test_a_comparison_needs_examples(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.proving.code.replay.SIZES", ())
+    monkeypatch.setattr("raftproof.proving.code.counterexamples.SIZES", ())
     monkeypatch.setattr("raftproof.proving.interpreter.path.ATTEMPTS", ())
     assert "no small example" in result_of(Raft, "CheckQuorum", compare=True).outcome.detail
 
@@ -181,14 +181,14 @@ def test_a_server_uses_the_rules_only_as_the_proof_does() -> None:
 # The argument can fail
 
 
-def is_proved(part: argument.ProofPart) -> bool:
+def is_proved(part: cluster_induction.ProofPart) -> bool:
     return not [goal for _ in path.explore(part) for goal in path.goals]
 
 
-@pytest.mark.parametrize("missing", argument.induction_premises()[0])
+@pytest.mark.parametrize("missing", cluster_induction.induction_premises()[0])
 def test_the_induction_needs_each_premise(missing: str) -> None:
     def without_it() -> None:
-        premises, goal = argument.induction_premises()
+        premises, goal = cluster_induction.induction_premises()
         path.assume(*(premise for name, premise in premises.items() if name != missing))
         path.require("the invariant", goal)
 
@@ -200,23 +200,29 @@ def test_half_of_the_voters_are_no_quorum() -> None:
         voters = spec_state.configuration(g).voters
         return all_of(is_subset(q, voters), 2 * cardinality(q) >= cardinality(voters))  # type: ignore[arg-type]
 
-    assert not is_proved(lambda: argument.quorums_intersect(is_half, is_half))
+    assert not is_proved(lambda: cluster_induction.quorums_intersect(is_half, is_half))
 
 
 @pytest.mark.thorough
 def test_quorums_of_any_two_configurations_need_not_intersect(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(argument, "may_follow", lambda g, h: spec_state.GREATEST_ID(g) <= spec_state.GREATEST_ID(h))
-    assert not is_proved(next(argument.quorum_parts()))
+    monkeypatch.setattr(
+        cluster_induction, "may_follow", lambda g, h: spec_state.GREATEST_ID(g) <= spec_state.GREATEST_ID(h)
+    )
+    assert not is_proved(next(cluster_induction.quorum_parts()))
 
 
 @pytest.mark.thorough
 def test_other_servers_need_election_safety(monkeypatch: pytest.MonkeyPatch) -> None:
     """A second leader of the term would start heartbeat rounds, too."""
-    monkeypatch.setattr(argument, "assume_safety", lambda *_: None)
-    assert not is_proved(lambda: argument.other_servers_stay_related(leads=True))
+    monkeypatch.setattr(cluster_induction, "assume_safety", lambda *_: None)
+    assert not is_proved(lambda: cluster_induction.other_servers_stay_related(leads=True))
 
 
 def test_the_assumptions_of_the_argument_are_consistent(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.proving.interpreter.path.ATTEMPTS", ())
-    for part in (*argument.quorum_parts(), argument.every_step_refines, *argument.safety_parts()):
+    for part in (
+        *cluster_induction.quorum_parts(),
+        cluster_induction.every_step_refines,
+        *cluster_induction.safety_parts(),
+    ):
         assert {path.proves(False) for _ in path.explore(part)} == {False}

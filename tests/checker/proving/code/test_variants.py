@@ -7,7 +7,7 @@ import pytest
 
 from raftimpl.core.raft import Raft
 from raftproof.proving import CodeOptions, prove_code
-from raftproof.proving.code import argument, spec_state
+from raftproof.proving.code import cluster_induction, spec_state
 from raftproof.proving.code.quorums import with_quorum_rules
 from raftproof.proving.liveness.theorems import prove_theorem as prove_step_lemmas
 from tests.checker.proving.code import safe_rules as safe
@@ -107,8 +107,8 @@ def test_liveness(variant: type[Raft], theorem: str, verdict: str, words: str) -
 def test_the_sizes_for_fixed_voters_need_fixed_voters(monkeypatch: pytest.MonkeyPatch) -> None:
     def overlaps() -> list[bool]:
         spec_state.QUORUMS.set(spec_state.Quorums(spec_state.VOTER_COUNT / 2 + 1, fixed_voters=True))
-        return list(map(is_proved, argument.quorum_parts()))
+        return list(map(is_proved, cluster_induction.quorum_parts()))
 
     monkeypatch.setattr("raftproof.proving.interpreter.path.ATTEMPTS", ())
-    monkeypatch.setattr(argument, "voters_are_fixed", list)
+    monkeypatch.setattr(cluster_induction, "voters_are_fixed", list)
     assert copy_context().run(overlaps) == [True, False, False]

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from raftproof.proving.interpreter.path import path
-from raftproof.proving.liveness import derivations, specification, statements
+from raftproof.proving.liveness import specification, state_lemmas, state_proofs
 from raftproof.proving.safety.obligations import EncodedObligation
 from raftproof.proving.safety.portfolio import STRATEGIES, Proof, certificate_text, few_hypotheses, load_certificate
 from raftspec.logic import TRUE
@@ -18,7 +18,7 @@ PATTERNS = [strategy for strategy in STRATEGIES.values() if strategy.patterns]
 
 
 def all_queries() -> Iterator[tuple[str, EncodedObligation]]:
-    return (query for statement in (None, *derivations.STEPS_TO) for query in derivations.queries(statement))
+    return (query for statement in (None, *state_proofs.STEPS_TO) for query in state_proofs.queries(statement))
 
 
 def small_proof(posed: EncodedObligation, earlier: Proof | None) -> Proof:
@@ -33,15 +33,15 @@ def small_proof(posed: EncodedObligation, earlier: Proof | None) -> Proof:
 
 @pytest.mark.thorough
 def test_the_certificate_has_each_query(request: pytest.FixtureRequest) -> None:
-    stored = load_certificate(derivations.CERTIFICATE)
+    stored = load_certificate(state_proofs.CERTIFICATE)
     if request.config.getoption("--rewrite"):
         stored = {key: small_proof(posed, stored.get(key)) for key, posed in all_queries()}
-        derivations.CERTIFICATE.write_text(certificate_text(stored), encoding="utf-8")
+        state_proofs.CERTIFICATE.write_text(certificate_text(stored), encoding="utf-8")
     assert sorted(stored) == sorted(key for key, _ in all_queries())
 
 
 def first_failure(statement: object) -> str | None:
-    for part in derivations.proof_parts(statement):  # type: ignore[arg-type]
+    for part in state_proofs.proof_parts(statement):  # type: ignore[arg-type]
         for _ in path.explore(part):
             if path.goals:
                 return path.goals[0].name
@@ -54,7 +54,7 @@ def test_the_invariants_need_each_new_guard(action: str, monkeypatch: pytest.Mon
     restricted = specification.RESTRICTED
     original = restricted.action(action)
     guard = {**original.guard, **dict.fromkeys(specification.MORE_GUARDS[action], TRUE)}
-    monkeypatch.setattr(derivations, "RESTRICTED", restricted.with_action(replace(original, guard=guard)))
+    monkeypatch.setattr(state_proofs, "RESTRICTED", restricted.with_action(replace(original, guard=guard)))
     assert f"/{action}/" in (first_failure(None) or "")
 
 
@@ -62,5 +62,5 @@ def test_the_invariants_need_each_new_guard(action: str, monkeypatch: pytest.Mon
 def test_the_candidate_needs_that_strangers_are_not_ahead(monkeypatch: pytest.MonkeyPatch) -> None:
     restricted = specification.RESTRICTED
     others = tuple(each for each in restricted.invariants if each.name != "Strangers Are Not Ahead")
-    monkeypatch.setattr(derivations, "RESTRICTED", replace(restricted, invariants=others))
-    assert first_failure(statements.candidate_exists)
+    monkeypatch.setattr(state_proofs, "RESTRICTED", replace(restricted, invariants=others))
+    assert first_failure(state_lemmas.candidate_exists)

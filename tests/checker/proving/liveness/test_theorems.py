@@ -11,7 +11,7 @@ from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.proving import CodeOptions, prove_liveness
 from raftproof.proving.code.theorems import CodeOutcome
 from raftproof.proving.code.theorems import prove_theorem as prove_safety_theorem
-from raftproof.proving.liveness import steps
+from raftproof.proving.liveness import step_proofs
 from raftproof.proving.liveness.step_lemmas import SAFEGUARDS
 from raftproof.proving.liveness.theorems import prove_theorem
 from raftspec import properties
@@ -77,7 +77,7 @@ def sends_no_entry(entries: Entries, max_bytes: int) -> int:
 
 @pytest.mark.thorough
 def test_the_size_of_a_batch_is_not_trusted(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (flow, raft, steps):
+    for module in (flow, raft, step_proofs):
         monkeypatch.setattr(module, "count_within", sends_no_entry)
     assert step_lemmas_of("HeartbeatTimeout").outcome.verdict == "refuted"
 

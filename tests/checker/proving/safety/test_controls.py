@@ -6,8 +6,8 @@ from functools import cache
 
 import pytest
 
-from raftproof.proving.safety.finite import SMALL, FiniteSearch, UniverseSize
-from raftproof.proving.safety.induction_text import counterexample_text
+from raftproof.proving.safety.counterexample_text import counterexample_text
+from raftproof.proving.safety.counterexamples import SMALL, FiniteSearch, UniverseSize
 from raftproof.proving.safety.obligations import Obligation, obligations
 from raftproof.proving.safety.portfolio import MEDIUM_RLIMIT, SHORT_RLIMIT, Portfolio, load_certificate
 from raftspec.logic import Proposition

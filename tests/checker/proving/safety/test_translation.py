@@ -9,8 +9,8 @@ import pytest
 import z3
 
 from raftproof.proving.safety import symbolic
+from raftproof.proving.safety.counterexamples import OF_ENTRIES, Finite, UniverseSize, state_propositions
 from raftproof.proving.safety.executions import ALL, FEWER, ActionStep, SpecExecution
-from raftproof.proving.safety.finite import OF_ENTRIES, Finite, UniverseSize, state_propositions
 from raftproof.proving.safety.symbolic import SymbolicScope
 from raftspec.logic import Function, FunctionKind, Sort
 from raftspec.logic.evaluator import FormulaEvaluator, State, Value

@@ -27,7 +27,7 @@ from raftproof.proving import (
     smallest_deployment,
 )
 from raftproof.proving.quorum.deployments import names_servers
-from raftproof.proving.quorum.domains import Zones
+from raftproof.proving.quorum.failure_domains import Zones
 from raftproof.proving.report.document import ProofReport
 from raftproof.proving.report.quorums import (
     add_input_notes,

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from raftimpl.core import types as core
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, implies, negation
-from raftproof.proving.liveness import assumptions, statements, step_lemmas
+from raftproof.proving.liveness import assumptions, state_lemmas, step_lemmas
 from raftproof.proving.liveness.assumptions import (
     DELAY,
     HEARTBEAT_INTERVAL,
@@ -171,15 +171,15 @@ def in_each_state(statement: Callable[..., Term]) -> RunFact:
     return ProvedFact(statement, variables_of(claim), claim, [core_is_restricted])
 
 
-candidate_exists = in_each_state(statements.candidate_exists)
-voters_know_all_leaders = in_each_state(statements.voters_know_all_leaders)
-leaders_were_elected = in_each_state(statements.leaders_were_elected)
-voters_are_not_removed = in_each_state(statements.voters_are_not_removed)
-one_leader_a_term = in_each_state(statements.one_leader_a_term)
-no_later_leader = in_each_state(statements.no_later_leader)
-leader_has_committed_entries = in_each_state(statements.leader_has_committed_entries)
-match_index_was_acknowledged = in_each_state(statements.match_index_was_acknowledged)
-fixed_members_need_a_majority = in_each_state(statements.fixed_members_need_a_majority)
+candidate_exists = in_each_state(state_lemmas.candidate_exists)
+voters_know_all_leaders = in_each_state(state_lemmas.voters_know_all_leaders)
+leaders_were_elected = in_each_state(state_lemmas.leaders_were_elected)
+voters_are_not_removed = in_each_state(state_lemmas.voters_are_not_removed)
+one_leader_a_term = in_each_state(state_lemmas.one_leader_a_term)
+no_later_leader = in_each_state(state_lemmas.no_later_leader)
+leader_has_committed_entries = in_each_state(state_lemmas.leader_has_committed_entries)
+match_index_was_acknowledged = in_each_state(state_lemmas.match_index_was_acknowledged)
+fixed_members_need_a_majority = in_each_state(state_lemmas.fixed_members_need_a_majority)
 
 # After the stabilization
 

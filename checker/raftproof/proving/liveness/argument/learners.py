@@ -5,11 +5,11 @@ each leader was elected by a quorum that includes a live voter.
 """
 
 from raftimpl.core import types as core
-from raftproof.proving.code.argument import OTHER, require_kept
+from raftproof.proving.code.cluster_induction import OTHER, require_kept
 from raftproof.proving.code.spec_state import SpecState
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, implies, negation
-from raftproof.proving.liveness import assumptions, statements, step_lemmas
+from raftproof.proving.liveness import assumptions, state_lemmas, step_lemmas
 from raftproof.proving.liveness.argument import invariants
 from raftproof.proving.liveness.behaviour import Server, State, Step, actor, cluster, gets, server, source, step
 from raftproof.proving.liveness.logic import Claim, Lemma, RunFact
@@ -117,7 +117,7 @@ def learners_are_not_newer(k: State, p: Server) -> Claim:
     """The candidate, or one of its live voters, has reached the term of each live learner."""
     return Claim(
         [is_later_learner(k, k, p)],
-        statements.is_term_of_a_voter(cluster(k), server(k, p).term),
+        state_lemmas.is_term_of_a_voter(cluster(k), server(k, p).term),
         servers=[cluster(k).candidate],
         numbers=[0],
         by=[

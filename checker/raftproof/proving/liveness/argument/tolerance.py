@@ -1,6 +1,6 @@
 """The corollary for fixed members: any k of 2k+1 servers may fail, and any k-1 of 2k. One more is too many."""
 
-from raftproof.proving.code.argument import assume_sizes_add_up
+from raftproof.proving.code.cluster_induction import assume_sizes_add_up
 from raftproof.proving.code.spec_state import FIRST, among, is_majority, sets_of
 from raftproof.proving.interpreter.conversion import arbitrary
 from raftproof.proving.interpreter.path import path

@@ -1,4 +1,4 @@
-"""Proves the extra invariants that liveness needs, and derives `statements` such as "a suitable candidate exists".
+"""Proves the extra invariants that liveness needs, and the `state_lemmas`, such as "a suitable candidate exists".
 
 The intermediate proof steps only help the solver. A wrong step makes the proof fail.
 """
@@ -10,10 +10,10 @@ from typing import Any
 
 import z3
 
-from raftproof.proving.code.argument import ProofPart
+from raftproof.proving.code.cluster_induction import ProofPart
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.terms import Term
-from raftproof.proving.liveness import statements
+from raftproof.proving.liveness import state_lemmas
 from raftproof.proving.liveness.specification import (
     ACKNOWLEDGED_ENTRIES_STAY,
     ASKER,
@@ -349,7 +349,7 @@ class IntegerServers(Symbolic):
 
 
 def invariant_queries() -> Iterator[tuple[str, EncodedObligation]]:
-    """Yield the obligations of the new invariants, and of the lemmas that `steps` assumes."""
+    """Yield the obligations of the new invariants, and of the lemmas that `step_proofs` assumes."""
     of_steps = [
         Obligation(
             "follows", proposition(name, "", [n, m], implies(append_sent[m] if name in OF_MESSAGE else TRUE, formula))
@@ -371,15 +371,18 @@ def invariant_queries() -> Iterator[tuple[str, EncodedObligation]]:
 
 
 STEPS_TO: dict[Callable[..., Term], Sequence[Lemma]] = {
-    statements.candidate_exists: TO_THE_CANDIDATE,
-    statements.voters_know_all_leaders: (*TO_A_COMPLETE_ASKER, *steps_if(QUORUM_IS_LIVE, steps_to_an_informed_voter())),
-    statements.leaders_were_elected: (),
-    statements.voters_are_not_removed: (),
-    statements.one_leader_a_term: (),
-    statements.no_later_leader: (NO_LATER_LEADER,),
-    statements.leader_has_committed_entries: (),
-    statements.match_index_was_acknowledged: (),
-    statements.fixed_members_need_a_majority: TO_FIXED_MEMBERS,
+    state_lemmas.candidate_exists: TO_THE_CANDIDATE,
+    state_lemmas.voters_know_all_leaders: (
+        *TO_A_COMPLETE_ASKER,
+        *steps_if(QUORUM_IS_LIVE, steps_to_an_informed_voter()),
+    ),
+    state_lemmas.leaders_were_elected: (),
+    state_lemmas.voters_are_not_removed: (),
+    state_lemmas.one_leader_a_term: (),
+    state_lemmas.no_later_leader: (NO_LATER_LEADER,),
+    state_lemmas.leader_has_committed_entries: (),
+    state_lemmas.match_index_was_acknowledged: (),
+    state_lemmas.fixed_members_need_a_majority: TO_FIXED_MEMBERS,
 }
 
 

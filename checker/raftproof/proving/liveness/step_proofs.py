@@ -16,7 +16,13 @@ from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft
 from raftproof.proving.code import lemmas
 from raftproof.proving.code.assumptions import SENDER, any_input, any_state, assume_lemmas
-from raftproof.proving.code.conditions import (
+from raftproof.proving.code.custom_classes import MESSAGES
+from raftproof.proving.code.custom_fields import number_limits
+from raftproof.proving.code.matching_actions import first_of
+from raftproof.proving.code.outputs import each_item, has_output, of_class, sent
+from raftproof.proving.code.refinement_relation import APPENDS, by_server, last_index
+from raftproof.proving.code.spec_state import GREATEST_ID, SERVER, SpecState, as_set, configuration, is_majority
+from raftproof.proving.code.step_theorem import (
     SymbolicStep,
     after_a_loss,
     any_batch_size,
@@ -25,12 +31,6 @@ from raftproof.proving.code.conditions import (
     leading_or_not,
     up_to,
 )
-from raftproof.proving.code.custom_classes import MESSAGES
-from raftproof.proving.code.custom_fields import number_limits
-from raftproof.proving.code.explanation import first_of
-from raftproof.proving.code.outputs import each_item, has_output, of_class, sent
-from raftproof.proving.code.relation import APPENDS, by_server, last_index
-from raftproof.proving.code.spec_state import GREATEST_ID, SERVER, SpecState, as_set, configuration, is_majority
 from raftproof.proving.interpreter.conversion import arbitrary
 from raftproof.proving.interpreter.operators import as_set as to_set
 from raftproof.proving.interpreter.operators import contains, equal

@@ -10,7 +10,7 @@ from raftimpl.core import types as core
 from raftimpl.core.types import Role
 from raftproof.proving.code.assumptions import RECEIVED, SENDER
 from raftproof.proving.code.outputs import sends, sent
-from raftproof.proving.code.relation import APPENDS, by_server, command, has_role, last_index
+from raftproof.proving.code.refinement_relation import APPENDS, by_server, command, has_role, last_index
 from raftproof.proving.code.spec_state import (
     CONFIGURATION,
     ENTRY,

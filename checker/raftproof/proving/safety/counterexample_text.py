@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from raftproof.proving.results import in_words
-from raftproof.proving.safety.finite import InductionCounterexample
+from raftproof.proving.safety.counterexamples import InductionCounterexample
 from raftspec.logic import BOOLEAN, Function, Sort
 from raftspec.logic.evaluator import State, Value, Values
 from raftspec.raft import CONFIGURATION, ENTRY, MESSAGE, QUORUM, READ, SERVER, when_appended

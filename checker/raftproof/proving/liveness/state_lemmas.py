@@ -1,4 +1,4 @@
-"""Facts about every reachable state of a cluster. `derivations` proves these formulas; the argument uses them."""
+"""Facts about every reachable state of a cluster. `state_proofs` proves these formulas; the argument uses them."""
 
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
 from raftproof.proving.liveness.views import ClusterView, Number, ServerView, is_live

@@ -1,6 +1,6 @@
 """Extend the proof from single steps to all executions of a cluster.
 
-`conditions` shows that a step keeps its own server related to the specification. This module proves the rest: the
+`step_theorem` shows that a step keeps its own server related to the specification. This module proves the rest: the
 lemmas, that the code's quorums satisfy the specification's axiom, that a step keeps all other servers and all old
 messages related, the induction over steps, and what Raft's safety then means for the states of the code.
 """
@@ -16,7 +16,7 @@ from raftimpl.core import types as core
 from raftproof.proving.code import lemmas
 from raftproof.proving.code.assumptions import RECEIVED, SENDER, any_message, any_state
 from raftproof.proving.code.custom_classes import MESSAGES
-from raftproof.proving.code.relation import (
+from raftproof.proving.code.refinement_relation import (
     Conditions,
     carried_fields,
     determined_fields,

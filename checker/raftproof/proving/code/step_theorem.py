@@ -30,10 +30,10 @@ from raftproof.proving.code.contract import SymbolicCall, require_contract
 from raftproof.proving.code.custom_classes import MESSAGES, custom_classes
 from raftproof.proving.code.custom_fields import CustomFields, has_negative_number, number_limits
 from raftproof.proving.code.custom_options import CustomOption
-from raftproof.proving.code.explanation import StepExplanation, answer_read, confirm_read
 from raftproof.proving.code.lemmas import EXTENDED, OF_TERMS
+from raftproof.proving.code.matching_actions import StepExplanation, answer_read, confirm_read
 from raftproof.proving.code.outputs import each_item, of_class, sent
-from raftproof.proving.code.relation import (
+from raftproof.proving.code.refinement_relation import (
     APPENDS,
     carried_fields,
     determined_fields,
@@ -72,7 +72,8 @@ MEMBERSHIP_QUERIES = ("configuration", "peers", "is_quorum")
 class SymbolicStep:
     """Records the symbolic state `before` a step, its input (`given`) and its `result` on the current path.
 
-    The values include custom fields, so that `replay` can build a concrete example. `given` is None for a start.
+    The values include custom fields, so that `counterexamples` can build a concrete example. `given` is None for a
+    start.
     """
 
     def __init__(self, variant: type[Raft]) -> None:

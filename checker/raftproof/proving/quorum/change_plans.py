@@ -21,8 +21,8 @@ from raftproof.common.errors import UsageError
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import listed
 from raftproof.proving.quorum.deployments import MAX_SERVERS, PATH, Deployment, Rule, names_servers
-from raftproof.proving.quorum.domains import Failure, Loss, of_losses
 from raftproof.proving.quorum.etcdctl import EtcdRefusal, MemberRequest, find_refusal, member_requests, refusal_to_add
+from raftproof.proving.quorum.failure_domains import Failure, Loss, of_losses
 from raftproof.proving.quorum.overlaps import QuorumKind, across_a_change
 from raftproof.proving.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.proving.quorum.survival import (
