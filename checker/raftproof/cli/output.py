@@ -1,27 +1,18 @@
 """Send a report to stdout or to a file, depending on the options."""
 
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 import typer
 
 from raftproof.common.files import write_file
 from raftproof.common.report.json_text import json_text
+from raftproof.common.report.model import Report
 from raftproof.common.saved_files import FileKind
 from raftproof.common.version import __version__
 
 STDOUT = "-"
 """With this value, --json prints the JSON document on stdout instead of the report."""
-
-
-class CommandReport(Protocol):
-    """A report as JSON values and as text."""
-
-    @property
-    def document(self) -> dict[str, Any]: ...
-
-    @property
-    def text(self) -> str: ...
 
 
 def print_text(text: str, json_target: str | None) -> None:
@@ -30,7 +21,7 @@ def print_text(text: str, json_target: str | None) -> None:
         typer.echo(text)
 
 
-def print_report(report: CommandReport, json_target: str | None) -> None:
+def print_report(report: Report, json_target: str | None) -> None:
     """Print a report, and write its JSON document if --json is given."""
     write_json(report.document, json_target)
     print_text(report.text, json_target)

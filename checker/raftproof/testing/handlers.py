@@ -8,10 +8,10 @@ import msgspec
 
 from raftproof.common.arguments import checks_arguments
 from raftproof.common.errors import UsageError
+from raftproof.common.report.model import ReportRow
 from raftproof.common.report.wrapping import wrapped
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.reproductions.reproduction import explanation_of
-from raftproof.judging.report.content import ReportRow
 from raftproof.judging.report.text import INDENT, row_lines
 from raftproof.judging.trace.guards import allowed_guards
 from raftproof.judging.trace.validator import TraceValidator

@@ -1,7 +1,7 @@
 """Helpers for the failure messages of both cluster tests and handler tests."""
 
+from raftproof.common.report.model import ReportRow
 from raftproof.common.report.wrapping import text_columns
-from raftproof.judging.report.content import ReportRow
 from raftproof.testing.integration import example_arguments
 
 PYTEST_MARGIN = len("E       ")

@@ -193,7 +193,7 @@ PARTS_OF_RESULTS = {
 }
 """These have a verdict about one property, theorem or test case. No exit code is computed from it directly."""
 
-PASS_ON_A_CONCLUSION = {"FileReport", "ProofReport", "Reporter", "PropertyReporter"}
+PASS_ON_A_CONCLUSION = {"FileReport", "Report", "Reporter", "PropertyReporter"}
 """These format a result."""
 
 

@@ -4,9 +4,10 @@ from raftproof.checking.engine import Counterexample, Result, Simulation
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.labels import ActionLabels, Labels
 from raftproof.checking.report.narrator import Narrator
-from raftproof.checking.report.text import result_text, verdict_text
+from raftproof.checking.report.text import result_text, verdict_paragraph
 from raftproof.common.arguments import require_type
 from raftproof.common.errors import UsageError
+from raftproof.common.report.model import render
 from raftproof.common.report.wrapping import SCREEN_LINES
 from raftproof.common.verdict import HasVerdict, VerificationError
 from raftproof.narration.records import Narration
@@ -60,7 +61,7 @@ def describe(result: HasVerdict, labels: Labels | None = None, *, ghost: bool = 
     if found := result.counterexample:
         text += f"\n\n{counterexample_text(found, narration_of(result, found, labels, ghost))}"
     if len(text.splitlines()) >= SCREEN_LINES:
-        text += f"\n\n{verdict_text(result)}"
+        text += f"\n\n{render([verdict_paragraph(result)])}"
     return text
 
 

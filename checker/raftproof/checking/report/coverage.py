@@ -7,8 +7,7 @@ from raftproof.checking.engine import Result
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.situations import REASONS, SituationCount
 from raftproof.checking.raft.coverage.source import DIFFERS, Coverage
-from raftproof.checking.report.text import row
-from raftproof.common.report.wrapping import wrapped, wrapped_list
+from raftproof.common.report.model import Block, InlineList, Paragraph, ReportRow
 from raftproof.common.wording import counted, listed
 
 MAX_HOLES = 4
@@ -45,7 +44,7 @@ def unchecked_rules(result: Result, coverage: Coverage | None) -> str | None:
     return f"some changed code never ran, and was not checked, in {', '.join(own)}" if own else None
 
 
-def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -> list[str]:
+def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -> list[Block]:
     """Return a row that says how much of the core ran."""
     branches = sum(not gap.is_whole_rule for gap in coverage.gaps)
     text = f"{coverage.rules_run} of {coverage.rules} Raft rules ran"
@@ -53,34 +52,34 @@ def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -
     text += f"; within them, {untaken} never taken" if branches else ", and all their branches were taken"
     if holes := sum(len(count.holes) for count in situations):
         text += f"; {counted(holes, 'situation')} on the coverage checklist never occurred"
-    return row("coverage", text)
+    return [ReportRow("coverage", text)]
 
 
-def coverage_lines(coverage: Coverage, other_advice: str) -> Iterator[str]:
+def coverage_blocks(coverage: Coverage, other_advice: str) -> Iterator[Block]:
     """Yield the rules and branches that never ran, grouped by the options that would reach them."""
     rules = f"{coverage.rules_run} of {coverage.rules} Raft rules ran"
     statements = f"{coverage.statements_run} of {coverage.statements} statements"
     rest = ".\nThe following code never ran." if coverage.gaps else ", and every branch"
-    yield from row("coverage", f"{rules} ({statements}){rest}")
+    yield ReportRow("coverage", f"{rules} ({statements}){rest}")
     for options in sorted({gap.options for gap in coverage.gaps}, key=lambda options: (not options, options)):
         gaps = [gap for gap in coverage.gaps if gap.options == options]
-        yield from wrapped(f"Try {options or other_advice} to cover:", "    ")
-        yield from wrapped_list([f"{gap.rule}()" for gap in gaps if gap.is_whole_rule], ",", " " * 6)
+        yield Paragraph(f"Try {options or other_advice} to cover:", "    ")
+        yield InlineList([f"{gap.rule}()" for gap in gaps if gap.is_whole_rule], ",", " " * 6)
         for rule in dict.fromkeys(gap.rule for gap in gaps if not gap.is_whole_rule):
             lines = [str(gap.line) for gap in gaps if gap.rule == rule and not gap.is_whole_rule]
             branches = "the branch at line" if len(lines) == 1 else "the branches at lines"
-            yield from wrapped(f"{branches} {listed(lines)} in {rule}()", " " * 6)
+            yield Paragraph(f"{branches} {listed(lines)} in {rule}()", " " * 6)
 
 
-def situation_lines(counts: Sequence[SituationCount]) -> Iterator[str]:
+def situation_blocks(counts: Sequence[SituationCount]) -> Iterator[Block]:
     """Yield how many situations of each kind occurred, and the first few that did not."""
     for position, (kind, expected, holes) in enumerate(counts):
         text = f"{expected - len(holes)} of {expected} {kind}{'; never:' if holes else ''}"
-        yield from row("" if position else "reached", text)
+        yield ReportRow("" if position else "reached", text)
         shown = list(holes[:MAX_HOLES])
         if len(holes) > MAX_HOLES:
             shown.append(f"and {len(holes) - MAX_HOLES} more (--json lists them all)")
-        yield from wrapped_list(shown, ";", " " * 14)
+        yield InlineList(shown, ";", " " * 14)
 
 
 def coverage_document(coverage: Coverage, situations: Sequence[SituationCount] = ()) -> dict[str, Any]:

@@ -5,7 +5,8 @@ from typing import TypeVar
 
 from raftproof.checking.engine import Counterexample, PropertyResult, Result, SimulatedProperty, Simulation, Unused
 from raftproof.common.budget import INTERRUPTED
-from raftproof.common.report.wrapping import abridged, wrapped, wrapped_list
+from raftproof.common.report.model import LABEL_WIDTH, Block, InlineList, Paragraph, ReportRow, render, row_prefix
+from raftproof.common.report.wrapping import abridged, wrapped
 from raftproof.common.verdict import EXPLANATIONS
 from raftproof.common.wording import counted, counted_states, depth_text
 from raftproof.model import PropertyKind
@@ -13,7 +14,6 @@ from raftproof.model.actions import SharedVariables
 
 Checked = TypeVar("Checked", PropertyResult, SimulatedProperty)
 
-TITLE_WIDTH = 10
 
 MAX_LISTED_PROPERTIES = 6
 """A short report gives each property a line only up to this number."""
@@ -51,12 +51,11 @@ def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = 
         bounds: A description of the model's bounds.
         rows: Extra lines to show after the bounds. This argument is ignored if `result` comes from `simulate`.
     """
-    return "\n".join([verdict_text(result), *result_rows(result, bounds, rows, verbose=True)])
+    return render([verdict_paragraph(result), *result_rows(result, bounds, rows, verbose=True)])
 
 
-def verdict_text(result: Result | Simulation) -> str:
-    """Return the sentence that answers the user's question, wrapped to the width of the terminal."""
-    return "\n".join(wrapped(headline_of(result), rest="  "))
+def verdict_paragraph(result: Result | Simulation) -> Paragraph:
+    return Paragraph(headline_of(result), rest="  ")
 
 
 def headline_of(result: Result | Simulation) -> str:
@@ -106,45 +105,36 @@ def violation_words(found: Counterexample) -> str:
     return f"{found.violated}, after {counted(found.length, 'step')}"
 
 
-def result_rows(result: Result | Simulation, bounds: str, rows: Sequence[str], verbose: bool) -> list[str]:
+def result_rows(result: Result | Simulation, bounds: str, rows: Sequence[Block], verbose: bool) -> list[Block]:
     """Return the bounds, statistics and properties of a result. Unless `verbose`, long lists are abridged."""
     if isinstance(result, Simulation):
-        return list(_simulation_lines(result, bounds, verbose))
-    return list(_exploration_lines(result, bounds, rows, verbose))
-
-
-def row(title: str, text: str | None) -> list[str]:
-    """Return the lines of a titled row, or no lines if there is no text."""
-    return wrapped(text or "", row_prefix(title))
-
-
-def row_prefix(title: str) -> str:
-    return f"  {title:{TITLE_WIDTH}}"
+        return list(_simulation_blocks(result, bounds, verbose))
+    return list(_exploration_blocks(result, bounds, rows, verbose))
 
 
 def limit_text(result: Result | Simulation) -> str | None:
     return result.limit.text if result.limit else None
 
 
-def _bounds_row(bounds: str) -> list[str]:
-    return wrapped_list(bounds.split(", "), ",", row_prefix("bounds"))
+def _bounds_row(bounds: str) -> InlineList:
+    return InlineList(bounds.split(", "), ",", row_prefix("bounds"))
 
 
-def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], verbose: bool) -> Iterator[str]:
-    yield from row("limit", limit_text(result))
-    yield from row("warning", result.warning)
+def _exploration_blocks(result: Result, bounds: str, rows: Sequence[Block], verbose: bool) -> Iterator[Block]:
+    yield ReportRow("limit", limit_text(result) or "")
+    yield ReportRow("warning", result.warning or "")
     if result.clock_failure:
-        yield from row("fallback", f"the epoch-by-epoch search gave up, because {result.clock_failure}")
-    yield from _bounds_row(bounds)
-    yield from row("cut off", _constraint_text(result))
+        yield ReportRow("fallback", f"the epoch-by-epoch search gave up, because {result.clock_failure}")
+    yield _bounds_row(bounds)
+    yield ReportRow("cut off", _constraint_text(result))
     yield from rows
     if not result.mode:  # it was stopped before any search had reported its statistics
         return
-    yield from _statistics_lines(result) if verbose else row("explored", _summary_text(result))
+    yield from _statistics_blocks(result) if verbose else [ReportRow("explored", _summary_text(result))]
     if result.stuck:
         nothing = "no action changes the state" if result.mode == "variables" else "no process can take a step"
-        yield from row("runs end", f"in {counted(result.stuck, 'state')} where {nothing}")
-    yield from row("unused", _unused_text(result.unused or (), MAX_UNUSED_LINES if verbose else 2))
+        yield ReportRow("runs end", f"in {counted(result.stuck, 'state')} where {nothing}")
+    yield ReportRow("unused", _unused_text(result.unused or (), MAX_UNUSED_LINES if verbose else 2))
     is_listed = verbose or len(result.fairness) <= MAX_FAIRNESS_LENGTH
     fairness = result.fairness if is_listed else "the model's fairness conditions, which --verbose lists"
     titles = {kind: kind.value for kind in PropertyKind} | {
@@ -152,11 +142,11 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], verbose
     }
     undecided = sum(each.verdict == "inconclusive" for each in result.properties)
     if result.counterexample and (not result.complete or undecided > 1):
-        yield from _violated_lines(result.properties, titles, verbose)
+        yield from _violated_blocks(result.properties, titles, verbose)
     elif undecided > MAX_UNDECIDED_LINES:
-        yield from row("undecided", f"{undecided} properties; no violation found so far")
+        yield ReportRow("undecided", f"{undecided} properties; no violation found so far")
     else:
-        yield from _property_lines(result.properties, titles, _status_text, verbose)
+        yield from _property_blocks(result.properties, titles, _status_text, verbose)
 
 
 def _summary_text(result: Result) -> str:
@@ -174,22 +164,22 @@ def _depth_text(result: Result) -> str:
     return depth_text(result.depth, result.is_abstract and not result.counterexample)
 
 
-def _statistics_lines(result: Result) -> Iterator[str]:
+def _statistics_blocks(result: Result) -> Iterator[Block]:
     if result.cases > 1:
-        yield from row(
+        yield ReportRow(
             "split", f"into {result.cases:,} cases; states and steps are totals, and memory is the peak of any case"
         )
-    yield from row("explored", _explored_text(result))
+    yield ReportRow("explored", _explored_text(result))
     if result.mode != "variables":
         steps = counted(result.local_transitions, "distinct step")
-        yield from row("executed", f"{steps} from {counted(result.local_states, 'state')} of individual processes")
-    yield from row("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
+        yield ReportRow("executed", f"{steps} from {counted(result.local_states, 'state')} of individual processes")
+    yield ReportRow("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
 
 
-def _constraint_text(result: Result | Simulation) -> str | None:
-    """Return what the state constraint kept the search from exploring, or None if the model has no such constraint."""
+def _constraint_text(result: Result | Simulation) -> str:
+    """Return what the state constraint kept the search from exploring, or "" if the model has no such constraint."""
     if result.state_constraint is None:
-        return None
+        return ""
     constraint = f"the state constraint {result.state_constraint}"
     if isinstance(result, Simulation) or result.cut_off is None:
         return f"behaviours beyond {constraint} were not explored"
@@ -237,23 +227,23 @@ def _unused_text(unused: Sequence[Unused], max_lines: int) -> str:
     return "\n".join(lines)
 
 
-def _property_lines(
+def _property_blocks(
     properties: Sequence[Checked],
     titles: Mapping[PropertyKind, str],
     status_text: Callable[[Checked], str],
     verbose: bool,
-) -> Iterator[str]:
+) -> Iterator[Block]:
     is_abridged = not verbose and len(properties) > MAX_LISTED_PROPERTIES
     for kind, title in titles.items():
         of_kind = [checked for checked in properties if checked.kind is kind]
         if of_kind and is_abridged:
             yield from _abridged_properties(of_kind, title, status_text)
         elif of_kind:
-            yield from wrapped(title, "  ")
+            yield Paragraph(title, "  ")
             for checked in of_kind:
-                yield from wrapped(checked.name + status_text(checked), f"    {MARKS[checked.verdict]} ")
+                yield Paragraph(checked.name + status_text(checked), f"    {MARKS[checked.verdict]} ")
                 if verbose and isinstance(checked, PropertyResult) and checked.source:
-                    yield from wrapped(checked.source, " " * 8)
+                    yield Paragraph(checked.source, " " * 8)
 
 
 def _abridged_properties(
@@ -274,45 +264,47 @@ def _abridged_properties(
             lines += abridged(names, f"{prefix}not reached: ")
         else:
             lines += [line for checked in group for line in wrapped(checked.name + status_text(checked), prefix)]
-    if len(title) < TITLE_WIDTH:
+    if len(title) < LABEL_WIDTH:
         lines[0] = row_prefix(title) + lines[0].lstrip()
     else:
         yield from wrapped(title, "  ")
     yield from lines
 
 
-def _violated_lines(properties: Sequence[Checked], titles: Mapping[PropertyKind, str], verbose: bool) -> Iterator[str]:
+def _violated_blocks(
+    properties: Sequence[Checked], titles: Mapping[PropertyKind, str], verbose: bool
+) -> Iterator[Block]:
     """Yield only the violated property, because the search has not decided the others."""
     violated = [checked for checked in properties if checked.verdict == "violated"]
     # The verdict names the property anyway, but only this title gives the assumptions of a liveness property.
     if verbose or any(checked.kind is not PropertyKind.ALWAYS for checked in violated):
-        yield from _property_lines(violated, titles, lambda _: ": violated", verbose)
+        yield from _property_blocks(violated, titles, lambda _: ": violated", verbose)
     if len(properties) > len(violated):
-        yield from row("undecided", "all other properties (the search stops at the first violation)")
+        yield ReportRow("undecided", "all other properties (the search stops at the first violation)")
 
 
-def _simulation_lines(found: Simulation, bounds: str, verbose: bool) -> Iterator[str]:
+def _simulation_blocks(found: Simulation, bounds: str, verbose: bool) -> Iterator[Block]:
     walks = counted(found.walks, "walk")
-    yield from row("limit", limit_text(found))
-    yield from _bounds_row(bounds)
-    yield from row("cut off", _constraint_text(found))
+    yield ReportRow("limit", limit_text(found) or "")
+    yield _bounds_row(bounds)
+    yield ReportRow("cut off", _constraint_text(found))
     early = f"; {found.ended_early:,} ran out of possible steps" if found.ended_early else ""
-    yield from row("walked", f"{walks} of at most {counted(found.steps_per_walk, 'step')}{early}")
-    yield from row("", f"{counted(found.steps, 'step')} in all, of which {found.changes:,} changed the state")
-    yield from row("seed", str(found.seed))
+    yield ReportRow("walked", f"{walks} of at most {counted(found.steps_per_walk, 'step')}{early}")
+    yield ReportRow("", f"{counted(found.steps, 'step')} in all, of which {found.changes:,} changed the state")
+    yield ReportRow("seed", str(found.seed))
     rate = f"{found.steps_per_second:,.0f} steps per second"
-    yield from row("took", f"{found.seconds:.1f} s, {rate}, {_memory_text(found)}")
+    yield ReportRow("took", f"{found.seconds:.1f} s, {rate}, {_memory_text(found)}")
     if found.walk is not None:
         shrunk = f", then shrunk to {counted(found.counterexample.length, 'step')}" if found.counterexample else ""
-        yield from row("found", f"in walk {found.walk}, after {counted(found.found_after or 0, 'step')}{shrunk}")
-        yield from row("", f"(to repeat only this walk: --seed {found.walk_seed} --walks 1)")
+        yield ReportRow("found", f"in walk {found.walk}, after {counted(found.found_after or 0, 'step')}{shrunk}")
+        yield ReportRow("", f"(to repeat only this walk: --seed {found.walk_seed} --walks 1)")
     titles = {PropertyKind.ALWAYS: "always", PropertyKind.SOMETIMES: "sometimes"}
     if found.verdict == "violated":
-        yield from _violated_lines(found.properties, titles, verbose)
+        yield from _violated_blocks(found.properties, titles, verbose)
         return
-    yield from _event_lines(found, verbose)
+    yield from _event_blocks(found, verbose)
     statuses = {"not violated": "", "never met": ": not reached"}
-    yield from _property_lines(
+    yield from _property_blocks(
         found.properties,
         titles,
         lambda checked: statuses.get(checked.verdict, f": in {checked.walks:,} of {walks}"),
@@ -320,11 +312,11 @@ def _simulation_lines(found: Simulation, bounds: str, verbose: bool) -> Iterator
     )
 
 
-def _event_lines(found: Simulation, verbose: bool) -> Iterator[str]:
+def _event_blocks(found: Simulation, verbose: bool) -> Iterator[Block]:
     if not verbose:
         totals = [f"{name}: {statistic.total:,}" for name, statistic in found.statistics.items()]
-        yield from wrapped_list(totals, ",", row_prefix("in total"))
+        yield InlineList(totals, ",", row_prefix("in total"))
     elif found.statistics:
         yield "  happened"
         for name, statistic in found.statistics.items():
-            yield from wrapped(f"{name}, at most {statistic.greatest:,} in one walk", f"    {statistic.total:7,} ")
+            yield Paragraph(f"{name}, at most {statistic.greatest:,} in one walk", f"    {statistic.total:7,} ")

@@ -176,7 +176,7 @@ def check_model(argument: str, options: CheckOptions) -> int:
     code = exit_code(result.conclusion)
     report = model_report(model, result, options.save, options.verbose)
     if graph_line:
-        report.lines.extend(["", graph_line])
+        report.add_section(graph_line)
     print_report(report, options.json)
     return code
 
@@ -203,7 +203,7 @@ def check_suite(options: CheckOptions) -> int:
     shown = ReportOptions(options.variant, options.save, options.verbose)
     report = result_report(results.overall, None, shown, suite_rows(suite, results, options.variant))
     if results.overall.verdict == "inconclusive" and (narrowed := first_narrowed(suite, results)):
-        report.lines.extend(["", *narrowing_advice(narrowed.bounds, options)])
+        report.add_section(*narrowing_advice(narrowed.bounds, options))
     write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
     print_text(report.text, options.json)
     return code
@@ -261,7 +261,7 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) 
     code = exit_code(levels[-1].result.conclusion)
     report = levels_report(problem, levels, options, None if options.graph else next_larger_bounds(problem, named))
     if graph_line:
-        report.lines.extend(["", graph_line])
+        report.add_section(graph_line)
     print_report(report, options.json)
     return code
 

@@ -19,11 +19,12 @@ from raftproof.checking.report.commands.levels import (
     level_words,
     requested_words,
 )
-from raftproof.checking.report.commands.raft_check import ReportOptions, ResultReport, result_report
+from raftproof.checking.report.commands.raft_check import ReportOptions, result_report
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.common.budget import LimitKind
 from raftproof.common.errors import UsageError
+from raftproof.common.report.model import Paragraph, Report
 from raftproof.common.report.wrapping import wrapped
 
 EXACT_MODE: Mode = "abstraction"
@@ -59,13 +60,13 @@ class LevelPrinter(CheckObserver):
 
 def levels_report(
     problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions, larger: Bounds | None
-) -> ResultReport:
+) -> Report:
     """Return the report of the last level, and what to try next: the `larger` bounds, if the properties hold."""
     last = levels[-1]
     shown = ReportOptions(options.variant, options.save, options.verbose, requested_words(problem))
     report = result_report(last.result, last.bounds, shown)
     largest = next((level for level in reversed(levels) if level.result.conclusion.is_positive), None)
-    document = report.document | {
+    report.document |= {
         "requested_bounds": problem.bounds.to_dict(),
         "largest_bounds_that_hold": largest.bounds.to_dict() if largest else None,
         "levels": [
@@ -79,16 +80,14 @@ def levels_report(
             for bounds, result in levels
         ],
     }
-    lines = list(report.lines)
     if last.result.verdict == "inconclusive" and last.result.complete:
-        lines += ["", *narrowing_advice(last.bounds, options)]
+        report.add_section(*narrowing_advice(last.bounds, options))
     elif last.result.verdict == "inconclusive":
         known = f"So far, the properties hold for {level_words(largest)}." if largest else "No check was completed."
-        lines += ["", *wrapped(known), *advice_lines(problem, levels, options)]
+        report.add_section(Paragraph(known), *advice_lines(problem, levels, options))
     elif larger and last.result.conclusion.is_positive:
-        suggestion = ("The next larger check takes several times as long:", f"  {check_command(larger, options)}")
-        return ResultReport(document, lines, report.verdict_line, suggestion)
-    return ResultReport(document, lines, report.verdict_line)
+        report.ending += ["The next larger check takes several times as long:", f"  {check_command(larger, options)}"]
+    return report
 
 
 def advice_lines(problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions) -> list[str]:

@@ -12,11 +12,12 @@ from raftproof.checking.engine.semantics import execute_inputs, execute_start, e
 from raftproof.checking.explorer.system_explorer import Explorer, first_steps_of
 from raftproof.checking.raft.coverage.source import new_measurement, reports_of_functions
 from raftproof.checking.report import result_document
-from raftproof.checking.report.commands.raft_check import ResultReport, file_stem, not_covered_lines, save_pictures
+from raftproof.checking.report.commands.raft_check import file_stem, not_covered_lines, save_pictures
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.document import counterexample_document
 from raftproof.checking.report.raft_narrator import narrator_for
-from raftproof.checking.report.text import result_rows, row, verdict_text
+from raftproof.checking.report.text import result_rows, verdict_paragraph
+from raftproof.common.report.model import Report, ReportRow
 from raftproof.common.wording import counted
 from raftproof.model import PropertyKind, System, Value
 from raftproof.model.actions import variables_of
@@ -88,30 +89,30 @@ def explorer_command(model: ModelFile, found: Counterexample) -> str:
     return shlex.join(["raftproof", "explorer", model.argument, *settings, "--at", address or "start"])
 
 
-def model_report(model: ModelFile, result: Result | Simulation, directory: Path | None, verbose: bool) -> ResultReport:
+def model_report(model: ModelFile, result: Result | Simulation, directory: Path | None, verbose: bool) -> Report:
     """Return the report of a result, and save the pictures of its counterexample in the directory."""
     narrator = narrator_for(model.system, model.properties)
     document: dict[str, Any] = result_document(result, narrator.labels) | {"model": str(model.path)}
-    lines = result_rows(result, ", ".join((f"as defined in {model.path}", *model.settings)), (), verbose)
+    blocks = result_rows(result, ", ".join((f"as defined in {model.path}", *model.settings)), (), verbose)
     covered = coverage_in(model, result.arcs) if isinstance(result, Result) and result.arcs else None
     if covered and covered.statements:
         document["coverage"] = covered._asdict()
-        lines += row("coverage", coverage_text(covered, verbose))
+        blocks.append(ReportRow("coverage", coverage_text(covered, verbose)))
     if found := result.counterexample:
         source = next((checked.source for checked in result.properties if checked.name == found.violated), "")
         narration = narrator.counterexample(found, source, first_steps_of(model.system))
         document["counterexample"] = counterexample_document(found, narration)
-        lines += ["", counterexample_text(found, narration), ""]
+        blocks += ["", counterexample_text(found, narration), ""]
         if directory:
             path = directory / file_stem(f"{model.path.stem} {found.violated}")
             save_pictures(found, narration, path)
-            lines.append(f"To see it: open {path}.html")
+            blocks.append(f"To see it: open {path}.html")
         else:
-            lines.append("Add --save DIR to get a picture.")
-        lines.append(f"To explore it: {explorer_command(model, found)}")
+            blocks.append("Add --save DIR to get a picture.")
+        blocks.append(f"To explore it: {explorer_command(model, found)}")
     elif result.verdict != "inconclusive":
-        lines += not_covered_lines(uncovered_parts(model, result), verbose)
-    return ResultReport(document, lines, verdict_text(result))
+        blocks += not_covered_lines(uncovered_parts(model, result), verbose)
+    return Report(result.conclusion, document, [blocks], ending=[verdict_paragraph(result)])
 
 
 def coverage_text(covered: ModelCoverage, verbose: bool) -> str:

@@ -24,12 +24,12 @@ from raftproof.cli.prove.theorem_order import find_suspects
 from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable
+from raftproof.common.report.model import Report
 from raftproof.common.tasks import Tasks, tasks_on
 from raftproof.proving import CodeOptions, RuleResult, TheoremResult, check_quorum_rule
 from raftproof.proving.code.quorums import with_quorum_rules
 from raftproof.proving.custom_quorums import names_servers
 from raftproof.proving.plan import SUBJECTS, plan_property, plan_subject, provable_names
-from raftproof.proving.report.document import ProofReport
 from raftproof.proving.report.properties import PropertyReporter
 from raftproof.proving.report.stages import Reporter
 from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE
@@ -199,7 +199,7 @@ def prove(options: ProveOptions) -> int:
     report = prove_and_export(partial(run_on_workers, reporter, options), options.smtlib)
     code = exit_code(report.conclusion)
     write_document("proof", report.document, options.json)
-    print_text(report.text, options.json)
+    print_text(f"\n{report.text}", options.json)
     return code
 
 
@@ -218,7 +218,7 @@ def refuse_ignored(subject: str, options: ProveOptions) -> None:
             raise UsageError(f"{option} applies only to prove raft: raftproof prove raft {option} ...")
 
 
-def run_on_workers(reporter: Reporter, options: ProveOptions) -> ProofReport:
+def run_on_workers(reporter: Reporter, options: ProveOptions) -> Report:
     stdout = sys.stdout
     # While Ray runs, `tasks_on` sends stdout to stderr. If both are the terminal, the report may follow that detour,
     # and has to, because only the current streams erase the status line.

@@ -6,6 +6,7 @@ from functools import partial
 from pathlib import Path
 
 from raftproof.common.report.junit import JunitCase
+from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import counted, listed, listed_briefly, server_phrase
 from raftproof.judging.adapter.baseline.file_format import is_accepted, severity_of
 from raftproof.judging.adapter.duties.catalogue import DUTIES
@@ -19,7 +20,6 @@ from raftproof.judging.judgement import deviation_text
 from raftproof.judging.report.content import (
     CoverageSection,
     FindingsReport,
-    ReportRow,
     ShownReproduction,
     describe_cluster_sizes,
     not_covered_summary,

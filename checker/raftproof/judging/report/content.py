@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from raftproof.common.report.junit import JunitCase
+from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import span
 from raftproof.judging.findings.merging import AnyReproduction, Finding, R
 from raftproof.judging.findings.suite_judgement import SkippedPart, SuiteJudgement
@@ -20,13 +21,6 @@ PAGE_NAME = "report.html"
 
 MAX_NAMED_PARTS = 4
 MAX_BRIEF_REASON_LENGTH = 26
-
-
-class ReportRow(NamedTuple):
-    """A row of a report."""
-
-    label: str
-    text: str
 
 
 class SourceExcerpt(NamedTuple):

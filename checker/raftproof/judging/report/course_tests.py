@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from functools import partial
 
 from raftproof.common.report.junit import JunitCase
+from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import counted
 from raftproof.judging.report.content import (
     CoverageSection,
     FindingsReport,
-    ReportRow,
     ShownReproduction,
     not_covered_summary,
     shown_findings,

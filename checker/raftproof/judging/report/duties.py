@@ -3,11 +3,12 @@
 from collections.abc import Iterator
 from typing import Any
 
+from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import counted, listed_briefly
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.duties.monitor import DutyCounts
 from raftproof.judging.adapter.verdict import AdapterJudgement
-from raftproof.judging.report.content import CoverageSection, ReportRow
+from raftproof.judging.report.content import CoverageSection
 
 MAX_NOTES = 3
 

@@ -5,7 +5,7 @@ from dataclasses import asdict, replace
 from functools import partial
 from typing import Any
 
-from raftproof.checking.report.text import row
+from raftproof.common.report.model import Block, Paragraph, ReportRow, lines_of
 from raftproof.common.report.wrapping import text_columns, wrapped
 from raftproof.common.wording import counted, counted_states, join_lines, listed
 from raftproof.judging.adapter.model_checking.bounds import in_words
@@ -14,7 +14,7 @@ from raftproof.judging.adapter.model_checking.search import MAX_HASH_ONLY_STEPS,
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.report.adapters import shown_reproduction
-from raftproof.judging.report.content import ReportRow, ShownFinding, ShownReproduction, shown_findings
+from raftproof.judging.report.content import ShownFinding, ShownReproduction, shown_findings
 from raftproof.judging.report.json_and_junit import reproduction_document
 from raftproof.judging.report.judgements import hanging_lines
 from raftproof.judging.report.text import BRIEF_STEPS, finding_lines
@@ -36,7 +36,7 @@ def result_text(result: AdapterResult, verbose: bool = False) -> str:
     unsound_hashes = [line for summary in result.explorations for line in summary.explanation]
     steps = None if verbose else BRIEF_STEPS
     blocks = [
-        [*extent_rows(result, verbose), *caveat_rows(result)],
+        list(lines_of([*extent_rows(result, verbose), *caveat_rows(result)])),
         [part for line in unsound_hashes for part in hanging_lines(line)],
         *(list(finding_lines(finding, text_columns(), steps)) for finding in counterexamples_of(result)),
         hanging_lines(result.headline),
@@ -44,50 +44,50 @@ def result_text(result: AdapterResult, verbose: bool = False) -> str:
     return "\n\n".join(join_lines(block) for block in blocks if block)
 
 
-def extent_rows(result: AdapterResult, verbose: bool) -> Iterator[str]:
+def extent_rows(result: AdapterResult, verbose: bool) -> Iterator[Block]:
     summaries = result.explorations
     if not summaries:
         return
     if len(summaries) == 1:
-        yield from row("bounds", in_words(summaries[0].bounds, result.capabilities))
+        yield ReportRow("bounds", in_words(summaries[0].bounds, result.capabilities))
     elif verbose:
         for summary in summaries:
-            yield from row("bounds", f"{summary.name}: {in_words(summary.bounds, result.capabilities)}")
+            yield ReportRow("bounds", f"{summary.name}: {in_words(summary.bounds, result.capabilities)}")
     else:
         servers = counted(max(summary.bounds.all_servers for summary in summaries), "server")
         terms = counted(max(summary.bounds.terms for summary in summaries), "term")
-        yield from row("bounds", f"{len(summaries)} explorations of at most {servers} and {terms} (see --verbose)")
+        yield ReportRow("bounds", f"{len(summaries)} explorations of at most {servers} and {terms} (see --verbose)")
         if any(summary.bounds.candidates or summary.bounds.cut for summary in summaries):
-            yield from row("", "in some (*), links are cut or only some servers campaign")
+            yield ReportRow("", "in some (*), links are cut or only some servers campaign")
     if any(summary.growing_fields is not None for summary in summaries):
         growing = sorted({name for summary in summaries for name in summary.growing_fields or ()})
         limit = f"at most {MAX_HASH_ONLY_STEPS} steps per server that change only hidden state"
-        yield from row("", f"{limit}, because {listed(growing, 'or') or 'a field'} is unbounded")
+        yield ReportRow("", f"{limit}, because {listed(growing, 'or') or 'a field'} is unbounded")
     is_abstract = any(summary.abstract for summary in summaries)
     states = counted_states(sum(summary.states for summary in summaries), is_abstract)
     steps = counted(sum(summary.library_steps for summary in summaries), "step")
-    yield from row("explored", f"{states}, from {steps} of the library, in {result.seconds:.1f} s")
+    yield ReportRow("explored", f"{states}, from {steps} of the library, in {result.seconds:.1f} s")
 
 
-def caveat_rows(result: AdapterResult) -> Iterator[str]:
+def caveat_rows(result: AdapterResult) -> Iterator[Block]:
     for question in result.failed_questions[:1]:
         advice = "`raftproof judge adapter --only self-check` has the details"
-        yield from row("warning", f'the adapter did not pass the question "{question.question}"; {advice}')
+        yield ReportRow("warning", f'the adapter did not pass the question "{question.question}"; {advice}')
     if result.verdict == "violated":
         return
     summaries = result.explorations
     for summary in summaries:
         if summary.ending == "vacuous":
-            yield from row("warning", f"{summary.name}: {summary.reason}")
+            yield ReportRow("warning", f"{summary.name}: {summary.reason}")
     if multiplying := dict.fromkeys(name for summary in summaries for name in summary.multiplying_fields):
-        yield from row("note", f"states that look alike differ mostly in {listed(list(multiplying))}")
+        yield ReportRow("note", f"states that look alike differ mostly in {listed(list(multiplying))}")
     if guards := sorted({guard for summary in summaries for guard in summary.deviations}):
         names = [f"{guard} ({'harmless' if guard in HARMLESS else 'unsafe'})" for guard in guards]
-        yield from row("note", f"some steps, reachable or not, deviate in {listed(names)}")
+        yield ReportRow("note", f"some steps, reachable or not, deviate in {listed(names)}")
     if result.conclusion.established:
         audited = counted(sum(summary.audited_steps for summary in summaries), "step")
-        yield from row("assuming", f"{EQUAL_HASHES} ({audited} audited)")
-        yield from wrapped(f"Not covered: {listed(not_covered(result))}; see `raftproof judge adapter`.")
+        yield ReportRow("assuming", f"{EQUAL_HASHES} ({audited} audited)")
+        yield Paragraph(f"Not covered: {listed(not_covered(result))}; see `raftproof judge adapter`.")
 
 
 def not_covered(result: AdapterResult) -> list[str]:

@@ -4,12 +4,13 @@ from collections.abc import Iterator
 from typing import Any
 
 from raftproof.common.report.junit import JunitCase
+from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import counted, listed
 from raftproof.judging.adapter.baseline.comparison import CheckedEntry
 from raftproof.judging.adapter.reproductions.fault_patterns import ANY_CAUSE
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement
-from raftproof.judging.report.content import CoverageSection, ReportRow
+from raftproof.judging.report.content import CoverageSection
 
 EXPECTED_FAILURE = "pytest.xfail"
 """JUnit has no expected failures. CI systems know pytest's way to write one: a skipped test of this type."""

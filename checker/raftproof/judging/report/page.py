@@ -10,17 +10,11 @@ from pathlib import Path
 from textwrap import dedent
 
 from raftproof.common.files import read_file, write_file
+from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import counted, printable, sentence
 from raftproof.judging.adapter.reproductions.save_folder import saved_files, set_aside
 from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
-from raftproof.judging.report.content import (
-    PAGE_NAME,
-    FindingsReport,
-    ReportRow,
-    ShownFinding,
-    ShownReproduction,
-    SourceListing,
-)
+from raftproof.judging.report.content import PAGE_NAME, FindingsReport, ShownFinding, ShownReproduction, SourceListing
 from raftproof.narration.page import Page, findings_html
 from raftproof.narration.svg import svg
 

@@ -6,18 +6,12 @@ from dataclasses import replace
 from pathlib import Path
 from textwrap import shorten
 
+from raftproof.common.report.model import ReportRow
 from raftproof.common.report.wrapping import text_columns, wrapped
 from raftproof.common.wording import counted, join_lines
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE
 from raftproof.judging.findings.symptoms import VIOLATIONS
-from raftproof.judging.report.content import (
-    PAGE_NAME,
-    CoverageSection,
-    FindingsReport,
-    ReportRow,
-    ShownFinding,
-    ShownReproduction,
-)
+from raftproof.judging.report.content import PAGE_NAME, CoverageSection, FindingsReport, ShownFinding, ShownReproduction
 from raftproof.judging.report.judgements import VERBOSE_HINT, hanging_lines, verdict_lines
 from raftproof.narration.steps_text import narration_lines, server_lines
 

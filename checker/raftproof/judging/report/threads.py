@@ -4,13 +4,13 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from raftproof.common.report.junit import JunitCase
+from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import counted, listed, name_the_server
 from raftproof.judging.findings.merging import Finding
 from raftproof.judging.findings.symptoms import REPLAY
 from raftproof.judging.report.content import (
     CoverageSection,
     FindingsReport,
-    ReportRow,
     ShownReproduction,
     describe_cluster_sizes,
     not_covered_summary,

@@ -4,10 +4,11 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import get_args
 
+from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.coverage.inputs import UnseenInput, UnseenReason
 from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage, CodeGap
-from raftproof.judging.report.content import CoverageSection, ReportRow, SourceExcerpt, SourceListing
+from raftproof.judging.report.content import CoverageSection, SourceExcerpt, SourceListing
 
 CODE_TITLE = "Library code that never ran"
 BRANCHES = ("branch", "condition")

@@ -1,7 +1,7 @@
 """The parts that all proof reports share. `prove quorum` starts quickly because this module imports no prover."""
 
 from collections.abc import Iterable
-from typing import Any, NamedTuple
+from typing import Any
 
 import z3
 
@@ -9,14 +9,6 @@ from raftproof.common.verdict import Conclusion
 from raftproof.proving.results import TheoremResult
 
 SYMBOLS = {"proved": "✓", "refuted": "✗", "deviates": "≠", "inconclusive": "?"}
-
-
-class ProofReport(NamedTuple):
-    """A conclusion, with its report as JSON values and as text."""
-
-    conclusion: Conclusion
-    document: dict[str, Any]
-    text: str
 
 
 def proof_document(

@@ -8,8 +8,8 @@ from typing import Any
 
 from rich.table import Column
 
+from raftproof.common.report.model import Block, InlineList, Paragraph, Report
 from raftproof.common.report.tables import number_column, plain_table, table_text
-from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.wording import counted, sentence
 from raftproof.proving.quorum.change_plans import (
     ALL_RUNNING,
@@ -38,7 +38,7 @@ from raftproof.proving.quorum.survival import (
     down_text,
 )
 from raftproof.proving.report.demonstrations import Demonstration, demonstration_of_deployment, demonstration_of_rule
-from raftproof.proving.report.document import SYMBOLS, ProofReport, proof_document
+from raftproof.proving.report.document import SYMBOLS, proof_document
 from raftproof.proving.report.headline import (
     describe_deployment,
     describe_limit,
@@ -75,11 +75,7 @@ EVIDENT_ASSUMPTIONS = {ALL_RUNNING, NEW_SERVERS_MAY_FAIL, NO_SERVER_DOWN}
 TRY_SIMPLER_FORMULA = "Try a simpler formula, for example one that does not multiply or divide by n."
 
 
-def paragraph_lines(paragraphs: Iterable[str]) -> list[str]:
-    return [line for paragraph in paragraphs for line in ("", *wrapped(paragraph))][1:]
-
-
-def outcome_lines(outcomes: Iterable[TheoremResult]) -> Iterator[str]:
+def outcome_blocks(outcomes: Iterable[TheoremResult]) -> Iterator[Block]:
     texts = []
     for outcome in outcomes:
         text = f"{outcome.name}: {outcome.detail}" if outcome.detail else outcome.name
@@ -88,50 +84,47 @@ def outcome_lines(outcomes: Iterable[TheoremResult]) -> Iterator[str]:
         elif outcome.verdict == "refuted" and outcome.detail:
             text = f'"{outcome.name}" is false. Counterexample: {outcome.detail}'
         texts.append((SYMBOLS[outcome.verdict], text))
-    yield ""
     for symbol, text in dict.fromkeys(texts):  # several losses may fail for the same reason
-        yield from wrapped(text, f"{symbol} ")
+        yield Paragraph(text, f"{symbol} ")
 
 
-def add_input_notes(report: ProofReport, notes: Sequence[str]) -> ProofReport:
+def add_input_notes(report: Report, notes: Sequence[str]) -> Report:
     """If input files were read, say in the verdict what they leave open, and insert the notes about them below it."""
-    if not notes:
-        return report
-    verdict, _, details = report.text.partition("\n\n")
-    word, _, finding = verdict.replace("\n", " ").partition(": ")
-    lines = wrapped(f"{word}: with all members not named in --down assumed to run, {finding}")
-    lines += ["", *wrapped("\n".join(notes)), "", details]
-    document = report.document | {"input_notes": ["All members not named in --down are assumed to run.", *notes]}
-    return ProofReport(report.conclusion, document, "\n".join(lines))
+    if notes:
+        [verdict] = report.sections[0]
+        assert isinstance(verdict, Paragraph)
+        qualified = verdict.text.replace(": ", ": with all members not named in --down assumed to run, ", 1)
+        report.sections[:1] = [[Paragraph(qualified)], [Paragraph(note) for note in notes]]
+        report.document["input_notes"] = ["All members not named in --down are assumed to run.", *notes]
+    return report
 
 
-def assumption_lines(assumptions: Sequence[str], verbose: bool) -> Iterator[str]:
+def assumption_blocks(assumptions: Sequence[str], verbose: bool) -> Iterator[Block]:
     """Yield all assumptions, or a summary that spells out only the unusual ones."""
-    yield ""
     if verbose:
         yield "Assumed:"
         for assumption in assumptions:
-            yield from wrapped(assumption, "  - ")
+            yield Paragraph(assumption, "  - ")
         return
     unusual = [text for text in assumptions if text not in NOT_COVERED and text not in EVIDENT_ASSUMPTIONS]
     if unusual:
-        yield from wrapped(f"Assumed: {'; '.join(unusual)}.")
+        yield Paragraph(f"Assumed: {'; '.join(unusual)}.")
     excluded = ", ".join(NOT_COVERED[text] for text in assumptions if text in NOT_COVERED)
-    yield from wrapped(f"Not covered: {excluded}. For details, add --verbose.")
+    yield Paragraph(f"Not covered: {excluded}. For details, add --verbose.")
 
 
-def demonstration_lines(found: Demonstration | None) -> list[str]:
+def demonstration_blocks(found: Demonstration | None) -> list[Block]:
     """Return the command that shows a safety violation. It is not wrapped, because users copy it."""
     if found is None:
-        return ["", *wrapped("No known run of at most nine servers shows a safety violation with this rule.")]
+        return [Paragraph("No known run of at most nine servers shows a safety violation with this rule.")]
     violation = "elect two leaders in a term" if found.violated == ELECTION_SAFETY.name else "lose a committed entry"
-    return ["", *wrapped(f"To see the implementation {violation} with this rule:"), f"  {found.command}"]
+    return [Paragraph(f"To see the implementation {violation} with this rule:"), f"  {found.command}"]
 
 
 # A rule for every size
 
 
-def rule_report(result: RuleResult, verbose: bool) -> ProofReport:
+def rule_report(result: RuleResult, verbose: bool) -> Report:
     progress = result.progress
     breaks_raft = any(outcome.verdict == "refuted" and is_about_raft(outcome) for outcome in result.outcomes)
     needs_command = breaks_raft and not result.has_functions  # a command cannot take a Python function
@@ -151,28 +144,29 @@ def rule_report(result: RuleResult, verbose: bool) -> ProofReport:
         assumptions=result.assumptions,
         demonstration=shown and shown.command,
     )
-    lines = [*rule_lines(result, verbose), *(demonstration_lines(shown) if needs_command else ())]
-    lines += assumption_lines(result.assumptions, verbose)
-    return ProofReport(result.conclusion, document, "\n".join(lines))
+    report = Report(result.conclusion, document, list(rule_sections(result, verbose)))
+    if needs_command:
+        report.add_section(*demonstration_blocks(shown))
+    report.add_section(*assumption_blocks(result.assumptions, verbose))
+    return report
 
 
 def is_about_raft(outcome: TheoremResult) -> bool:
     return not any(word in outcome.name for word in ("read", "fast", "correct"))
 
 
-def rule_lines(result: RuleResult, verbose: bool) -> Iterator[str]:
-    yield from wrapped(rule_headline(result))
+def rule_sections(result: RuleResult, verbose: bool) -> Iterator[list[Block]]:
+    yield [Paragraph(rule_headline(result))]
     if verbose or result.verdict != "proved":
-        yield from outcome_lines(result.outcomes)
+        yield list(outcome_blocks(result.outcomes))
     remarks = []
     if pair := result.without_empty:
         size = counted(pair.servers, "server")
         remarks.append(f"The smallest counterexample with non-empty quorums has {size}: {pair.as_clause()}.")
     if result.tolerance:
-        yield from ("", tolerance_table(result.tolerance, None if result.same_rule else list(result.rules)[:2]))
+        yield [tolerance_table(result.tolerance, None if result.same_rule else list(result.rules)[:2])]
         remarks.append(result.tolerance.in_words())
-    if remark_lines := wrapped("\n".join([*remarks, result.progress.in_words()])):
-        yield from ("", *remark_lines)
+    yield [Paragraph(remark) for remark in (*remarks, result.progress.in_words())]
 
 
 def rule_headline(result: RuleResult) -> str:
@@ -225,7 +219,7 @@ def fraction_text(number: Fraction) -> str:
     return f"{Decimal(number.numerator)}/{Decimal(number.denominator)}".removesuffix("/1")
 
 
-def deployment_report(result: DeploymentResult, verbose: bool) -> ProofReport:
+def deployment_report(result: DeploymentResult, verbose: bool) -> Report:
     split = result.counterexample
     breaks_raft = split is not None and split.overlap.first == "election"
     shown = demonstration_of_deployment(result) if breaks_raft else None
@@ -246,22 +240,24 @@ def deployment_report(result: DeploymentResult, verbose: bool) -> ProofReport:
         demonstration=shown and shown.command,
     )
     advice = "Try fewer servers or simpler rules."
-    lines = paragraph_lines(verdict_paragraphs(result, describe_deployment(result), advice))
+    report = Report(result.conclusion, document)
+    for paragraph in verdict_paragraphs(result, describe_deployment(result), advice):
+        report.add_section(Paragraph(paragraph))
     if verbose or not result.search_conclusion.is_positive:
-        lines += outcome_lines(result.outcomes)
-    lines += ["", *deployment_lines(result.deployment, verbose)]
+        report.add_section(*outcome_blocks(result.outcomes))
+    report.add_section(*deployment_blocks(result.deployment, verbose))
     if result.failures:
-        lines += ["", *survival_lines(result)]
+        report.add_section(*survival_blocks(result))
     if breaks_raft:
-        lines += demonstration_lines(shown)
         voters = result.deployment.voters
-        if shown and voters != tuple(f"s{number}" for number in range(len(voters))):
-            lines += wrapped(f"In that command, s0 to s{len(voters) - 1} stand for {', '.join(voters)}.")
-    lines += assumption_lines(result.assumptions, verbose)
-    return ProofReport(result.conclusion, document, "\n".join(lines))
+        are_renamed = shown and voters != tuple(f"s{number}" for number in range(len(voters)))
+        legend = f"In that command, s0 to s{len(voters) - 1} stand for {', '.join(voters)}." if are_renamed else ""
+        report.add_section(*demonstration_blocks(shown), Paragraph(legend))
+    report.add_section(*assumption_blocks(result.assumptions, verbose))
+    return report
 
 
-def deployment_lines(deployment: Deployment, verbose: bool) -> Iterator[str]:
+def deployment_blocks(deployment: Deployment, verbose: bool) -> Iterator[Block]:
     """Yield the servers and the quorums. Unless `verbose`, the zones are listed side by side."""
 
     def describe(server: str) -> str:
@@ -281,10 +277,10 @@ def deployment_lines(deployment: Deployment, verbose: bool) -> Iterator[str]:
     rows |= {title: [system] for title, system in quorums.items()}
     width = max(map(len, rows)) + 2
     for title, items in rows.items():
-        yield from wrapped_list(items, ";", title.ljust(width))
+        yield InlineList(items, ";", title.ljust(width))
 
 
-def survival_lines(result: DeploymentResult) -> Iterator[str]:
+def survival_blocks(result: DeploymentResult) -> Iterator[Block]:
     abilities = next(iter(result.failures.values()))
     questions = ("is data durable?" if ability == "durability" else f"can it {ability}?" for ability in abilities)
     table = plain_table("after the loss of", *(Column(question, overflow="fold") for question in questions))
@@ -298,15 +294,15 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
         table.add_row('chance of "yes"', *(percentage(result.availability[ability]) for ability in abilities))
     yield table_text(table)
     if any(failure and failure.lost for failures in result.failures.values() for failure in failures.values()):
-        yield from wrapped('Each "no" is followed by an example of what would have to fail.')
+        yield Paragraph('Each "no" is followed by an example of what would have to fail.')
     if result.deployment.witnesses and is_limited_by_durability(result):
-        yield from wrapped("A witness stores no data, so data can be lost although a quorum remains.")
+        yield Paragraph("A witness stores no data, so data can be lost although a quorum remains.")
     if limit := describe_limit(result):
-        yield from ("", *wrapped(limit))
+        yield from ("", Paragraph(limit))
     if result.availability:
         serves = result.availability["serve"]
         outage = duration((1 - serves) * SECONDS_PER_YEAR)
-        yield from wrapped(f"Availability: {percentage(serves)}. Expected downtime: {outage} per year.")
+        yield Paragraph(f"Availability: {percentage(serves)}. Expected downtime: {outage} per year.")
 
 
 def answers(failures: Sequence[Failure | None]) -> Iterator[str]:
@@ -359,34 +355,34 @@ def cause_document(cause: Failure | SplitQuorums | None) -> dict[str, Any] | Non
 # A change
 
 
-def plan_report(result: PlanResult, weaker: PlanResult | None, verbose: bool) -> ProofReport:
+def plan_report(result: PlanResult, weaker: PlanResult | None, verbose: bool) -> Report:
     """Report the plans for a change. After a refutation, `weaker` may contain a plan with a weaker guarantee."""
     best = result if weaker is None else weaker
-    lines = paragraph_lines(verdict_paragraphs(result, describe_plans(result), "Try the change in smaller parts."))
-    if not (result.is_for_etcd and result.search_conclusion.is_positive):  # otherwise the verdict names the refusal
-        lines += refusal_lines(result)
-    lines.append("")
-    lines += deployment_lines(result.start, verbose)
-    lines += plans_lines(result, verbose)
-    if weaker is not None:
-        lines += ["", *wrapped(f"With a weaker requirement, {plan_claim(weaker)}.")]
-        lines += [*refusal_lines(weaker), *plans_lines(weaker, verbose)]
-    if verbose:
-        lines += script_lines(best)
-    next_steps = [*risk_warning(best), *script_advice(best, verbose), *advice(result, has_plan=bool(best.plan))]
-    if next_steps:
-        lines += ["", *wrapped("\n".join(next_steps))]
-    lines += assumption_lines(result.assumptions, verbose)
     more = plans_document(result) | {"weaker": None if weaker is None else plans_document(weaker)}
-    return ProofReport(result.conclusion, proof_document("plan", result.conclusion, (), **more), "\n".join(lines))
+    report = Report(result.conclusion, proof_document("plan", result.conclusion, (), **more))
+    for paragraph in verdict_paragraphs(result, describe_plans(result), "Try the change in smaller parts."):
+        report.add_section(Paragraph(paragraph))
+    if not (result.is_for_etcd and result.search_conclusion.is_positive):  # otherwise the verdict names the refusal
+        report.add_section(*refusal_blocks(result))
+    report.add_section(*deployment_blocks(result.start, verbose))
+    report.add_section(*plans_blocks(result, verbose))
+    if weaker is not None:
+        report.add_section(Paragraph(f"With a weaker requirement, {plan_claim(weaker)}."))
+        report.add_section(*refusal_blocks(weaker))
+        report.add_section(*plans_blocks(weaker, verbose))
+    if verbose:
+        report.add_section(*script_lines(best))
+    next_steps = [*risk_warning(best), *script_advice(best, verbose), *advice(result, has_plan=bool(best.plan))]
+    report.add_section(*map(Paragraph, next_steps))
+    report.add_section(*assumption_blocks(result.assumptions, verbose))
+    return report
 
 
-def refusal_lines(result: PlanResult) -> Iterator[str]:
+def refusal_blocks(result: PlanResult) -> Iterator[Block]:
     if refusal := result.etcd_refusal(result.plan):
         plans = "every safe plan" if result.etcd_refuses_all else "this plan"
-        yield ""
         opening = "By default" if result.is_for_etcd else "In case you use etcd: by default"
-        yield from wrapped(f"{opening}, {refusal.reason}, which rules out {plans}. {refusal.remedy}")
+        yield Paragraph(f"{opening}, {refusal.reason}, which rules out {plans}. {refusal.remedy}")
 
 
 def etcdctl_commands(result: PlanResult) -> list[str] | None:
@@ -427,16 +423,15 @@ def plans_document(result: PlanResult) -> dict[str, Any]:
     }
 
 
-def plans_lines(result: PlanResult, verbose: bool) -> Iterator[str]:
+def plans_blocks(result: PlanResult, verbose: bool) -> Iterator[Block]:
     """Yield the plans in the order in which they were tried."""
     later = [plan for plan in result.plans if plan.name in (JOINT, TEMPORARY)]
-    yield ""
     for plan in result.plans[: len(result.plans) - len(later)]:
-        yield from plan_lines(plan, result, verbose)
+        yield from plan_blocks(plan, result, verbose)
     if result.has_no_order:
         yield "✗ every other order of single-server changes fails too"
     for plan in later:
-        yield from plan_lines(plan, result, verbose)
+        yield from plan_blocks(plan, result, verbose)
     if result.has_no_order and result.search_conclusion.verdict == "refuted" and result.temporary:
         yield "✗ temporary servers do not help either"
 
@@ -447,7 +442,7 @@ def script_lines(result: PlanResult) -> list[str]:
     if not (result.plan and commands):
         return []
     title = f"The commands for '{result.plan.name}' (save them as a script, and edit the peer URLs):"
-    return ["", title, *(f"  {command}" for command in commands)]
+    return [title, *(f"  {command}" for command in commands)]
 
 
 def script_advice(result: PlanResult, verbose: bool) -> Iterator[str]:
@@ -490,29 +485,29 @@ def losses_text(losses: Sequence[Loss]) -> str:
     return f"the loss {of_losses(losses)}"
 
 
-def plan_lines(plan: ChangePlan, result: PlanResult, verbose: bool) -> Iterator[str]:
+def plan_blocks(plan: ChangePlan, result: PlanResult, verbose: bool) -> Iterator[Block]:
     """Yield a plan's steps. Unless `verbose`, an unsafe plan is reduced to the reason why it fails."""
     if plan.flaw and not verbose:
         last_step = plan.stages[-1].step if plan.stages else NO_STEP
         place = "" if last_step == NO_STEP else f" at '{last_step}'"
-        yield from wrapped(f"the plan '{plan.name}' fails{place}: {plan.flaw.text}", "✗ ")
+        yield Paragraph(f"the plan '{plan.name}' fails{place}: {plan.flaw.text}", "✗ ")
         return
     yield f"{'✗' if plan.flaw else '✓'} {plan.name}"
     for number, (step, deployment) in enumerate(plan.stages, 1):
         first, *others = dict.fromkeys(map(str, deployment.quorums.values()))
         quorums = f"voters {', '.join(deployment.voters)}" if others else first
-        yield from wrapped(f"{step}: {quorums}" if verbose else step, f"  {number}. ")
+        yield Paragraph(f"{step}: {quorums}" if verbose else step, f"  {number}. ")
     if plan.flaw:
-        yield from wrapped(sentence(plan.flaw.text), "     ")
+        yield Paragraph(sentence(plan.flaw.text), "     ")
     elif (refusal := result.etcd_refusal(plan)) and (verbose or plan is not result.plan):
-        # For the chosen plan, the verdict or `refusal_lines` has already said this.
-        yield from wrapped(f"This order is safe, but {refusal.reason}.", "     ")
+        # For the chosen plan, the verdict or `refusal_blocks` has already said this.
+        yield Paragraph(f"This order is safe, but {refusal.reason}.", "     ")
 
 
 # The smallest deployment
 
 
-def smallest_report(result: SmallestResult, verbose: bool) -> ProofReport:
+def smallest_report(result: SmallestResult, verbose: bool) -> Report:
     placements = [asdict(placement) | {"sizes": placement.sizes} for placement in result.placements]
     more = {"survive": [loss._asdict() for loss in result.survive], "placements": placements}
     smallest = None if result.smallest is None else list(result.smallest.sizes)
@@ -522,8 +517,8 @@ def smallest_report(result: SmallestResult, verbose: bool) -> ProofReport:
     table = plain_table(number_column("zones allowed"), number_column("servers needed"), "servers in each zone")
     for placement in result.placements:
         table.add_row(str(placement.zones), f"{placement.servers:,}" if placement.servers else "", placed(placement))
-    lines = [*wrapped(smallest_headline(result)), "", table_text(table), *assumption_lines(result.assumptions, verbose)]
-    return ProofReport(result.conclusion, document, "\n".join(lines))
+    assumed = list(assumption_blocks(result.assumptions, verbose))
+    return Report(result.conclusion, document, [[Paragraph(smallest_headline(result))], [table_text(table)], assumed])
 
 
 def placed(placement: Placement) -> str:

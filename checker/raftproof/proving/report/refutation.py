@@ -10,14 +10,14 @@ from typing import Any
 import msgspec
 
 from raftimpl.core import types as core
-from raftproof.common.report.wrapping import wrapped
+from raftproof.common.report.model import Block, Paragraph
 from raftproof.common.wording import requirement_text
 from raftproof.proving.code.assumptions import OPTIONS
 from raftproof.proving.code.counterexamples import Refutation
 from raftspec.proof import RAFT
 
 
-def advice_lines(subject: str, found: Refutation, check_options: list[str]) -> list[str]:
+def advice_blocks(subject: str, found: Refutation, check_options: list[str]) -> list[Block]:
     """Return the limits of a counterexample, and the command that searches for a real bug."""
     if found.rests_on:
         advice = (
@@ -30,10 +30,12 @@ def advice_lines(subject: str, found: Refutation, check_options: list[str]) -> l
         advice = "Rules that deviate from Raft may still be safe for another reason. To search for a violated property:"
     else:
         advice = "To search for a run in which a whole cluster fails:"
-    lines = [*wrapped(advice), "  " + shlex.join(["raftproof", "check", *check_options])]
+    blocks: list[Block] = [Paragraph(advice), "  " + shlex.join(["raftproof", "check", *check_options])]
     if custom := [f"{name}={value!r}" for name, value in found.replay.options.items() if name not in OPTIONS]:
-        lines += wrapped(f"That command uses the defaults of your options, whereas this step has {', '.join(custom)}.")
-    return lines
+        blocks.append(
+            Paragraph(f"That command uses the defaults of your options, whereas this step has {', '.join(custom)}.")
+        )
+    return blocks
 
 
 def condition_text(condition: str) -> str:
@@ -43,35 +45,35 @@ def condition_text(condition: str) -> str:
     return requirement_text(name, rest) if rest.startswith(tuple(guards)) else condition
 
 
-def refutation_lines(found: Refutation) -> Iterator[str]:
+def refutation_blocks(found: Refutation) -> Iterator[Block]:
     replay = found.replay
     yield f"{shown_path(found.place.file)}:{found.place.line}: in {found.place.function}"
     yield f"    {linecache.getline(found.place.file, found.place.line).strip()}"
-    yield from labelled("Violates", condition_text(found.condition))
+    yield labelled("Violates", condition_text(found.condition))
     yield ""
-    yield from wrapped(
+    yield Paragraph(
         "The step below was confirmed by running the code, but a real cluster may never reach its starting state."
     )
-    yield from labelled("Options", ", ".join(f"{name}={value}" for name, value in replay.options.items()))
-    yield from labelled("State", brief(replay.before))
+    yield labelled("Options", ", ".join(f"{name}={value}" for name, value in replay.options.items()))
+    yield labelled("State", brief(replay.before))
     label = "Disk" if isinstance(replay.given, core.DurableState) else "Input"
-    yield from labelled(label, brief(replay.given) if replay.given else "a crash and a restart")
+    yield labelled(label, brief(replay.given) if replay.given else "a crash and a restart")
     decisions = [call for call in replay.calls if type(call.result) in (bool, int)]
     if decisions:
         texts = (f"{call.place.function.rpartition('.')[2]} → {call.result}" for call in decisions)
-        yield from labelled("Calls", ", ".join(dict.fromkeys(texts)))
+        yield labelled("Calls", ", ".join(dict.fromkeys(texts)))
     if isinstance(replay.result, core.Step) and isinstance(replay.result.state, core.ServerState):
         after = msgspec.structs.asdict(replay.result.state)
         before = msgspec.structs.asdict(replay.before)
         changes = [f"{name}={brief(value)}" for name, value in after.items() if (name, value) not in before.items()]
-        yield from labelled("Changes", ", ".join(changes) or "none")
-        yield from labelled("Outputs", brief(replay.result.outputs))
+        yield labelled("Changes", ", ".join(changes) or "none")
+        yield labelled("Outputs", brief(replay.result.outputs))
     elif not replay.error:
-        yield from labelled("Result", brief(replay.result))
+        yield labelled("Result", brief(replay.result))
 
 
-def labelled(label: str, text: str) -> list[str]:
-    return wrapped(text, f"  {label + ':':11}")
+def labelled(label: str, text: str) -> Paragraph:
+    return Paragraph(text, f"  {label + ':':11}")
 
 
 def brief(value: Any) -> str:

@@ -1,9 +1,10 @@
 """The report of `raftproof prove`. Its parts are printed while the proof runs, and the verdict comes last."""
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
+from raftproof.common.report.model import Block, Paragraph, Report
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.verdict import Conclusion, Verdict
 from raftproof.common.wording import counted
@@ -11,9 +12,9 @@ from raftproof.proving.code.counterexamples import Refutation
 from raftproof.proving.code.theorems import CodeProof
 from raftproof.proving.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.proving.report.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines
-from raftproof.proving.report.document import SYMBOLS, ProofReport, proof_document
-from raftproof.proving.report.refutation import advice_lines, refutation_document, refutation_lines
-from raftproof.proving.report.theorems import INDENT, counterexample_lines, theorem_lines, verdict_sentence
+from raftproof.proving.report.document import SYMBOLS, proof_document
+from raftproof.proving.report.refutation import advice_blocks, refutation_blocks, refutation_document
+from raftproof.proving.report.theorems import INDENT, counterexample_sections, theorem_lines, verdict_sentence
 from raftproof.proving.results import TheoremResult
 from raftproof.proving.stages import TITLES, ProofRun, ProofStage, RulesStage, Subject
 from raftspec.proof import RAFT
@@ -45,15 +46,15 @@ MAIN_THEOREMS = {
 """The theorems that a run of one subject names. The other theorems are steps of the proof."""
 
 
-def theorems_report(subject: Subject, outcomes: Sequence[TheoremResult], verbose: bool = False) -> ProofReport:
+def theorems_report(subject: Subject, outcomes: Sequence[TheoremResult], verbose: bool = False) -> Report:
     """Return the whole report on theorems that are already decided."""
     stage = ProofStage(subject, [outcome.name for outcome in outcomes])
     stage.outcomes += outcomes
     reporter = Reporter(ProofRun(subject, [stage]), verbose)
     lines = [line for outcome in outcomes for line in reporter.theorem_lines(outcome)]
-    lines += reporter.stage_lines(stage)
-    ending = reporter.ending()
-    return ending._replace(text="\n".join([*lines, ending.text]))
+    report = reporter.ending()
+    report.sections.insert(0, [*lines, *reporter.stage_lines(stage)])
+    return report
 
 
 class Reporter:
@@ -130,13 +131,13 @@ class Reporter:
 
     # After the proof
 
-    def ending(self) -> ProofReport:
+    def ending(self) -> Report:
         """Return the verdict, the JSON document of the whole run, and the text that has not been printed yet."""
-        lines = self._counterexample_lines()
-        if self.verdict == "proved" or (self.verbose and not lines):
-            lines += ["", *self._extension_lines(), *self.scope_lines()]
-        lines += ["", *wrapped(self.verdict_text())]
-        return ProofReport(self.conclusion, self.document(), "\n".join(lines))
+        report = Report(self.conclusion, self.document(), list(self._counterexample_sections()))
+        if self.verdict == "proved" or (self.verbose and not report.sections):
+            report.add_section(*self._extension_blocks(), *self.scope_lines())
+        report.add_section(Paragraph(self.verdict_text()))
+        return report
 
     def scope_lines(self) -> list[str]:
         lines = scope_lines(self.premise, self.subjects, self.verbose)
@@ -161,13 +162,12 @@ class Reporter:
             advice = f"To search for a violation instead, run `{command}`."
         return f"{'; '.join(self.conclusion.open_conditions)}. {advice}"
 
-    def _counterexample_lines(self) -> list[str]:
-        lines = counterexample_lines(self.run.outcomes)
+    def _counterexample_sections(self) -> Iterator[list[Block]]:
+        yield from counterexample_sections(self.run.outcomes)
         for subject, proof in self.run.code_proofs.items():
             if proof.refutation:
-                lines += ["", *refutation_lines(proof.refutation)]
-                lines += ["", *advice_lines(subject, proof.refutation, self.check_options())]
-        return lines
+                yield list(refutation_blocks(proof.refutation))
+                yield advice_blocks(subject, proof.refutation, self.check_options())
 
     def _code_facts(self) -> dict[str, Any]:
         """Return what the interpreter has seen. The proofs of code and liveness follow the same source."""
@@ -178,20 +178,18 @@ class Reporter:
             "compared_paths": sum(result.examples for result in proof.results),
         }
 
-    def _extension_lines(self) -> list[str]:
+    def _extension_blocks(self) -> Iterator[Block]:
         facts = self._code_facts()
-        lines = []
         if facts["extensions"]:
-            lines.append("The theorems also cover:")
-            lines += [line for text in facts["extensions"] for line in wrapped(text, "- ")]
+            yield "The theorems also cover:"
+            yield from (Paragraph(text, "- ") for text in facts["extensions"])
         if facts["paths"] and (self.verbose or facts["compared_paths"]):
-            lines += wrapped(f"The code of {self.rules} has {counted(facts['paths'], 'path')}.")
+            yield Paragraph(f"The code of {self.rules} has {counted(facts['paths'], 'path')}.")
         if facts["compared_paths"] and self.verdict == "proved":
             examples = f"{facts['compared_paths']:,}"
-            lines += wrapped(
+            yield Paragraph(
                 f"CPython confirmed {examples} of these paths on a sample input; the others are proved unreachable."
             )
-        return lines
 
     def document(self) -> dict[str, Any]:
         assumptions = assumptions_of(self.premise, self.subjects)

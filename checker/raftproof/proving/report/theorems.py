@@ -1,9 +1,10 @@
 """The report on a list of theorems: each theorem's line, the counterexamples, and the verdict."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import z3
 
+from raftproof.common.report.model import Block, Paragraph, render
 from raftproof.common.report.wrapping import wrapped
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import counted, listed, sentence
@@ -13,7 +14,7 @@ from raftproof.proving.liveness.theorems import CLAIM as LIVENESS_CLAIM
 from raftproof.proving.quorum.theorems import QuorumProof
 from raftproof.proving.report.assumptions import PREMISES, scope_lines
 from raftproof.proving.report.document import SYMBOLS
-from raftproof.proving.report.refutation import refutation_lines
+from raftproof.proving.report.refutation import refutation_blocks
 from raftproof.proving.results import ProofResult, TheoremResult
 from raftproof.proving.safety.induction import SafetyProof
 
@@ -24,19 +25,21 @@ def theorems_text(proof: ProofResult) -> str:
     """Return the report on a result of `prove_quorums`, `prove_raft`, `prove_code` or `prove_liveness`."""
     assert isinstance(proof, QuorumProof | SafetyProof | CodeProof)
     refutation = proof.refutation if isinstance(proof, CodeProof) else None
-    lines = [*wrapped(verdict_sentence(proof.conclusion, proof.outcomes, refutation)), ""]
+    theorems: list[Block] = []
     for outcome in proof.outcomes:
         if outcome.is_positive:
-            lines += wrapped(outcome.name, f"{SYMBOLS[outcome.verdict]} ", INDENT)
+            theorems.append(Paragraph(outcome.name, f"{SYMBOLS[outcome.verdict]} ", INDENT))
         else:
-            lines += theorem_lines(outcome, refutation, verbose=False)
-    lines += counterexample_lines(proof.outcomes)
+            theorems += theorem_lines(outcome, refutation, verbose=False)
+    sections = [theorems, *counterexample_sections(proof.outcomes)]
     if refutation:
-        lines += ["", *refutation_lines(refutation)]
+        sections.append(list(refutation_blocks(refutation)))
     if proof.is_positive:
         subject = subject_of(proof)
-        lines += ["", *wrapped(sentence(proof.conclusion.claim)), *scope_lines(PREMISES[subject], [subject], False)]
-    return "\n".join(lines).rstrip()
+        sections.append(
+            [Paragraph(sentence(proof.conclusion.claim)), *scope_lines(PREMISES[subject], [subject], False)]
+        )
+    return render([Paragraph(verdict_sentence(proof.conclusion, proof.outcomes, refutation))], *sections)
 
 
 def subject_of(proof: QuorumProof | SafetyProof | CodeProof) -> str:
@@ -60,13 +63,11 @@ def theorem_lines(outcome: TheoremResult, refutation: Refutation | None, verbose
     return [*lines, *wrapped(outcome.detail, f"{INDENT}→ ")]
 
 
-def counterexample_lines(outcomes: Iterable[TheoremResult]) -> list[str]:
-    """Return the counterexamples that are too long for the line of their theorem."""
-    lines = []
+def counterexample_sections(outcomes: Iterable[TheoremResult]) -> Iterator[list[Block]]:
+    """Yield the counterexamples that are too long for the line of their theorem."""
     for outcome in outcomes:
         if outcome.counterexample:
-            lines += ["", f"{outcome.name}: refuted.", *wrapped(outcome.counterexample)]
-    return lines
+            yield [f"{outcome.name}: refuted.", Paragraph(outcome.counterexample)]
 
 
 def verdict_sentence(conclusion: Conclusion, outcomes: Sequence[TheoremResult], refutation: Refutation | None) -> str:

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from raftproof.checking.raft.rules import variant_text
-from raftproof.common.report.wrapping import keep_verdict_on_screen, wrapped, wrapped_list
+from raftproof.common.report.model import Block, InlineList, Paragraph, render
+from raftproof.common.report.wrapping import keep_verdict_on_screen, wrapped
 from raftproof.common.verdict import BaseResult, Conclusion, Verdict
 from raftproof.common.wording import counted, listed, sentence, span
 from raftproof.judging.history.gaps import success_gaps
@@ -139,14 +140,11 @@ def find_gaps(series: TortureSeries) -> Iterator[str]:
 def torture_text(series: TortureSeries, verbose: bool) -> str:
     """Return the report on a series of runs. It starts with the verdict."""
     plan, runs = series.plan, series.runs
-    lines = wrapped(verdict_line(series))
+    overview: list[Block] = [Paragraph(sentence(cut_summary(plan, runs)))] if runs and plan.cut else []
     if runs:
-        lines += ["", *wrapped(sentence(cut_summary(plan, runs)))] if plan.cut else [""]
-        lines += detail_lines(runs) if verbose else summary_lines(series)
-    for run in runs:
-        if run.violations:
-            lines += violation_lines(run)
-    return keep_verdict_on_screen("\n".join(lines))
+        overview += detail_blocks(runs) if verbose else summary_blocks(series)
+    violations = [violation_blocks(run) for run in runs if run.violations]
+    return keep_verdict_on_screen(render([Paragraph(verdict_line(series))], overview, *violations))
 
 
 def verdict_line(series: TortureSeries) -> str:
@@ -164,7 +162,7 @@ def verdict_line(series: TortureSeries) -> str:
     return f"{series.verdict.upper()}: {cluster_text(plan)}, {with_gaps(count, caveats)} {took}"
 
 
-def summary_lines(series: TortureSeries) -> Iterator[str]:
+def summary_blocks(series: TortureSeries) -> Iterator[Block]:
     runs = series.runs
     counters = totals(runs)
     outcomes, faults = counters["outcomes"], counters["faults"]
@@ -177,32 +175,32 @@ def summary_lines(series: TortureSeries) -> Iterator[str]:
     if series.verdict != "violated":
         rows["Checked"] = "linearizability, conformance to the specification, durability, liveness, and more"
     for title, text in rows.items():
-        yield from wrapped(text, f"{title + ':':10}")
+        yield Paragraph(text, f"{title + ':':10}")
     if series.verdict != "violated":
         real_world = "real disks, real sockets, and " if series.plan.seconds is None else ""
         yield ""
-        yield from wrapped(
+        yield Paragraph(
             f"Not covered: {real_world}schedules that these random runs did not try. "
             "To list all faults and checks, add --verbose."
         )
 
 
-def detail_lines(runs: Sequence[TortureRun]) -> Iterator[str]:
+def detail_blocks(runs: Sequence[TortureRun]) -> Iterator[Block]:
     yield f"Seeds:    {span(runs[0].seed, runs[-1].seed)}"
     for key, counter in totals(runs).items():
         counts = sorted(f"{COUNTER_LABELS.get(name, name)}: {number:,}" for name, number in counter.items())
-        yield from wrapped_list(counts or ["none"], ",", f"{TOTALS_TITLES[key] + ':':10}")
+        yield InlineList(counts or ["none"], ",", f"{TOTALS_TITLES[key] + ':':10}")
     yield from ("", "Checks:")
     for check in CHECKS:
-        yield from wrapped(check, "  - ")
+        yield Paragraph(check, "  - ")
 
 
-def violation_lines(run: TortureRun) -> Iterator[str]:
+def violation_blocks(run: TortureRun) -> Iterator[Block]:
     """Yield the violations of a run, and the commands that repeat and judge it."""
-    yield f"\nSeed {run.seed}: {run.verdict}"
+    yield f"Seed {run.seed}: {run.verdict}"
     for violation in run.violations:
         first, *details = violation.text.splitlines()
-        yield from wrapped(f"{violation.check}: {first}", "  ", "    ")
+        yield Paragraph(f"{violation.check}: {first}", "  ", "    ")
         yield from (f"    {line}" for line in details[:MAX_DETAIL_LINES])
     if run.directory.exists():  # Ctrl-C may have come before the files were written
         yield f"  Logs and recordings: {run.directory}"

@@ -51,9 +51,10 @@ from raftproof.checking.raft.mutants import (
     PreVoteKeepsTerm,
     StaysWithDeadLeader,
 )
-from raftproof.checking.report.fault_tolerance.failure_table import example_lines
+from raftproof.checking.report.fault_tolerance.failure_table import example_blocks
 from raftproof.cli.main import main
 from raftproof.common.budget import Budget
+from raftproof.common.report.model import render
 from raftproof.common.tasks import Tasks, tasks_on
 from raftproof.model import Deliver
 from tests.conftest import ROOT
@@ -173,7 +174,7 @@ def test_other_rules_give_another_table(variant: type[Raft], differing: dict[int
     assert table.verdict == "violated"
     assert {row.bounds.servers for row, _, _ in table.wrong_cells} == set(differing)
     for row, cell, example in table.wrong_cells:
-        text = "\n".join(example_lines(row, cell, example))
+        text = render(example_blocks(row, cell, example))
         can_continue = example.continuation is not None
         assert ("is asked by a client to write new" in text) == can_continue
         assert ("No behaviour of these servers commits a new write." in text) == (not can_continue)
@@ -187,7 +188,7 @@ def test_any_majority_continues_after_membership_changes(variant: type[Raft], an
     assert answers(table) == {1: ["yes", "yes"], 2: ["yes", answer, "yes"]}
     assert table.verdict == ("holds" if answer == "yes" else "violated")
     for row, cell, example in table.wrong_cells:
-        assert "the cluster may be unable to commit a write" in next(example_lines(row, cell, example))
+        assert "the cluster may be unable to commit a write" in render(example_blocks(row, cell, example))
 
 
 @pytest.mark.thorough

@@ -9,7 +9,7 @@ from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.report.counterexample_file import narrated
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.document import result_document
-from raftproof.common.report.wrapping import wrapped
+from raftproof.common.report.model import Block, Paragraph, render
 from raftproof.common.wording import counted, counted_states, listed
 
 MAX_DETAILED_MUTANTS = 2
@@ -19,14 +19,14 @@ INDENT = "    "
 
 
 def mutant_list(mutants: Sequence[Mutant]) -> str:
-    paragraphs = []
+    sections: list[list[Block]] = []
     for mutant in mutants:
         effect = f'Violates the property "{mutant.violates}"' if mutant.violates else "Harmless: violates no property"
         if mutant.action:
             effect += f". It also takes a step that the specification forbids (see its action {mutant.action})"
         facts = [mutant.description, f"{effect}.", *invisibility_note(mutant), f"Source: {mutant.source}"]
-        paragraphs.append("\n".join([mutant.name, *wrapped("\n".join(facts), INDENT)]))
-    return "\n\n".join(paragraphs)
+        sections.append([mutant.name, Paragraph("\n".join(facts), INDENT)])
+    return render(*sections)
 
 
 def invisibility_note(mutant: Mutant) -> Iterator[str]:
@@ -45,7 +45,7 @@ def result_summary(row: CheckedMutant) -> str:
     return f"{symbol} {row.mutant.name} {outcome}"
 
 
-def result_lines(row: CheckedMutant) -> Iterator[str]:
+def result_blocks(row: CheckedMutant) -> Iterator[Block]:
     mutant, result = row.mutant, row.result
     facts = [mutant.description]
     if row.violated_action:
@@ -57,27 +57,24 @@ def result_lines(row: CheckedMutant) -> Iterator[str]:
         facts.append(f"Expected: it violates {mutant.violates or 'no property'}, and {action} of the specification.")
     facts.append(f"Bounds: {mutant.bounds.as_options()}")
     facts.append(f"Explored {counted_states(result.states, result.is_abstract)} in {result.seconds:.1f} s.")
-    yield from wrapped(result_summary(row) + (", as expected" if row.is_as_expected else ""), "", INDENT)
-    yield from wrapped("\n".join(facts), INDENT)
-    yield ""
+    yield Paragraph(result_summary(row) + (", as expected" if row.is_as_expected else ""), "", INDENT)
+    yield Paragraph("\n".join(facts), INDENT)
 
 
 def mutants_text(rows: Sequence[CheckedMutant], unchecked: Sequence[str], verbose: bool) -> str:
     """Return the report, which ends with the verdict. For a single mutant, `verbose` adds the counterexample."""
-    lines: list[str] = []
-    for row in rows:
-        if verbose or len(rows) <= MAX_DETAILED_MUTANTS or not row.is_as_expected:
-            lines += result_lines(row)
+    shows_all = verbose or len(rows) <= MAX_DETAILED_MUTANTS
+    sections = [list(result_blocks(row)) for row in rows if shows_all or not row.is_as_expected]
     found = rows[0].result.counterexample if len(rows) == 1 else None
     if verbose and found:
         mutant = rows[0].mutant
-        lines += [counterexample_text(found, narrated(found, rows[0].bounds, mutant.name)), ""]
+        sections.append([counterexample_text(found, narrated(found, rows[0].bounds, mutant.name))])
     if not verbose and rows:
         details = "the counterexample" if found else "each mutant's result and bounds"
         is_complete = not found and len(rows) <= MAX_DETAILED_MUTANTS
         hint = "" if is_complete else f" To see {details}, add --verbose."
-        lines += [*wrapped(f"Not covered: behaviours beyond the bounds used to check each mutant.{hint}"), ""]
-    return "\n".join([*lines, *wrapped(verdict_line(rows, unchecked))])
+        sections.append([Paragraph(f"Not covered: behaviours beyond the bounds used to check each mutant.{hint}")])
+    return render(*sections, [Paragraph(verdict_line(rows, unchecked))])
 
 
 def verdict_line(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str:

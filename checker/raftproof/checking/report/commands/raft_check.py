@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -27,17 +27,18 @@ from raftproof.checking.report import itf_document, result_document
 from raftproof.checking.report.counterexample_file import narrated, recorded
 from raftproof.checking.report.counterexample_text import counterexample_text, mermaid
 from raftproof.checking.report.coverage import (
+    coverage_blocks,
     coverage_document,
-    coverage_lines,
     coverage_summary,
     features_outside,
-    situation_lines,
+    situation_blocks,
     unchecked_rules,
 )
-from raftproof.checking.report.text import result_rows, row, verdict_text
+from raftproof.checking.report.text import result_rows, verdict_paragraph
 from raftproof.common.files import write_file
 from raftproof.common.report.json_text import json_text
-from raftproof.common.report.wrapping import abridged, wrapped, wrapped_list
+from raftproof.common.report.model import Block, Paragraph, Report, ReportRow
+from raftproof.common.report.wrapping import abridged, wrapped_list
 from raftproof.common.version import __version__
 from raftproof.common.wording import counted, listed
 from raftproof.model import PropertyKind
@@ -67,22 +68,6 @@ class SavedCounterexample(NamedTuple):
     path: Path | None
 
 
-class ResultReport(NamedTuple):
-    """The report of a result, as JSON values and as text."""
-
-    document: dict[str, Any]
-    lines: list[str]
-    """Everything that is printed before the verdict."""
-    verdict_line: str
-    next_command: tuple[str, ...] = ()
-    """The lines that suggest a larger check."""
-
-    @property
-    def text(self) -> str:
-        """The whole text. The verdict comes at the end, so that it is on the screen however long the report is."""
-        return "\n".join([*self.lines, "", self.verdict_line, *self.next_command]).lstrip("\n")
-
-
 class ReportOptions(NamedTuple):
     """What a report needs to know about the command line."""
 
@@ -94,8 +79,8 @@ class ReportOptions(NamedTuple):
 
 
 def result_report(
-    result: Result | Simulation, bounds: Bounds | None, options: ReportOptions, suite_rows: Sequence[str] = ()
-) -> ResultReport:
+    result: Result | Simulation, bounds: Bounds | None, options: ReportOptions, suite_rows: Sequence[Block] = ()
+) -> Report:
     """Return the report of a result, and save its counterexample. For the suite, `suite_rows` replace the bounds."""
     variant = options.variant
     coverage = None
@@ -112,24 +97,23 @@ def result_report(
     document = result_document(result, RaftLabels(), replayable) | {"mutant": variant}
     if bounds and (lifted := lifted_restrictions(bounds, checked_names(result))):
         document["lifted"] = lifted
-    rows = (
-        qualifying_rows(result, bounds, options) if bounds else [*suite_rows, *qualifying_rows(result, None, options)]
-    )
-    lines = result_rows(result, bounds_text(result, bounds, options), rows, options.verbose)
+    qualifying = [*(() if bounds else suite_rows), *qualifying_rows(result, bounds, options)]
+    rows = result_rows(result, bounds_text(result, bounds, options), qualifying, options.verbose)
     if coverage and isinstance(result, Result):
         situations = [] if bounds else count_situations(result.covered)
         document["coverage"] = coverage_document(coverage, situations)
-        lines += coverage_rows(coverage, situations, bounds, options.verbose)
+        rows += coverage_rows(coverage, situations, bounds, options.verbose)
+    if not found and result.verdict != "inconclusive":
+        rows += not_covered_lines(uncovered_parts(result, bounds, variant), options.verbose)
+    report = Report(result.conclusion, document, [rows], ending=[verdict_paragraph(result)])
     if found and saved:
         narration = narrated(found, Bounds.from_dict(result.bounds), variant)
-        lines += ["", counterexample_text(found, narration, options.verbose), ""]
+        report.add_section(counterexample_text(found, narration, options.verbose))
         if result.deviation:
-            document["deviation"] = saved.document
-            lines += [*wrapped(NOT_PROVED), ""]
-        lines += next_steps(saved.path, variant)
-    elif result.verdict != "inconclusive":
-        lines += not_covered_lines(uncovered_parts(result, bounds, variant), options.verbose)
-    return ResultReport(document, lines, verdict_text(result))
+            report.document["deviation"] = saved.document
+            report.add_section(Paragraph(NOT_PROVED))
+        report.add_section(*next_steps(saved.path, variant))
+    return report
 
 
 def checked_names(result: Result | Simulation) -> list[str]:
@@ -150,26 +134,26 @@ def bounds_text(result: Result | Simulation, bounds: Bounds | None, options: Rep
     return "" if words == options.title_bounds and not has_scrolled else words
 
 
-def qualifying_rows(result: Result | Simulation, bounds: Bounds | None, options: ReportOptions) -> list[str]:
-    """Return the rows that limit the meaning of the verdict in ways that the bounds do not show."""
-    rows = row("members", FIXED_MEMBERS) if has_fixed_members(variant_named(options.variant)) else []
+def qualifying_rows(result: Result | Simulation, bounds: Bounds | None, options: ReportOptions) -> Iterator[ReportRow]:
+    """Yield the rows that limit the meaning of the verdict in ways that the bounds do not show."""
+    if has_fixed_members(variant_named(options.variant)):
+        yield ReportRow("members", FIXED_MEMBERS)
     if bounds and bounds.has_custom_quorums:
-        rows += row("skipped", f"{listed(sorted(ABOUT_MAJORITIES))}, because these properties assume majorities")
+        yield ReportRow("skipped", f"{listed(sorted(ABOUT_MAJORITIES))}, because these properties assume majorities")
     if bounds and (result.counterexample or not options.title_bounds):  # otherwise the title has just said this
-        rows += row("note", lifting_text(bounds, checked_names(result)))
+        yield ReportRow("note", lifting_text(bounds, checked_names(result)))
     if isinstance(result, Result) and result.counts and not result.counterexample:
         counts = SurveyCounts(**result.counts)
-        rows += row("recovery", recovery_text(counts) if options.verbose else recovery_summary(counts))
-    return rows
+        yield ReportRow("recovery", recovery_text(counts) if options.verbose else recovery_summary(counts))
 
 
 def coverage_rows(
     coverage: Coverage, situations: Sequence[SituationCount], bounds: Bounds | None, verbose: bool
-) -> list[str]:
+) -> list[Block]:
     if not verbose:
         return coverage_summary(coverage, situations)
     advice = "larger bounds or the default suite" if bounds else "larger bounds"
-    return [*coverage_lines(coverage, advice), *situation_lines(situations)]
+    return [*coverage_blocks(coverage, advice), *situation_blocks(situations)]
 
 
 def uncovered_parts(result: Result | Simulation, bounds: Bounds | None, variant: str | None) -> list[str]:
@@ -216,10 +200,10 @@ def recovery_text(counts: SurveyCounts) -> str:
     return "\n".join([*lines, f"{counted(counts.sampled_cases, 'case')} only sampled by random runs{oversized}"])
 
 
-def next_steps(path: Path | None, variant: str | None) -> list[str]:
+def next_steps(path: Path | None, variant: str | None) -> list[Block]:
     """Return how to open and replay a counterexample. The lines are not wrapped, because users copy them."""
     if path is None:
-        return wrapped("Add --save DIR to get a picture, and a file that you can replay.")
+        return [Paragraph("Add --save DIR to get a picture, and a file that you can replay.")]
     _, rules = split_name(variant)
     replay = shlex.join(["raftproof", "replay", str(path), *variant_options(rules)])
     return [f"To see it: open {path.with_suffix('.html')}", f"To repeat it: {replay}"]

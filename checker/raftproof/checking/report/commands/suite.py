@@ -14,7 +14,7 @@ from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.checking.report.commands.raft_check import recovery_summary
 from raftproof.checking.report.document import result_document
-from raftproof.checking.report.text import row, row_prefix
+from raftproof.common.report.model import Block, InlineList, ReportRow, row_prefix
 from raftproof.common.report.wrapping import text_columns, wrapped, wrapped_list
 from raftproof.common.verdict import POSITIVE
 from raftproof.common.wording import counted, counted_states, sentence
@@ -35,7 +35,7 @@ def suite_as_commands(suite: Sequence[Exploration]) -> str:
     return "\n".join(lines)
 
 
-def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str | None) -> list[str]:
+def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str | None) -> list[Block]:
     """Return the rows that summarize the bounds of the explorations that have a result."""
     finished = [(part, result) for part in suite if (result := results.by_name[part.name]) is not None]
     # An exploration that could not go term by term has used its smaller, restricted bounds.
@@ -55,13 +55,13 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
         sentences.append(f"{counted(runs, 'sampled run')} (random runs within random bounds, not exhaustive)")
     if variant:
         sentences.append(describe_variant(variant))
-    rows = row("bounds", ";\n".join(sentences))
+    rows: list[Block] = [ReportRow("bounds", ";\n".join(sentences))]
     if any(lifted_restrictions(part.bounds, part.also) for part in exhaustive):
-        rows += row("note", "for liveness checks, cut links heal and any server may campaign")
+        rows.append(ReportRow("note", "for liveness checks, cut links heal and any server may campaign"))
     if not results.overall.complete:
         plain = [(part, without_difference_property(result)) for part, result in finished if not result.warning]
         held = [part.name for part, result in plain if result.conclusion.is_positive]
-        rows += wrapped_list(held, ",", row_prefix("hold"))
+        rows.append(InlineList(held, ",", row_prefix("hold")))
     return rows
 
 

@@ -2,7 +2,7 @@
 
 import shlex
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from raftimpl.core.raft import Raft
@@ -16,8 +16,9 @@ from raftproof.checking.raft.rules import describe_variant, variant_options
 from raftproof.checking.report.behaviour import Behaviour
 from raftproof.checking.report.document import counterexample_document
 from raftproof.checking.report.narrator import Narrator
+from raftproof.common.report.model import Block, Paragraph, render
 from raftproof.common.report.tables import number_column, plain_table, table_text
-from raftproof.common.report.wrapping import keep_verdict_on_screen, wrapped
+from raftproof.common.report.wrapping import keep_verdict_on_screen
 from raftproof.common.wording import counted, listed, sentence
 from raftproof.narration.records import Narration
 from raftproof.narration.steps_text import step_lines
@@ -54,19 +55,18 @@ METHOD_WITH_CHANGES = (
 
 def fault_tolerance_text(table: FailureTable, sizes: Sequence[int], variant: str | None, verbose: bool) -> str:
     """Return the verdict, the table, and an example for each cell that differs from the specification."""
-    lines = [*wrapped(headline(table, variant)), "", QUESTION, answers_table(table, sizes)]
+    sections: list[Iterable[Block]] = [[Paragraph(headline(table, variant))], [QUESTION, answers_table(table, sizes)]]
     if table.rows:
-        lines += ["", *(detail_lines(table) if verbose else coverage_lines(table))]
-    for row, cell, example in table.wrong_cells:
-        lines += ["", *example_lines(row, cell, example)]
+        sections.append(detail_blocks(table) if verbose else coverage_blocks(table))
+    sections += [example_blocks(row, cell, example) for row, cell, example in table.wrong_cells]
     if unsafe := table.unsafe_row:
         command = f"raftproof check {unsafe.bounds.as_options()} {shlex.join(variant_options(variant))}"
-        lines += ["", f"To see the violation of {unsafe.violated}:", f"  {command}"]
-    lines += ["", *wrapped("For other sizes, or for availability zones, use `raftproof prove quorum`.")]
-    return keep_verdict_on_screen("\n".join(lines))
+        sections.append([f"To see the violation of {unsafe.violated}:", f"  {command}"])
+    sections.append([Paragraph("For other sizes, or for availability zones, use `raftproof prove quorum`.")])
+    return keep_verdict_on_screen(render(*sections))
 
 
-def coverage_lines(table: FailureTable) -> Iterator[str]:
+def coverage_blocks(table: FailureTable) -> Iterator[Block]:
     """Yield the bounds, and a summary of what the table does not cover."""
     yield "Before the servers fail, each explored run has at most:"
     for row in {row.bounds.servers: row for row in table.rows}.values():
@@ -75,21 +75,21 @@ def coverage_lines(table: FailureTable) -> Iterator[str]:
     first = table.rows[0].bounds
     excluded = "membership changes"
     if first.changes:
-        yield from wrapped(f"Each run also includes up to {counted(first.changes, 'membership change')}.")
+        yield Paragraph(f"Each run also includes up to {counted(first.changes, 'membership change')}.")
         excluded = "failures of a majority"
     terms = counted(more_terms(first), "new term")
-    yield from wrapped(
+    yield Paragraph(
         f"Not covered: safety in larger runs, restarts, {excluded}, timers, how long a recovery takes, and recoveries "
         f"that need more than {terms}. For details, add --verbose."
     )
 
 
-def detail_lines(table: FailureTable) -> Iterator[str]:
+def detail_blocks(table: FailureTable) -> Iterator[Block]:
     for answer, meaning in ANSWER_MEANINGS.items():
-        yield from wrapped(meaning, f"{answer:6}")
-    yield from ("", statistics_table(table), "", *wrapped(METHOD))
+        yield Paragraph(meaning, f"{answer:6}")
+    yield from ("", statistics_table(table), "", Paragraph(METHOD))
     if table.rows[0].bounds.changes:
-        yield from ("", *wrapped(METHOD_WITH_CHANGES))
+        yield from ("", Paragraph(METHOD_WITH_CHANGES))
 
 
 def answers_table(table: FailureTable, sizes: Sequence[int]) -> str:
@@ -170,11 +170,11 @@ def describe_cell(row: FailureRow, cell: Cell) -> str:
     return f"{situation}, the cluster {'may be unable to' if cell.possible else 'cannot'} commit a write"
 
 
-def example_lines(row: FailureRow, cell: Cell, example: CellExample) -> Iterator[str]:
+def example_blocks(row: FailureRow, cell: Cell, example: CellExample) -> Iterator[Block]:
     """Yield an example that contradicts the specification: a situation and its continuation."""
-    yield from wrapped(f"{sentence(describe_cell(row, cell))} For example, the survivors may be in these states:")
+    yield Paragraph(f"{sentence(describe_cell(row, cell))} For example, the survivors may be in these states:")
     for state in survivors(example):
-        yield from wrapped(state, "  ", "      ")
+        yield Paragraph(state, "  ", "      ")
     if example.continuation is None:
         yield "No behaviour of these servers commits a new write."
     else:

@@ -29,8 +29,9 @@ from raftproof.checking.raft.liveness.timed_cluster import TICKS_PER_TIMEOUT
 from raftproof.checking.raft.rules import describe_variant, variant_named, variant_options
 from raftproof.checking.report.fault_tolerance.topology import scenario_summary, topology_picture, topology_text
 from raftproof.common.errors import RaftproofError
+from raftproof.common.report.model import Block, Paragraph, render
 from raftproof.common.report.tables import plain_table, table_text
-from raftproof.common.report.wrapping import keep_verdict_on_screen, wrapped
+from raftproof.common.report.wrapping import keep_verdict_on_screen
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.common.wording import counted, listed, sentence
 
@@ -195,17 +196,16 @@ def find_answer(
 def answer_text(answer: FaultAnswer, verbose: bool) -> str:
     """Return the report. Unless `verbose`, the links and the method are only summarized."""
     describe_scenario = topology_text if verbose else scenario_summary
-    parts = ["\n".join(wrapped(first_line(answer))), describe_scenario(answer.scenario)]
+    sections: list[Iterable[Block]] = [[Paragraph(first_line(answer))], [describe_scenario(answer.scenario)]]
     if answer.settings:
-        parts.append(forecast_table(answer.settings))
         findings = [*cause_lines(answer), *alternative_lines(answer)]
         limits = [*caveat_lines(answer), *(method_lines(answer) if verbose else [coverage_line(answer)])]
-        parts += ["\n".join(wrapped("\n".join(lines))) for lines in (findings, limits)]
+        sections += [[forecast_table(answer.settings)], map(Paragraph, findings), map(Paragraph, limits)]
     if answer.violation:
         options = ["--servers", str(answer.scenario.servers), *variant_options(answer.variant)]
         command = shlex.join(["raftproof", "check", *options])
-        parts.append(f"To search for a counterexample that you can step through:\n  {command}")
-    return keep_verdict_on_screen("\n\n".join(parts))
+        sections.append(["To search for a counterexample that you can step through:", f"  {command}"])
+    return keep_verdict_on_screen(render(*sections))
 
 
 def first_line(answer: FaultAnswer) -> str:

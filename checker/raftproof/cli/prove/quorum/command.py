@@ -15,6 +15,7 @@ from raftproof.cli.prove.smtlib import SMTLIB, prove_and_export
 from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
+from raftproof.common.report.model import Report
 from raftproof.common.report.wrapping import keep_verdict_on_screen
 from raftproof.common.wording import listed
 from raftproof.proving import (
@@ -28,7 +29,6 @@ from raftproof.proving import (
 )
 from raftproof.proving.quorum.deployments import names_servers
 from raftproof.proving.quorum.failure_domains import Zones
-from raftproof.proving.report.document import ProofReport
 from raftproof.proving.report.quorums import (
     add_input_notes,
     deployment_report,
@@ -235,7 +235,7 @@ def prove_quorum(options: ProveQuorumOptions) -> int:
     return exit_code(report.conclusion)
 
 
-def answer(rules: Mapping[str, Any], options: Mapping[str, Any], verbose: bool) -> ProofReport:
+def answer(rules: Mapping[str, Any], options: Mapping[str, Any], verbose: bool) -> Report:
     """Answer the question on the command line. Both mappings contain only the given options. Raises UsageError."""
     if not (rules or options):
         from raftproof.proving.report.stages import (
@@ -263,7 +263,7 @@ def answer(rules: Mapping[str, Any], options: Mapping[str, Any], verbose: bool) 
     return add_input_notes(report, options.get("notes", ()))
 
 
-def answer_deployment(start: Deployment, options: Mapping[str, Any], verbose: bool) -> ProofReport:
+def answer_deployment(start: Deployment, options: Mapping[str, Any], verbose: bool) -> Report:
     zones = [domain.name for domain in start.domains_by_name.values() if domain.level == "zone"]
     of_servers = parse_probabilities(options.get("server_failure"), start.servers)
     of_zones = parse_probabilities(options.get("zone_failure"), zones)
@@ -276,7 +276,7 @@ def answer_deployment(start: Deployment, options: Mapping[str, Any], verbose: bo
     return deployment_report(result, verbose)
 
 
-def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any], verbose: bool) -> ProofReport:
+def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any], verbose: bool) -> Report:
     temporary = None
     if "temporary" in options:
         temporary = [] if options["temporary"] == "none" else names_in(options["temporary"])
