@@ -1,12 +1,7 @@
-"""Describes a behaviour as a `Narration`, from which the text, JSON, ITF, SVG and web page are all rendered.
+"""Show a run of a cluster to a person: as numbered sentences, as a sequence diagram, or as a web page.
 
-- `records`: the data of a narration.
-- `behaviour`: the input: steps with their states, and which step sent each message.
-- `narrator`: narrates any model, by the structure of its values.
-- `raft`: narrates the Raft model. It adds `sentences`, the `evidence` of a violation, and its cause.
-- `recordings`: narrates the traces of other implementations, with the same `sentences`.
-- `schedules`, `threads`: narrate the findings of `judge adapter` and `judge threads`.
-
-This module does not import the Raft-specific modules, because they load the specification, which user-defined models do
-not need.
+Read `records` first. It defines `Narration`, which the model checker and the judges build in their `report` packages,
+using `sentences` to word the steps of Raft. `steps_text` renders a narration for the terminal. `drawing` makes its
+diagram, which `svg` saves as a picture and `page` puts in a web page. `outages` describes the servers and links that a
+user has switched off in the explorer.
 """

@@ -5,7 +5,7 @@ one message, so arrows can cross, but never overlap. Messages that never arrive 
 
 The SVG file and the web page show the same drawing. But only the browser knows the height of the page's rows, because
 their text wraps. So the drawing has no absolute positions. It is a list of `Shape`s that each span some rows, with
-coordinates in percent; `svg` and `web.page` only put each shape into a box of the right size.
+coordinates in percent; `svg` and `page` only put each shape into a box of the right size.
 """
 
 from collections.abc import Iterator
@@ -166,7 +166,7 @@ class Diagram:
             yield Shape(since[lane], end, self._lane(lane, state))
 
     def _kept_down(self, row: int) -> list[int]:
-        """Return the lanes that a recovery keeps down in a row."""
+        """Return the lanes of the servers that the liveness test keeps down in a row of the diagram."""
         narration = self._narration
         has_begun = narration.liveness_test_start is not None and row > narration.liveness_test_start
         return [lane for lane, name in enumerate(narration.lanes) if has_begun and name in narration.stay_down]

@@ -19,7 +19,7 @@ class Page(NamedTuple):
     """A narration in the browser. Only a live page, which has a server, has the other fields.
 
     Attributes:
-        ids: The id of each step, including the steps that the narration skips; see `addresses`.
+        ids: The id of each step, including the steps that the narration skips; see `checking.explorer.addresses`.
         options: The possible next steps by their ids.
         weights: How likely Play is to choose each option, by its id. Play never chooses an option without a weight.
         notices: Sentences that say what hinders progress, and what the user can do about it.

@@ -1,6 +1,7 @@
-"""The data types of a narration. The web page receives them as JSON, and `web/static/types.d.ts` mirrors them.
+"""The data types of a *narration*: a run described step by step in sentences, with the states and messages to draw.
 
-Steps are numbered from 1, and step 0 is the start. A *lane* is the position of a process in `Narration.lanes`.
+Steps are numbered from 1, and step 0 is the start. Each process has a lane in the sequence diagram, and is identified
+by its position in `Narration.lanes`. The web page receives these types as JSON, and `static/types.d.ts` mirrors them.
 """
 
 from typing import Literal, NamedTuple
@@ -37,7 +38,7 @@ class ShownState(Struct, frozen=True, omit_defaults=True):
     """The state of a process. `role` and `term` give its lane a width and a colour.
 
     A Raft server has a `log`, which begins after index `offset`. Other processes have `fields` instead. The earlier
-    entries are in a snapshot if `has_snapshot`, and else left out only for lack of room.
+    entries are in a snapshot if `has_snapshot`, and else omitted only for lack of room.
     """
 
     role: str
@@ -82,7 +83,7 @@ class NarratedStep(Struct, omit_defaults=True):
 
     Attributes:
         text: The step as one would say it at a whiteboard: "votes for s1 in term 2".
-        input: The exact input: "receives RequestVote(term=2, ...) from s1". For own models, it equals `text`.
+        input: The exact input: "receives RequestVote(term=2, ...) from s1". For user-defined models, it equals `text`.
         state: The state of the process after the step.
         changes: The changed fields of the state, or the exception that the step raised.
         effects: Other results, such as sent messages.
@@ -118,7 +119,7 @@ class NarratedStep(Struct, omit_defaults=True):
 
 
 class Cause(Struct):
-    """The first step that leaves the specification, if a property breaks only because of it, and a sentence on it."""
+    """The first step that the specification forbids, if that step is to blame for a violation, with an explanation."""
 
     step: int
     text: str
@@ -136,11 +137,11 @@ class Narration(Struct):
         stuck_run: For a liveness violation of Raft, indented lines on the run that follows the last step.
         remarks: Further paragraphs.
         footer: The origin of the behaviour: its bounds and rules, or its file.
-        skipped: The number of earlier steps that are left out.
+        skipped: The number of earlier steps that are omitted.
         properties: The description of each property that was checked in every step, by its name.
         violated: A property that the whole behaviour violates, and no single step.
-        stay_down: The servers that take no part in the recovery at the end, even if no step crashes them.
-        liveness_test_start: The number of steps before that recovery. The messages that are then in flight are lost.
+        stay_down: The servers that take no part in the liveness test at the end, even if no step crashes them.
+        liveness_test_start: The number of steps before that test. The messages that are then in flight are lost.
     """
 
     title: str
@@ -165,7 +166,7 @@ class Narration(Struct):
         return self.lanes == [""]
 
     def sentence(self, step: NarratedStep, text: str | None = None) -> str:
-        """Return the text of a step, or another one, after the name of its process."""
+        """Return the name of a step's process, followed by the given text or by the text of the step."""
         return f"{server_phrase(self.lanes[step.lane])} {step.text if text is None else text}".lstrip()
 
     def mark_loop(self, start: int, heading: str) -> None:

@@ -53,7 +53,7 @@ def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for ea
 
 
 def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, applies_later: bool = False) -> None:
-    """Describe a step by its effect. For other events than messages and timeouts, the text stays.
+    """Reword a step that handles a message or a timeout, so that it names the effect, such as "votes for s1".
 
     With `applies_later`, a follower is said to apply entries only if the step reports that.
     """
@@ -87,7 +87,7 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, 
 
 
 def ending_text(before: ShownState, step: trace.TraceStep, is_elected: bool) -> str:
-    """Return the end of a sentence: a new term or role that it has not named, and the timer or the failed call."""
+    """Return the facts that a step's sentence still lacks: a new term or role, and the timer or failed call."""
     is_of_loop = bool(step.timer or step.failed_call)
     text = ""
     if is_of_loop and step.state.role == "follower" and step.state.term != before.term:
@@ -178,7 +178,7 @@ def effect_text(before: ShownState, after: ShownState, message: trace.Message, r
 
 
 def log_change_text(before: ShownState, after: ShownState, message: trace.Message, received: str) -> str:
-    """Only entries and snapshots can be stored, but other messages may change a log, too."""
+    """Describe how a message has changed a log. Only entries and snapshots are said to be stored."""
     deletion = deletion_text(before, after)
     if isinstance(message, trace.InstallSnapshot) or (isinstance(message, trace.AppendEntries) and message.entries):
         return f"stores {received}{deletion}"

@@ -54,7 +54,7 @@ def narration_lines(narration: Narration, max_steps: int, columns: int, is_brief
 def _lines_of_step(narration: Narration, position: int, details: bool, columns: int | None = None) -> Iterator[str]:
     step = narration.steps[position - 1]
     sentence, prefix = narration.sentence(step), f"{narration.skipped + position:3}. "
-    if step.state.fields is not None:  # an own model: its sentence is only the input
+    if step.state.fields is not None:  # a user-defined model: its sentence is only the input
         yield from _input_and_changes(prefix, sentence, step)
     else:
         yield from wrapped(sentence, prefix, columns=columns)

@@ -1,9 +1,10 @@
-"""Present results and behaviours, both for people and for other programs.
+"""The reports of the model checker, for people and for other programs.
 
-`narration` describes a behaviour in English, and `drawing` draws it. The other modules render the narration and the
-drawing: `steps_text` for the terminal and Mermaid, `document` as JSON and ITF, `svg` as a picture, `web` as a page.
-`text` formats the verdict of a check, `proofs` the reports of proofs, and `junit` writes JUnit XML. `graph` builds
-state graphs, and `graph_files` exports them. `raftproof.cli` composes the report of each command from these.
+Read `text` first: it formats the verdict and the statistics of a result, which `document` gives as JSON. `commands` and
+`fault_tolerance` compose the reports of whole commands, and `api` has `describe` and `assert_holds`.
+
+`narrator` and `raft_narrator` describe a counterexample in sentences, `counterexample_text` prints it, and
+`counterexample_file` saves and replays it. `graph` builds state graphs, and `graph_files` exports them.
 """
 
 from typing import TYPE_CHECKING

@@ -107,8 +107,8 @@ def require_result(value: object, function: str) -> None:
 def narration_of(
     result: Result | Simulation, found: Counterexample, labels: Labels | None = None, ghost: bool = False
 ) -> Narration:
-    """Narrate the counterexample of a result, of an own model or of the Raft model."""
-    source = next((each.source for each in result.properties if each.name == found.violated), "")
+    """Narrate the counterexample of a result, for either a user-defined model or the Raft model."""
+    source = next((checked.source for checked in result.properties if checked.name == found.violated), "")
     start = found.states[0]
     if not all(type(state).__module__ == RAFT_STATE_MODULE for state in start.processes):
         if labels is None and isinstance(result, Result) and result.mode == "variables":
@@ -119,7 +119,7 @@ def narration_of(
     from raftproof.checking.raft.system import HistoryVariables
     from raftproof.checking.report.raft_narrator import LABELS, RaftNarrator, narrator_without_bounds
 
-    if not isinstance(start.ghost, HistoryVariables):  # Raft's servers in a constraint of one's own
+    if not isinstance(start.ghost, HistoryVariables):  # Raft's servers in a custom constraint
         return Narrator(labels=labels or LABELS, ghost=ghost).counterexample(found, source)
     try:
         narrator = RaftNarrator(Bounds.from_dict(dict(result.bounds)), ghost=ghost)

@@ -113,7 +113,7 @@ def load(path: Path) -> Recorded:
 def variant_of(read: Recorded, rules: str | None) -> str | None:
     """Return the name of the variant that executes a recorded counterexample.
 
-    Own `rules` must be given again, because a file must not choose the code that runs. Raises UsageError.
+    Custom `rules` must be given again, because a file must not choose the code that runs. Raises UsageError.
     """
     mutant, saved_rules = split_name(read.mutant)
     if saved_rules and not rules:
@@ -130,18 +130,18 @@ def events_of(read: Recorded, rules: str | None = None) -> list[Event]:
     for saved in read.events:
         event = _event(saved, bounds)
         alike = [
-            Event.delivery(each, event.lost)
-            for each in run.sent
-            if each._replace(message=without_custom_fields(each.message)) == event.envelope
+            Event.delivery(sent, event.lost)
+            for sent in run.sent
+            if sent._replace(message=without_custom_fields(sent.message)) == event.envelope
         ]
-        same_text = [each for each in alike if saved.text.endswith(RaftLabels().input(each.input))]
+        same_text = [candidate for candidate in alike if saved.text.endswith(RaftLabels().input(candidate.input))]
         events.append((*same_text, *alike, event)[0])
         run.take(events[-1])
     return events
 
 
 def replay(read: Recorded, rules: str | None = None) -> Replayed:
-    """Replay a recorded counterexample on the implementation or on own rules, with its mutant if it names one."""
+    """Replay a recorded counterexample on the implementation or on custom rules, with its mutant if it names one."""
     bounds = Bounds.from_dict(read.bounds)
     variant = variant_named(variant_of(read, rules))
     properties = [] if read.property == RAISED else [property_named(read.property, bounds, variant)]

@@ -37,7 +37,7 @@ def features_outside(bounds: Bounds) -> list[str]:
 
 def unchecked_rules(result: Result, coverage: Coverage | None) -> str | None:
     """Return a warning if the verdict says nothing about the changed rules, or about a part of them."""
-    if any(each.name == DIFFERS and each.verdict == "missing" for each in result.properties):
+    if any(checked.name == DIFFERS and checked.verdict == "missing" for checked in result.properties):
         return "no explored step differs from Raft's: the changed rules were not checked"
     gaps = coverage.gaps if coverage else ()
     own = dict.fromkeys(gap.rule for gap in gaps if gap.is_own)

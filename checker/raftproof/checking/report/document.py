@@ -41,7 +41,7 @@ def result_document(
         **(_simulation_fields(result) if isinstance(result, Simulation) else _exploration_fields(result)),
         **({"state_constraint": result.state_constraint} if result.state_constraint else {}),
         "counterexample": counterexample,
-        "properties": [property_document(each) for each in result.properties],
+        "properties": [property_document(checked) for checked in result.properties],
     }
 
 
@@ -74,7 +74,7 @@ def _exploration_fields(result: Result) -> dict[str, Any]:
     if result.counts:
         fields["counts"] = result.counts
     if result.unused is not None:
-        fields["unused"] = [asdict(each) for each in result.unused]
+        fields["unused"] = [asdict(unused) for unused in result.unused]
     return fields
 
 

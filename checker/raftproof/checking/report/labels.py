@@ -1,6 +1,6 @@
 """The exact notation of a model's values: processes, states, inputs and messages. A model may provide its own labels.
 
-Labels show one value at a time. `narration` builds the account of a whole behaviour from them.
+Labels show one value at a time. `narrator` builds the account of a whole behaviour from them.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -35,7 +35,9 @@ class Labels(Protocol):
         text = repr(value)
         fields = fields_of(value)
         if fields and text.endswith(f"({', '.join(f'{name}={field!r}' for name, field in fields.items())})"):
-            return f"{type(value).__name__}({', '.join(f'{name}={self.value(each)}' for name, each in fields.items())})"
+            return (
+                f"{type(value).__name__}({', '.join(f'{name}={self.value(field)}' for name, field in fields.items())})"
+            )
         if type(value) is tuple:
             return f"({', '.join(map(self.value, value))}{',' * (len(value) == 1)})"
         return text

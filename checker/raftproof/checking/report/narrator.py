@@ -37,7 +37,7 @@ class Narrator:
         ghost: bool = False,
     ) -> None:
         self.labels = labels or PlainLabels()
-        self.invariants = [each for each in properties if each.kind is PropertyKind.ALWAYS]
+        self.invariants = [checked for checked in properties if checked.kind is PropertyKind.ALWAYS]
         self._draw = draw
         self._shows_ghost = ghost
 
@@ -67,7 +67,7 @@ class Narrator:
                 narration.mark_loop(found.loop_start, "This loop repeats forever")
             return narration
         last = narration.steps[-1]
-        note = next((each for each in last.notes if each.property == found.violated), None)
+        note = next((note for note in last.notes if note.property == found.violated), None)
         if note is None:
             note = breaks(found.violated, found.explanation, source)
             self.add_evidence(note, found.states[-1], narration.steps[:-1])
@@ -206,7 +206,7 @@ def arguments_at_start(invariant: Property, behaviour: Behaviour) -> list[Argume
 
 
 def arguments_after(invariant: Property, transition: ExecutedEvent) -> list[Arguments]:
-    """Return the calls that decide whether a transition breaks an invariant. One that was false already has none."""
+    """Return the arguments with which to evaluate an invariant after a transition; none if it was already false."""
     if invariant.over == "step":
         pid, input, _ = transition.event
         return [] if transition.step is None else [(transition.before.processes[pid], input, transition.step)]

@@ -82,7 +82,7 @@ class RaftNarrator(Narrator):
         try:
             narration = super().counterexample(found, source, first_steps)
         except (ModelError, msgspec.ValidationError):
-            # Own rules can reach states that the other properties cannot judge. That must not hide the violation.
+            # Custom rules can reach states that the other properties cannot judge. That must not hide the violation.
             narration = Narrator(labels=LABELS).counterexample(found, source, first_steps)
         if found.violated in CONTINUING_PROPERTIES and found.explanation:
             self._add_stuck_run(narration, found.violated, found.explanation, Behaviour.of(found).transitions)
@@ -154,7 +154,7 @@ class RaftNarrator(Narrator):
 
     def add_details(self, told: NarratedStep, transition: ExecutedEvent) -> None:
         history = cast(HistoryVariables, transition.after.ghost)
-        told.committed = tuple(shown_entry(each.entry) for each in history.committed)
+        told.committed = tuple(shown_entry(committed.entry) for committed in history.committed)
         if transition.step is None:
             return
         node = cast(ModelNode, transition.before.processes[told.lane])
@@ -205,7 +205,7 @@ class RaftNarrator(Narrator):
         super().add_verdict(narration, number)
         is_only_forbidden = narration.steps[number - 1].notes[0].property == NAME
         for first, step in enumerate(narration.steps, 1):
-            note = next((each for each in step.notes if each.property == NAME), None)
+            note = next((note for note in step.notes if note.property == NAME), None)
             if note is None:
                 continue
             if is_only_forbidden:

@@ -1,4 +1,4 @@
-"""Format a result as text: its verdict, statistics and properties. `steps_text` formats the counterexample."""
+"""Format a result as text: its verdict, statistics and properties. `counterexample_text` formats the steps."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeVar
@@ -140,7 +140,7 @@ def _exploration_blocks(result: Result, bounds: str, rows: Sequence[Block], verb
     titles = {kind: kind.value for kind in PropertyKind} | {
         PropertyKind.LIVENESS: f"eventually, assuming {fairness}",
     }
-    undecided = sum(each.verdict == "inconclusive" for each in result.properties)
+    undecided = sum(checked.verdict == "inconclusive" for checked in result.properties)
     if result.counterexample and (not result.complete or undecided > 1):
         yield from _violated_blocks(result.properties, titles, verbose)
     elif undecided > MAX_UNDECIDED_LINES:

@@ -1,6 +1,9 @@
-"""Render a list of findings: `text` for the terminal, `page` as one HTML file, and `documents` for programs.
+"""The reports of the judges: text for the terminal, web pages, pictures, JSON and JUnit XML.
 
-All three render a `content.FindingsReport`, which `adapters`, `threads` and `course` build from the result of the
-corresponding judge. `unseen` adds the inputs and the code that an adapter's suite did not reach.
-`judgements` renders the shorter report about a history or a trace.
+Read `content` first. It defines `FindingsReport`, which `adapters`, `threads` and `course_tests` build from the results
+of their judges, and which `text`, `page` and `json_and_junit` render. `duties`, `known_findings` and `unreached` add
+sections to the report on an adapter. `narrators` describes the steps that lead to a finding.
+
+Histories and traces have shorter reports: see `judgements`, `history_files` and `history_picture`. `explorations` is
+the report of `raftproof check --adapter`, and `library_explorer` lets a user step through a library in the browser.
 """

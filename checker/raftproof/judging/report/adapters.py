@@ -116,12 +116,12 @@ def origin_text(frames: Sequence[StackFrame]) -> str:
 
 
 def checks_of(judgement: AdapterJudgement) -> Iterator[JunitCase]:
-    for each in judgement.questions:
-        outcome = {"yes": "", "no": "error"}.get(each.answer, "skipped")
-        yield JunitCase("adapter", each.question, outcome, each.reason, each.advice)
+    for question in judgement.questions:
+        outcome = {"yes": "", "no": "error"}.get(question.answer, "skipped")
+        yield JunitCase("adapter", question.question, outcome, question.reason, question.advice)
     for kind, reason, detail in judgement.unseen_inputs:
         yield JunitCase("never_sent", kind, "skipped", f"{reason}: {detail}" if detail else reason)
-    yield from (JunitCase("duty", name, "skipped", "it never fell due") for name in judgement.idle_duties)
+    yield from (JunitCase("duty", name, "skipped", "it was never tested") for name in judgement.idle_duties)
     if not judgement.findings:  # any part may have met a finding
         yield from (JunitCase("sampled", part.name) for part in judgement.sampled)
 
@@ -213,7 +213,7 @@ def reason_of(found: Reproduction) -> str:
 
 
 def is_guard(found: Reproduction) -> bool:
-    """Return whether a reproduction shows only a false guard, and neither a violation nor a neglected duty."""
+    """Return whether a run only deviates from the specification, without violating a property or neglecting a duty."""
     return found.symptom.kind == "deviation" and found.symptom.requirement not in DUTIES
 
 
@@ -223,33 +223,33 @@ def variant_text(found: Reproduction) -> str:
 
 
 def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
-    """Yield the questions of the self-check that the adapter has not passed, with their advice."""
+    """Yield report rows for the self-check questions that failed or were skipped, with advice for the failures."""
     has_violations = any(finding.kind in VIOLATIONS for finding in judgement.findings)
     condition = "A finding may explain this" if has_violations else "The library may be at fault"
-    first_failure = next((each for each in judgement.questions if each.answer == "no"), None)
+    first_failure = next((question for question in judgement.questions if question.answer == "no"), None)
     skipped: dict[str, list[str]] = {}
-    for each in judgement.questions:
-        if each.answer == "no":
-            yield ReportRow("failed", f"{each.question} {each.reason}\n{condition}. If not, {each.advice}.")
-            if each.schedule and each is first_failure:  # later failures often have the same cause
-                yield ReportRow("schedule", "\n".join(["of the last run for this question:", *each.schedule]))
-        elif each.answer == "known":
-            skipped.setdefault("a known finding has ended its run", []).append(each.question)
-        elif each.answer == "not_asked":
-            skipped.setdefault(each.reason, []).append(each.question)
+    for question in judgement.questions:
+        if question.answer == "no":
+            yield ReportRow("failed", f"{question.question} {question.reason}\n{condition}. If not, {question.advice}.")
+            if question.schedule and question is first_failure:  # later failures often have the same cause
+                yield ReportRow("schedule", "\n".join(["of the last run for this question:", *question.schedule]))
+        elif question.answer == "known":
+            skipped.setdefault("a known finding has ended its run", []).append(question.question)
+        elif question.answer == "not_asked":
+            skipped.setdefault(question.reason, []).append(question.question)
     for reason, (first, *others) in skipped.items():
         more = f"; likewise {counted(len(others), 'other question')}" if others else ""
         yield ReportRow("skipped", f"{first} {reason}{more}")
 
 
 def self_check_summary(judgement: AdapterJudgement) -> str:
-    answers = [each.answer for each in judgement.questions]
+    answers = [question.answer for question in judgement.questions]
     applicable = len(answers) - answers.count("not_applicable")
     return f"The adapter passed {answers.count('yes')} of {counted(applicable, 'self-check question')}."
 
 
 def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
-    """Summarize each of the `coverage_sections` in a sentence, so that an accepted run fits on one screen."""
+    """Summarize what was tested in a few sentences, so that the report on an accepted library fits on one screen."""
     if parts := judgement.sampled:
         runs = counted(sum(part.runs for part in parts), "run")
         liveness_tests = counted(sum(part.liveness_tests for part in parts), "liveness test")
@@ -265,7 +265,9 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
         yield f"Pending writes: {beyond_queue_model_text(steps)}."
     yield from duty_summary(judgement)
     allowed = {entry.guard for entry in judgement.accepted}
-    if accepted := [each.guard for each in judgement.deviations if each.is_allowed and each.guard in allowed]:
+    if accepted := [
+        deviation.guard for deviation in judgement.deviations if deviation.is_allowed and deviation.guard in allowed
+    ]:
         yield f"Accepted deviations: {listed_briefly(accepted, most=3)}."
     if judgement.code_coverage is not None:
         yield unseen_code_summary(judgement.code_coverage)
@@ -275,12 +277,12 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
 
 
 def kit_search_text(played: KitSearch) -> str:
-    text = f"the adapter ran {counted(played.tapes, 'more tape')} by itself, with {counted(played.steps, 'step')} that"
-    text += " only its kit's monitors checked."
+    text = f"the adapter made {counted(played.tapes, 'more random run')} by itself,"
+    text += f" with {counted(played.steps, 'step')} that only its kit's monitors checked."
     if played.suspicions:
         judged = played.confirmed + played.dismissed
         text += (
-            f" They suspected {played.suspicions:,}; the oracle judged {judged:,} and confirmed {played.confirmed:,}."
+            f" They suspected {played.suspicions:,}; raftproof rechecked {judged:,} and confirmed {played.confirmed:,}."
         )
     return text
 

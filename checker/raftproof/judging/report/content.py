@@ -24,7 +24,7 @@ MAX_BRIEF_REASON_LENGTH = 26
 
 
 class SourceExcerpt(NamedTuple):
-    """Source lines by their numbers. The lines before `first_marked` are only context."""
+    """A few lines of source code, keyed by line number. The lines from `first_marked` on are highlighted."""
 
     caption: str
     lines: Mapping[int, str]
@@ -32,7 +32,7 @@ class SourceExcerpt(NamedTuple):
 
 
 class SourceListing(NamedTuple):
-    """The details about one source file. They are too long for the terminal, so only the HTML page shows them."""
+    """The code that never ran in one source file. Only the HTML page has room to show it."""
 
     summary: str
     facts: Sequence[ReportRow]
@@ -40,7 +40,7 @@ class SourceListing(NamedTuple):
 
 
 class CoverageSection(NamedTuple):
-    """A part of the answer to "what was tested?"."""
+    """A titled section of a report, which usually says what was or was not tested."""
 
     title: str
     facts: list[ReportRow]
@@ -50,17 +50,17 @@ class CoverageSection(NamedTuple):
 
 @dataclass(frozen=True)
 class ShownReproduction:
-    """One way to a finding.
+    """Everything that a report shows about one run that reproduces a finding.
 
     Attributes:
-        title: Its symptom, in a few words.
-        summary: One line, for a reproduction that is only a variant.
-        size: Such as "12 steps".
-        narration: Its steps, which the terminal and the page both show, with the same numbers.
-        traceback: For a failure, the lines of its traceback.
-        saved: The content of its file, which `--replay` takes.
-        command: Repeats it, if it has no file.
-        details: Its fields in JSON, besides those that all judges have.
+        title: What goes wrong, in a few words.
+        summary: The line that represents this run in a list of variants.
+        size: The length of the run, such as "12 steps".
+        narration: The numbered steps, which both the terminal and the page show.
+        traceback: The lines of the traceback, if the run ended with an exception.
+        saved: The schedule to save, which `--replay` can read.
+        command: The command that repeats the run, if there is no schedule to save.
+        details: Additional JSON fields that are specific to this judge.
     """
 
     found: AnyReproduction
@@ -77,12 +77,12 @@ class ShownReproduction:
 
     @property
     def sentences(self) -> list[str]:
-        """The steps in words. The first `narration.skipped` steps of a very long narration are missing."""
+        """One sentence for each step. For a very long run, the first steps are omitted."""
         return [self.narration.sentence(step) for step in self.narration.steps] if self.narration else []
 
     @property
     def outline(self) -> str:
-        """The cause and the size, for a list of findings."""
+        """A short remark for the list of findings: the length of the run, and the cause of a safety violation."""
         guards = ", ".join(sorted(self.found.guards)) if self.found.symptom.kind == "safety" else ""
         return f"cause: {guards}; {self.size}" if guards else self.size
 
@@ -92,7 +92,10 @@ class ShownReproduction:
 
 
 class ShownFinding(NamedTuple):
-    """A finding. Its reproductions have names: "1" for the main one, then "1b", "1c"."""
+    """A numbered finding, with the runs that reproduce it.
+
+    The main reproduction of finding 1 is labelled "1", and its variants are labelled "1b", "1c" and so on.
+    """
 
     number: int
     reproductions: dict[str, ShownReproduction]
@@ -113,24 +116,24 @@ class ShownFinding(NamedTuple):
 def shown_findings(findings: Sequence[Finding[R]], show: Callable[[R], ShownReproduction]) -> list[ShownFinding]:
     suffixes = ["", *ascii_lowercase[1:]]
     return [
-        ShownFinding(number, {f"{number}{s}": show(r) for s, r in zip(suffixes, each.reproductions, strict=False)})
-        for number, each in enumerate(findings, 1)
+        ShownFinding(number, {f"{number}{s}": show(r) for s, r in zip(suffixes, finding.reproductions, strict=False)})
+        for number, finding in enumerate(findings, 1)
     ]
 
 
 @dataclass(frozen=True)
 class FindingsReport:
-    """A judgement in words.
+    """The content of a judge's report, ready to be rendered as text, HTML, JSON or JUnit XML.
 
     Attributes:
-        command: The command line that has given it, without options.
+        command: The command line that ran the judge, without options.
         overview: A few sentences that replace the `sections` in a brief report.
-        self_check: A sentence on the self-check, and rows on the questions that it has not passed.
-        notes: What has become of the known and the saved findings. Even a brief report shows these sections.
-        obsolete_files: The saved findings of earlier runs that may be deleted. None for a judge that does not replay
-            them, whose report replaces the earlier one.
+        self_check: A summary of the adapter's self-check, and rows for the questions that did not pass.
+        notes: Sections that say whether known and saved findings still occur. Even a brief report shows them.
+        obsolete_files: The saved findings of earlier runs that may be deleted. None means all of them, which
+            suits a judge that does not replay earlier findings.
         checks: The tests for JUnit XML, besides the verdict, the findings and the things skipped.
-        details: Its fields in JSON, besides those that all judges have.
+        details: Additional JSON fields that are specific to this judge.
     """
 
     judgement: SuiteJudgement[Any]
@@ -166,7 +169,10 @@ def brief_name(part: SkippedPart) -> str:
 
 
 def not_covered_summary(judgement: SuiteJudgement[Any], *others: str) -> list[str]:
-    """Return the lines that list the first few skipped parts and the `others`; none if nothing was skipped."""
+    """Return the "Not covered" lines of a brief report, or no lines if there is nothing to list.
+
+    They name the first few parts of the suite that were skipped, followed by the items in `others`.
+    """
     names = list(dict.fromkeys(map(brief_name, judgement.skipped)))
     if len(names) > MAX_NAMED_PARTS:
         names[MAX_NAMED_PARTS - 1 :] = [f"{len(names) - MAX_NAMED_PARTS + 1} other items, which --verbose lists"]

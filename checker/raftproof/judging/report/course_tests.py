@@ -1,4 +1,4 @@
-"""Build a findings report from runs of the course's own tests."""
+"""Build the report of `raftproof judge lab --course`, which runs the tests that come with the MIT lab."""
 
 import shlex
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ MAX_SHOWN_SEEDS = 8
 
 
 def course_report(judgement: CourseJudgement, command: Sequence[str]) -> FindingsReport:
-    """`command` is the command line without options."""
+    """Return the report on runs of the course's tests. `command` is the user's command line, without options."""
     rows = [ReportRow(test, result_text(runs)) for test, runs in judgement.runs.items()]
     seconds = sum(run.microseconds for runs in judgement.runs.values() for run in runs) // SECOND
     return FindingsReport(

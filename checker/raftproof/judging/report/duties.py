@@ -31,8 +31,8 @@ def duty_summary(judgement: AdapterJudgement) -> Iterator[str]:
     counts = judgement.duty_counts
     if due := [name for name in DUTIES if times_due(name, counts)]:
         total = counted(sum(times_due(name, counts) for name in due), "time")
-        idle = f" Never due: {listed_briefly(judgement.idle_duties, most=3)}." if judgement.idle_duties else ""
-        yield f"Promised duties: {len(due)} of {len(due) + len(judgement.idle_duties)} fell due, {total} in all.{idle}"
+        idle = f" Never tested: {listed_briefly(judgement.idle_duties, most=3)}." if judgement.idle_duties else ""
+        yield f"Promised duties: {len(due)} of {len(due) + len(judgement.idle_duties)} tested, {total} in all.{idle}"
     neglected = unpromised_neglects(counts)
     notes = [name for name in neglected if counts[name, False, True]][:MAX_NOTES]
     yield from (f"Note: {name} (not promised) was {outcome_text(name, counts, False)}." for name in notes)
@@ -41,7 +41,10 @@ def duty_summary(judgement: AdapterJudgement) -> Iterator[str]:
 
 
 def unpromised_neglects(counts: DutyCounts) -> list[str]:
-    """Return the neglected duties that were not promised. Rare neglects come first, because they may be bugs."""
+    """Return the duties that the library neglected, but that its adapter had not promised.
+
+    The most rarely neglected come first, because an occasional lapse suggests a bug rather than a design choice.
+    """
     neglected = [name for name in DUTIES if counts[name, False, False]]
     return sorted(neglected, key=lambda name: counts[name, False, False] / times_due(name, counts, False))
 
@@ -51,21 +54,26 @@ def duty_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
     if rows := [ReportRow(name, outcome_text(name, counts, True)) for name in DUTIES if times_due(name, counts)]:
         yield CoverageSection("Promised duties", rows)
     if rows := [ReportRow(name, DUTIES[name].demand) for name in judgement.idle_duties]:
-        yield CoverageSection("Duties that never fell due", rows, "These were not tested. A higher --effort may help.")
+        yield CoverageSection(
+            "Duties that were never tested", rows, "No run called for them. A higher --effort may help."
+        )
     if rows := [ReportRow(name, outcome_text(name, counts, False)) for name in unpromised_neglects(counts)]:
         advice = "These do not affect the verdict. To see the steps that lead to a neglect, promise its duty."
         yield CoverageSection("Neglected duties that were not promised", rows, advice)
 
 
 def promises_text(judgement: AdapterJudgement) -> str:
-    """Return the duties that the library has always met, as the items of a list in any of the kits' languages."""
+    """List the duties that the library always met, formatted so that the user can paste them into the adapter."""
     lines = [f'    "{name}",' for name in judgement.met_duties]
-    heading = f"The library has met {counted(len(lines), 'duty', 'duties')} whenever they fell due."
+    heading = f"The library has met {counted(len(lines), 'duty', 'duties')} whenever they were tested."
     return "\n".join([f"{heading} Its adapter can promise:", *lines]) if lines else "No duty was always met."
 
 
 def duty_details(judgement: AdapterJudgement) -> list[dict[str, Any]]:
-    """Return the counts of each duty, for JSON. A duty that only some runs have promised appears twice."""
+    """Return how often each duty was tested and neglected, as JSON values.
+
+    If a duty was promised in some runs but not in others, it gets one entry for each case.
+    """
     counts = judgement.duty_counts
     return [
         {

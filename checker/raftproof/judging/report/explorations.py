@@ -100,7 +100,10 @@ def counterexamples_of(result: AdapterResult) -> list[ShownFinding]:
 
 
 def shown_counterexample(found: Reproduction, result: AdapterResult) -> ShownReproduction:
-    """Tell a counterexample as the judge does, but without the rows on its sampled runs and its baseline."""
+    """Prepare a counterexample for the report, in the same form as a finding of `judge adapter`.
+
+    The rows about random runs and baselines are dropped, because model checking has neither.
+    """
     shown = shown_reproduction(found, AdapterJudgement(result.command, 0, "steps", "", findings=result.findings))
     rows = [fact for fact in shown.rows if fact.label not in ("occurs", "accept", "warning")]
     if not found.is_repeated:
@@ -112,7 +115,10 @@ def shown_counterexample(found: Reproduction, result: AdapterResult) -> ShownRep
 
 
 def file_name(finding: ShownFinding) -> str:
-    """The name differs from the judge's names, so that both commands can save into the same folder."""
+    """Return the name under which a counterexample is saved.
+
+    It differs from the names that `judge adapter` uses, so that both commands can save into the same folder.
+    """
     return finding.main.file_name(str(finding.number)).replace("finding", "counterexample", 1)
 
 

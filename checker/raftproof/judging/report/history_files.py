@@ -12,7 +12,7 @@ from raftproof.common.wording import printable
 from raftproof.judging.judgement import Judgement, document_of
 
 UNREADABLE = "unreadable"
-"""Labels the inconclusive result for a file if that file is invalid. The other files are still judged."""
+"""Shown instead of a verdict for a file that cannot be parsed. The other files are still judged."""
 
 PARTICIPLES = {"accept": "accepted", "reject": "rejected"}
 
@@ -43,7 +43,11 @@ class FileReport(NamedTuple):
 
 @dataclass(frozen=True)
 class HistoriesReport(BaseResult):
-    """The results for several files. One rejected history refutes the claim, and any other problem leaves it open."""
+    """The combined result for several history files.
+
+    The verdict is "reject" if any history is rejected. Otherwise it is "inconclusive" if any file is unreadable or
+    undecided.
+    """
 
     files: Sequence[FileReport]
 
@@ -61,7 +65,7 @@ class HistoriesReport(BaseResult):
 
     @property
     def is_invalid(self) -> bool:
-        """Whether a file is unreadable, and no other file has a violation that would take precedence."""
+        """Whether the command should report invalid input: a file is unreadable, and no history was rejected."""
         return self.verdict != "reject" and any(file.label == UNREADABLE for file in self.files)
 
     def to_dict(self) -> dict[str, Any]:
@@ -95,13 +99,13 @@ def summary_line(reports: Sequence[FileReport]) -> str:
         f"{counts[verdict]} {PARTICIPLES.get(verdict, verdict)}" for verdict in WORST_FIRST if verdict in counts
     )
     if with_gaps := sum(report.has_gaps for report in reports):
-        listed += f" ({with_gaps} with gaps)"  # only accepts are counted, and they are listed last
+        listed += f" ({with_gaps} with caveats)"  # only accepts are counted, and they are listed last
     advice = "\nTo see a counterexample, run the command on a single file." if "reject" in counts else ""
     return f"{len(reports)} histories: {listed}{advice}"
 
 
 def junit_report(reports: Sequence[FileReport]) -> str:
-    """Return a test for each file: a failure if it is rejected, an error if it is inconclusive or unreadable."""
+    """Return JUnit XML with one test per file. A rejected history is a failure, and an undecided one is an error."""
     cases = [
         JunitCase(
             group="history",

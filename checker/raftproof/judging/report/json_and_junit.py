@@ -11,13 +11,13 @@ from raftproof.judging.report.text import finding_lines
 
 
 def report_document(report: FindingsReport) -> dict[str, Any]:
-    """Return the fields of every judgement, with the findings and the extent of the test as its `details`."""
+    """Return a report as JSON values. The findings and the statistics are under the key "details"."""
     judgement = report.judgement
     findings = [
         {
             "kind": finding.kind,
             "title": finding.main.title,
-            "reproductions": [reproduction_document(*each) for each in finding.reproductions.items()],
+            "reproductions": [reproduction_document(label, shown) for label, shown in finding.reproductions.items()],
         }
         for finding in report.findings
     ]
@@ -61,5 +61,5 @@ def cases_of(report: FindingsReport) -> Iterator[JunitCase]:
 
 
 def junit_report(report: FindingsReport) -> str:
-    """Return a test for the verdict, for each finding, and for each part that has run or was skipped."""
+    """Return a report as JUnit XML, with test cases for the verdict, the findings and the parts of the suite."""
     return junit_xml(report.judgement.subject, report.judgement.seconds, cases_of(report))

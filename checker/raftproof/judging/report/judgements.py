@@ -1,4 +1,4 @@
-"""Render a single judgement, of a history or a trace, for the terminal. Reports of findings share its verdict line."""
+"""Format the judgement on a history or a trace for the terminal, and the verdict line that all judges share."""
 
 import textwrap
 
@@ -13,7 +13,10 @@ DURATION_COLUMNS = len(" (999.9 s)")
 
 
 def judgement_text(judgement: Judgement, not_covered: str, is_brief: bool) -> str:
-    """Return the report, wrapped to the terminal. `not_covered` says what an accepted input cannot show."""
+    """Return the report on a history or a trace, wrapped to the terminal.
+
+    If the input is accepted, the report adds `not_covered`, which names what this kind of check cannot establish.
+    """
     lines = verdict_lines(judgement)
     for line in judgement.body_lines(is_brief):
         lines += hanging_lines(line) or [""]
@@ -25,7 +28,7 @@ def judgement_text(judgement: Judgement, not_covered: str, is_brief: bool) -> st
 
 
 def verdict_lines(judgement: Judgement) -> list[str]:
-    """Return the headline of a judgement, wrapped to the terminal. The duration is not worth a line of its own."""
+    """Return the headline of a judgement, wrapped to the terminal. The duration is added only if it fits."""
     duration = f" ({judgement.seconds:.1f} s)"
     lines = hanging_lines(judgement.headline.removesuffix(duration))
     if len(lines[-1]) + DURATION_COLUMNS <= text_columns():

@@ -1,4 +1,4 @@
-"""Report what has become of the known findings of a baseline, and of the findings that earlier runs have saved."""
+"""Report whether previously found bugs still occur: those listed in a baseline, and those saved by earlier runs."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -31,7 +31,7 @@ def reason_of(checked: CheckedEntry) -> str:
 
 
 def entry_words(checked: CheckedEntry) -> str:
-    """Return a line with the symptom and the reason, and a second one with the details."""
+    """Describe a baseline entry in two lines: first its symptom and why it is listed, then which runs it matches."""
     entry = checked.entry
     details = [
         f"cause: {listed(entry.cause)}" if entry.cause else "",
@@ -56,7 +56,10 @@ def earlier_section(judgement: AdapterJudgement) -> CoverageSection:
 
 
 def difference_from_entries(found: Reproduction, judgement: AdapterJudgement) -> str:
-    """Return why a finding is new, although the baseline has entries with its symptom; "" if it has none."""
+    """Explain why a finding counts as new although the baseline lists the same symptom.
+
+    The result is empty if the baseline does not list that symptom.
+    """
     patterns = ((checked.number, checked.pattern) for checked in judgement.entries if checked.pattern)
     alike = {number: known for number, known in patterns if known.symptom == found.pattern.symptom}
     reasons = [

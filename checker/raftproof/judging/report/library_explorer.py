@@ -58,7 +58,10 @@ from raftproof.narration.page import Page
 from raftproof.oracle.errors import InconclusiveError
 
 Sent = dict[tuple[int, int, bool], list[Envelope]]
-"""The messages of a schedule in their order, by their event, their receiver, and whether that one hears a leader."""
+"""The messages sent so far while following a schedule.
+
+The key consists of the event that sent them, their receiver, and their flag `hears_leader`.
+"""
 
 INPUT_KINDS: dict[str, InputKind] = {
     "timeout": "timeout",
@@ -69,7 +72,10 @@ INPUT_KINDS: dict[str, InputKind] = {
 
 
 class ExplorerSteps(LibrarySteps):
-    """Also offers the inputs of a schedule that explorations never choose, such as `apply` and demotions."""
+    """The steps that a user can make a library take in the explorer.
+
+    Besides the model checker's inputs, they include those needed to follow a saved schedule, such as `apply`.
+    """
 
     def __init__(self, library: Library, bounds: Bounds, schedule: SavedSchedule | None) -> None:
         super().__init__(library, bounds, allow=GUARDS)
@@ -88,7 +94,10 @@ class ExplorerSteps(LibrarySteps):
             yield ClusterEvent(0, "apply", "")
 
     def within(self, bounds: Bounds) -> "ExplorerSteps":
-        """Return the steps for a search. They share their nodes and messages, which are compared by identity."""
+        """Return a copy that a search can use within other bounds.
+
+        The copy is shallow, because states and messages are compared by identity and must stay the same objects.
+        """
         steps = copy(self)
         steps.bounds = bounds
         steps._is_searching = True
@@ -103,7 +112,10 @@ class ExplorerSteps(LibrarySteps):
 
 
 class LibrarySemantics(ClusterSemantics):
-    """Numbers the requests to a library, except for the write that stands in for a no-op."""
+    """Gives each client request in the explorer the next free number, so that requests can be told apart.
+
+    The write that replaces a new leader's no-op entry keeps its reserved number.
+    """
 
     def actual_input(self, input: Value, ghost: Any) -> Value:
         if isinstance(input, ClusterEvent) and input.do in CLIENT_REQUESTS and input.number < FIRST_WRITES:
@@ -112,7 +124,7 @@ class LibrarySemantics(ClusterSemantics):
 
 
 class LibraryExplorer(ClusterExplorer):
-    """The cluster of a running adapter.
+    """Lets a user step through a cluster of a library's servers in the browser.
 
     Args:
         adapter: The library's adapter.
@@ -181,7 +193,10 @@ class LibraryExplorer(ClusterExplorer):
         return f" This assumes that states with equal hashes behave alike; {audited} were audited."
 
     def address_of_schedule(self, schedule: SavedSchedule) -> str:
-        """Return the behaviour with the events of a schedule. Raises UsageError if the library cannot follow them."""
+        """Replay a saved schedule, and return the address at which the explorer shows the resulting run.
+
+        Raises UsageError if one of the schedule's events is not possible in the explorer.
+        """
         cursor = self.cursor("")
         sent: Sent = {}
         for pid, step in self.semantics.first_steps:
@@ -220,7 +235,7 @@ def note_sends(sent: Sent, source: int, sender: int, step: Step | None) -> None:
 
 
 def bounds_around(schedule: SavedSchedule) -> Bounds:
-    """Return bounds that allow the events of a schedule, and one more term, write and crash."""
+    """Return bounds that are large enough to replay a schedule, with room for one more term, write and crash."""
     counts = Counter[str](event.do for event in schedule.events)
     # The bounds count each arrival of a forwarded request, and a schedule may deliver such a message repeatedly.
     forwarded = [

@@ -1,6 +1,6 @@
 """Write a findings report as one HTML file, with the schedules saved next to it.
 
-The file is the page of `raftproof check`, with a list of findings from which the reader chooses the behaviour to show.
+The reader picks a finding from a list, and steps through it in the same viewer that `raftproof check` uses.
 """
 
 import re
@@ -20,7 +20,10 @@ from raftproof.narration.svg import svg
 
 
 def save_report(report: FindingsReport, directory: Path) -> None:
-    """Write the page and all schedules. An earlier schedule is deleted only if it is obsolete. Raises UsageError."""
+    """Save the HTML report and the schedule of each finding in a directory. Raises UsageError if that fails.
+
+    Schedules from earlier runs are kept, unless they are obsolete or identical to a new one.
+    """
     obsolete = list(directory.glob("finding-*.json")) if report.obsolete_files is None else report.obsolete_files
     earlier = {set_aside(path): path in obsolete for path in saved_files(directory)}
     for finding in report.findings:
@@ -36,10 +39,12 @@ def save_report(report: FindingsReport, directory: Path) -> None:
 
 def report_page(report: FindingsReport) -> str:
     judgement = report.judgement
-    shown = {label: each for finding in report.findings for label, each in finding.reproductions.items()}
+    shown = {
+        label: reproduction for finding in report.findings for label, reproduction in finding.reproductions.items()
+    }
     return findings_html(
         text(f"{judgement.verdict.upper()}: {judgement.subject}"),
-        {label: Page(each.narration) for label, each in shown.items() if each.narration},
+        {label: Page(reproduction.narration) for label, reproduction in shown.items() if reproduction.narration},
         above="\n".join(findings_part(report)),
         below="\n".join(coverage_part(report)),
     )
@@ -103,7 +108,10 @@ def table(rows: Iterable[ReportRow]) -> str:
 
 
 def reproduction_section(finding: ShownFinding, label: str, report: FindingsReport) -> Iterator[str]:
-    """Yield what the page shows above the steps of a reproduction. The script hides all but the chosen section."""
+    """Yield the HTML that introduces one reproduction: its title, its cause, and how to repeat it.
+
+    The page contains such a section for every reproduction, but displays only the one that the reader has selected.
+    """
     shown = finding.reproductions[label]
     yield f'<section data-finding="{label}"><h2 class="{shown.found.symptom.kind}">{label}. {title_of(shown)}</h2>'
     begins_with_name = shown.reason[1:2].isdigit()  # such as s1

@@ -20,26 +20,27 @@ INDENT = "   "
 FULL_STEPS = 60
 BRIEF_STEPS = 34
 MIN_BRIEF_STEPS = 18
-"""How many steps of a long narration are shown. In a brief report, each further finding takes the room of two steps."""
+"""How many steps of a long run are shown. A brief report shows two fewer for each additional finding."""
 
 BRIEF_VARIANTS = 2
 BRIEF_TRACEBACK_LINES = 12
 
 MIN_TEXT_COLUMNS = 28
-"""A label that would leave less room than this for the text of its row gets a line of its own."""
+"""The minimum width of a row's text. A label that is too long to leave this much room gets a separate line."""
 
 
 def report_text(report: FindingsReport, directory: Path | None = None, is_brief: bool = False) -> str:
-    """Return the verdict, the findings, and what was tested. `directory` is the target of --save.
+    """Return the report for the terminal: the verdict, the findings, and what was tested.
 
-    A brief report lists the findings, narrates the first, and only summarizes what was tested. Every report
-    but a brief "accept" may be longer than the screen, so it ends with the verdict again.
+    A brief report shows the steps of the first finding only, and summarizes what was tested. The verdict is repeated at
+    the end, except in a brief report on an accepted library, which fits on one screen. `directory` is the folder given
+    to --save.
     """
     judgement = report.judgement
     columns = text_columns()
     if is_brief and len(minor := judgement.minor_gaps.intersection(judgement.gaps)) > 1:
         major = [gap for gap in judgement.gaps if gap not in minor]
-        judgement = replace(judgement, gaps=(*major, f"this report lists {'further ' if major else ''}gaps"))
+        judgement = replace(judgement, gaps=(*major, f"this report lists {'further ' if major else ''}caveats"))
     blocks = [verdict_lines(judgement)]
     blocks.append([part for line in judgement.further_condition_lines() for part in hanging_lines(line)])
     blocks.append(list(list_lines(report)) if len(report.findings) > 1 else [])
@@ -68,7 +69,7 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
 
 
 def findings_text(report: FindingsReport) -> str:
-    """Return the narration of each finding, and any open conditions about the adapter, without advice on options."""
+    """Return the details that `print(judgement)` shows: each finding's steps, and any problems in the self-check."""
     columns = text_columns()
     blocks = [list(finding_lines(finding, columns, BRIEF_STEPS)) for finding in report.findings]
     if report.self_check and report.self_check[1]:
@@ -87,7 +88,7 @@ def list_lines(report: FindingsReport) -> Iterator[str]:
 
 
 def note_lines(section: CoverageSection, columns: int, is_brief: bool) -> Iterator[str]:
-    """Yield a section. In a brief report, each row is cut to one line."""
+    """Yield the lines of a section about known or earlier findings. A brief report cuts each row to one line."""
     yield f"{section.title}:"
     width = max(len(row.label) for row in section.facts)
     room = max(MIN_TEXT_COLUMNS, columns - len(INDENT) - width - 2)
@@ -97,7 +98,11 @@ def note_lines(section: CoverageSection, columns: int, is_brief: bool) -> Iterat
 
 
 def rejection_lines(report: FindingsReport) -> Iterator[str]:
-    """What was not tested matters little once the library is rejected. But a faulty adapter might be the reason."""
+    """Yield the closing remarks of a brief report that rejects a library.
+
+    They warn if the adapter itself may be at fault, or if the suite ended early. They do not list what was tested,
+    which matters little once a bug has been found.
+    """
     if report.self_check and report.self_check[1]:
         yield from hanging_lines(f"{report.self_check[0]} The findings may explain that, or the adapter has a mistake.")
     for name, reason in report.judgement.skipped:
@@ -139,7 +144,10 @@ def row_lines(rows: Sequence[ReportRow], columns: int) -> Iterator[str]:
 
 
 def finding_lines(finding: ShownFinding, columns: int, brief_steps: int | None = None) -> Iterator[str]:
-    """Yield a finding with its narration. With `brief_steps`, show about that many steps, and fewer details."""
+    """Yield the lines that describe a finding and the steps that lead to it.
+
+    For a brief report, pass `brief_steps`: only about that many steps are then shown, with fewer details.
+    """
     variants = [ReportRow(f"also {name}", variant.summary) for name, variant in finding.variants]
     if brief_steps is not None and len(variants) > BRIEF_VARIANTS:
         variants[BRIEF_VARIANTS - 1 :] = [ReportRow("also", f"{len(variants) - BRIEF_VARIANTS + 1} more variants")]

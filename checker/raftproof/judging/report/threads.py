@@ -25,7 +25,11 @@ from raftspec.properties import CATALOGUE
 
 
 def threads_report(judgement: ThreadsJudgement, command: Sequence[str], is_lab: bool) -> FindingsReport:
-    """`command` is the command line without options. For a lab, each finding says whether the course could show it."""
+    """Return the report of `judge threads` or `judge lab`.
+
+    `command` is the user's command line, without options. For a lab, each finding also says whether the course's tests
+    could hit the same bug.
+    """
     rows = [ReportRow(part, counted(runs, "run")) for part, runs in judgement.sampled.items()]
     virtual_time = f"{judgement.simulated_seconds:,.0f} s of virtual time"
     extent = f"{virtual_time}; {judgement.repeated_runs:,} runs were repeated to check that they are reproducible."
@@ -52,7 +56,7 @@ def threads_report(judgement: ThreadsJudgement, command: Sequence[str], is_lab: 
 def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_lab: bool) -> ShownReproduction:
     narrator = ThreadsNarrator(found)
     narration = narrator.narration
-    guards = [{"guard": each.guard, "step": narrator.numbers[number]} for number, each in found.causes]
+    guards = [{"guard": deviation.guard, "step": narrator.numbers[number]} for number, deviation in found.causes]
     title = title_of(found)
     size = counted(len(narration.steps), "step")
     rows = [*cause_rows(found, narrator), *circumstance_rows(found, is_lab), *origin_rows(found, judgement)]
@@ -124,7 +128,7 @@ def origin_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator
 
 
 def advice_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator[ReportRow]:
-    """Most solutions are judged before they are complete."""
+    """Suggest the option --part if the lab solution looks unfinished, because students often test work in progress."""
     seen = judgement.statistics
     if seen.get("elections") and not seen.get("commits"):
         yield ReportRow("advice", "no run has applied a command; if you have done only the elections, use --part A")

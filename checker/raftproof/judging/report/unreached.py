@@ -1,4 +1,4 @@
-"""The sections of an adapter's report that say what the suite did not cover."""
+"""The sections of an adapter's report that list the inputs that were never sent and the code that never ran."""
 
 from collections.abc import Iterator, Sequence
 from itertools import groupby
@@ -32,7 +32,7 @@ def unseen_input_sections(unseen: Sequence[UnseenInput]) -> Iterator[CoverageSec
 
 
 def unseen_code_summary(coverage: CodeCoverage) -> str:
-    """Return `unseen_code_section` as one sentence."""
+    """Say in one sentence how much of the library's code never ran."""
     if coverage.not_measured:
         return "The library's code coverage was not measured."
     caveat = " (the measurement is incomplete)" if coverage.is_only_main or coverage.lost_processes else ""
@@ -47,7 +47,7 @@ def describe_totals(coverage: CodeCoverage) -> str:
 
 
 def unseen_code_section(coverage: CodeCoverage) -> CoverageSection:
-    """Summarize the gaps in a few rows. The listings, which only the HTML page shows, contain all of them."""
+    """Return the section on library code that never ran: a summary in rows, and full listings for the HTML page."""
     if coverage.not_measured:
         return CoverageSection(CODE_TITLE, [ReportRow("not measured", coverage.not_measured)])
     totals = f"{describe_totals(coverage)} in {coverage.root} ({coverage.tool})"

@@ -18,7 +18,7 @@ function statesAfter(page, steps) {
   return states.map((state, lane) => (down.includes(page.lanes[lane]) ? { ...state, role: "down" } : state));
 }
 
-/** Return whether the recovery of a stalled cluster has begun after some steps. It may have no steps of its own.
+/** Return whether the liveness test has begun after some steps. It may have no steps of its own.
  * @param {Page} page @param {NarratedStep[]} steps */
 const isRecovering = (page, steps) =>
   page.liveness_test_start !== null && (steps.length > page.liveness_test_start || steps.length === page.steps.length);
@@ -160,7 +160,7 @@ function propertyList(page, steps) {
       step ? `✗ ${name}, in step ${page.skipped + step}` : `${isViolated(name) ? "✗" : name === page.violated ? "?" : "✓"} ${name}`)));
 }
 
-/** The messages that have not arrived: those in flight, and those that a recovery has lost.
+/** The messages that have not arrived: those in flight, and those that the liveness test has lost.
  * @param {Page} page @param {NarratedStep[]} steps */
 function messageList(page, steps) {
   const arrived = new Set(steps.map((step) => step.message));

@@ -1,5 +1,6 @@
 """The reports of proofs, which `raftproof prove` prints and which a result shows in Python.
 
-`quorums` and `headline` report on rules, deployments and plans. `theorems`, `refutation` and `assumptions` report on
-lists of theorems. `description` chooses the report for a result, and `document` has the fields that all of them share.
+Read `stages` first: it reports a run of `prove`, with the help of `theorems`, `refutation` and `assumptions`.
+`properties` adapts it to the proof of one property. `quorums`, `headline`, `demonstrations` and `zones_picture` belong
+to `prove quorum`. `api` chooses what `print(result)` shows, and `document` has the JSON fields that all reports share.
 """

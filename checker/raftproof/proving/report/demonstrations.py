@@ -55,7 +55,9 @@ class QuorumSetup(NamedTuple):
         rules = [self.election_rule, self.commit_rule] if changes else [self.election_rule]
         tests = [quorum_test(rule, self.servers) for rule in rules]
         groups = [[*group, *others[:count]] for count in range(1, len(others) + 1)]
-        return next((each for each in groups if all(test(voters & {*each}, voters) for test in tests)), groups[-1])
+        return next(
+            (larger for larger in groups if all(test(voters & {*larger}, voters) for test in tests)), groups[-1]
+        )
 
     def _options(
         self, stars: Collection[Sequence[int]], terms: int, changes: int = 0, candidates: str = ""

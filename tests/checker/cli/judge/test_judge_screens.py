@@ -95,7 +95,7 @@ def test_an_accepted_suite_fits_the_screen(monkeypatch: pytest.MonkeyPatch) -> N
     text = report_text(adapter_report(judgement), is_brief=True)
     assert_fits_the_screen(text)
     words = " ".join(text.split())
-    assert "but no run had reads; this report lists further gaps" in words
+    assert "but no run had reads; this report lists further caveats" in words
     assert "Sampled: 3,000 runs with 1-7 servers" in words
     assert "7 steps that the proof does not cover" in words
     assert "Not covered: - script 0 - script 1 - script 2 - 28 other items, which --verbose lists" in words

@@ -122,7 +122,7 @@ def test_a_folder_of_runs(tmp_path: Path, capsys: pytest.CaptureFixture[str]) ->
 
     junit, document = tmp_path / "junit.xml", tmp_path / "report.json"
     assert main(["judge", "history", str(store), "--workers=1", f"--junit={junit}", f"--json={document}"]) == 2
-    assert "3 histories: 1 unreadable, 2 accepted (1 with gaps)" in capsys.readouterr().out
+    assert "3 histories: 1 unreadable, 2 accepted (1 with caveats)" in capsys.readouterr().out
     gap = "1 line without an event was skipped"
     assert gap in junit.read_text(encoding="utf-8")
     assert json.loads(document.read_bytes())["histories"][1]["gaps"] == [gap]

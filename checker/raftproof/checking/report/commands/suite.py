@@ -120,7 +120,7 @@ def exploration_documents(results: SuiteResults) -> list[dict[str, Any]]:
         document = None
         if result is not None:
             document = result_document(without_difference_property(result), RaftLabels())
-            checked = [each.name for each in result.properties]
+            checked = [checked.name for checked in result.properties]
             if result.bounds and (lifted := lifted_restrictions(Bounds.from_dict(result.bounds), checked)):
                 document["lifted"] = lifted
         documents.append({"name": name, "result": document})

@@ -79,7 +79,7 @@ def coverage_blocks(table: FailureTable) -> Iterator[Block]:
         excluded = "failures of a majority"
     terms = counted(more_terms(first), "new term")
     yield Paragraph(
-        f"Not covered: safety in larger runs, restarts, {excluded}, timers, how long a recovery takes, and recoveries "
+        f"Not covered: safety in larger runs, restarts, {excluded}, timers, how long an outage lasts, and elections "
         f"that need more than {terms}. For details, add --verbose."
     )
 
@@ -126,7 +126,7 @@ def row_summary(row: FailureRow) -> str:
 
 
 def statistics_table(table: FailureTable) -> str:
-    titles = ("servers", "PreVote", "terms", "writes", "abstract states", "situations", "recovery")
+    titles = ("servers", "PreVote", "terms", "writes", "abstract states", "situations", "to commit")
     shown = plain_table(*map(number_column, titles), number_column("took"))
     for row in table.rows:
         numbers = (

@@ -1,7 +1,7 @@
-"""Draw a history: operations as bars over time, a lane for each process.
+"""Draw a history: each operation is a bar over time, and each process has a horizontal lane.
 
-The picture of a rejected history is cropped to the contradiction, so that it fits on one screen however long the
-history is. `content` chooses the operations and the labels, `layout` positions them, and `drawing` writes the SVG.
+The picture of a rejected history shows only the operations that contradict each other, so that it fits on one screen.
+Read `content` first: it chooses the operations and the labels. `layout` positions them, and `drawing` writes the SVG.
 """
 
 from html import escape

@@ -11,13 +11,13 @@ from raftproof.judging.history.models.anomaly import Anomaly, Precedence
 from raftproof.judging.history.report_text import NOT_MINIMAL
 
 MAX_DRAWN = 150
-"""Operations in a picture without a contradiction. It shows the first ones, and is as wide as they need."""
+"""How many operations are drawn, from the start, of a history that was not rejected."""
 
 MAX_MARKED = 50
-"""Operations of an anomaly in a picture. This many lanes fit on a screen."""
+"""How many operations of an anomaly are drawn. This many lanes fit on a screen."""
 
 MAX_LISTED = 15
-"""Operations of a contradiction that the search found. This many lanes fit on a screen with the list below them."""
+"""How many operations of a linearizability violation are drawn, so that they and their list fit on a screen."""
 
 LETTERS = ascii_uppercase + ascii_lowercase
 
@@ -116,16 +116,20 @@ def content_of(judgement: HistoryJudgement) -> PictureContent:
 
 
 def lettered(contradiction: set[ClientCall], impossible: ClientCall) -> dict[ClientCall, str]:
-    """Give operations letters in the order of their invocations. Of too many, keep the impossible one and the last."""
+    """Label the contradicting operations A, B, C and so on, in the order of their invocations.
+
+    If there are too many to draw, keep only the latest ones and the operation with the impossible response.
+    """
     others = sorted(contradiction - {impossible}, key=lambda call: call.number)
     kept = sorted([*others[-(MAX_MARKED - 1) :], impossible], key=lambda call: call.number)
     return dict(zip(kept, LETTERS, strict=False))
 
 
 def overwritten(explanation: HistoryExplanation) -> list[ClientCall]:
-    """Return the needed writes that had ended before a later needed one began, except for the last of them.
+    """Return the old writes that the picture can omit, because they were overwritten before the rejected operation.
 
-    The contradiction of a stale read has every earlier write of its value, but only to say that it was over.
+    The explanation of a stale read includes every earlier write of the stale value, which would crowd the picture. The
+    most recent overwritten write is still drawn, and so is not returned.
     """
     before = [call for call in explanation.needed if call.end < explanation.call.invoked]
     resets = [call.invoked for call in before if call.operation.function in ("write", "put")]
@@ -136,7 +140,7 @@ def overwritten(explanation: HistoryExplanation) -> list[ClientCall]:
 
 
 def cycle_notes(anomaly: Anomaly, marked: Mapping[ClientCall, str]) -> Iterator[str]:
-    """Yield a sentence for each arrow."""
+    """Explain each dependency in a cycle of transactions in a sentence. The picture draws these as arrows."""
     if not anomaly.cycles:
         return
     for edge in anomaly.cycles[0].edges:

@@ -1,4 +1,4 @@
-"""Write the SVG. Colour is never the only cue: marked operations also have letters, and red comes with a ✗."""
+"""Draw the picture of a history as SVG. Letters and a ✗ accompany the colours, for readers who cannot see colour."""
 
 from collections.abc import Iterator
 from itertools import groupby, pairwise
@@ -61,12 +61,12 @@ BASELINE = 4
 """From the middle of a line of text down to its baseline."""
 
 MIN_LABEL_COLUMNS = 24
-"""A label that must be cut to less than this stands beside its bar, if there is more room."""
+"""If a label would have to be cut to fewer columns than this, it is placed beside its bar where possible."""
 
 MIN_READABLE_COLUMNS = 6
 """A bar with less room shows only its letter."""
 
-MIN_LABELLED_GAP_WIDTH = 30
+MIN_LABELLED_BREAK_WIDTH = 30
 ZIGZAG = 6
 
 
@@ -86,7 +86,7 @@ def svg_of(content: PictureContent, layout: Layout) -> Element:
     add(root, "style").text = STYLE
     add(root, "rect", css="paper", width="100%", height="100%")
     draw_header(root, content)
-    draw_gaps(root, layout)
+    draw_breaks(root, layout)
     draw_lanes(root, layout)
     if content.arrows and layout.has_room_between_lanes:
         draw_arrows(root, content, layout)  # before the bars, so that they hide no label
@@ -106,20 +106,20 @@ def draw_header(root: Element, content: PictureContent) -> None:
     add(root, "text", "time →", css="quiet", x=MARGIN, y=LANES_TOP - 6)
 
 
-def draw_gaps(root: Element, layout: Layout) -> None:
-    """Draw each gap as a band with torn edges, and the number of its events above it."""
+def draw_breaks(root: Element, layout: Layout) -> None:
+    """Draw each break in the time axis as a band with torn edges, labelled with the number of omitted events."""
     teeth = int((layout.lanes_bottom - LANES_TOP) / ZIGZAG)
-    for gap in layout.gaps:
-        depth = min(3, (gap.right - gap.left) / 4)
+    for axis_break in layout.breaks:
+        depth = min(3, (axis_break.right - axis_break.left) / 4)
         edge = [Point(depth * (tooth % 2), LANES_TOP + ZIGZAG * tooth) for tooth in range(teeth + 1)]
-        down = [Point(gap.left + x, y) for x, y in edge]
-        up = [Point(gap.right - depth + x, y) for x, y in reversed(edge)]
-        is_wide = gap.right - gap.left >= MIN_LABELLED_GAP_WIDTH
+        down = [Point(axis_break.left + x, y) for x, y in edge]
+        up = [Point(axis_break.right - depth + x, y) for x, y in reversed(edge)]
+        is_wide = axis_break.right - axis_break.left >= MIN_LABELLED_BREAK_WIDTH
         band = add(root, "polygon", css="gap" if is_wide else "gap narrow", points=" ".join(map(str, down + up)))
-        add(band, "title", f"{gap.events:,} events are omitted")
+        add(band, "title", f"{axis_break.events:,} events are omitted")
         if is_wide:
-            middle = (gap.left + gap.right) / 2
-            add(root, "text", f"{gap.events:,}", css="small", x=middle, y=LANES_TOP - 16)
+            middle = (axis_break.left + axis_break.right) / 2
+            add(root, "text", f"{axis_break.events:,}", css="small", x=middle, y=LANES_TOP - 16)
             add(root, "text", "events", css="small", x=middle, y=LANES_TOP - 5)
 
 
@@ -228,7 +228,10 @@ def point_on_curve(points: list[Point], share: float) -> Point:
 
 
 def draw_order(root: Element, content: PictureContent, layout: Layout) -> None:
-    """Draw the moments when operations take effect: each just after all invocations that precede it in the order."""
+    """Draw a numbered dot on each operation, to show one order in which the operations could have taken effect.
+
+    Each dot is placed as early as that order allows.
+    """
     drawn = {call.number: call for call in layout.bars}
     ranks = {drawn[call.number]: rank for rank, call in enumerate(content.order, start=1) if call.number in drawn}
     earliest: dict[ClientCall, float] = {}
@@ -278,7 +281,7 @@ def draw_texts(root: Element, content: PictureContent, layout: Layout) -> float:
 
 
 def legend(content: PictureContent, layout: Layout) -> Iterator[str]:
-    """Yield two lines that explain the signs which this picture has."""
+    """Yield the two lines of the legend, which explains only the symbols that occur in this picture."""
     signs = ["A bar is an operation, from its request to its response."]
     if any(call.completed is None for call in layout.bars):
         signs.append("Dashed: outcome unknown.")
@@ -287,7 +290,7 @@ def legend(content: PictureContent, layout: Layout) -> Iterator[str]:
     if len(content.marked) > 1:
         signs.append("Yellow: the operations that contradict it.")
     yield " ".join(signs)
-    remarks = ["Time is not to scale; a torn band marks omitted events." if layout.gaps else "Time is not to scale."]
+    remarks = ["Time is not to scale; a torn band marks omitted events." if layout.breaks else "Time is not to scale."]
     if content.order and layout.has_room_between_lanes:
         remarks.append("Dots show one possible order in which operations took effect.")
     omitted = len(content.recorded.difference(call.number for call in layout.bars))
@@ -297,7 +300,7 @@ def legend(content: PictureContent, layout: Layout) -> Iterator[str]:
 
 
 def add(parent: Element, tag: str, text: str = "", css: str = "", **attributes: Any) -> Element:
-    """Add an element with a text. `css` is its class."""
+    """Append a child to an SVG element, and return the child. `css` is its CSS class."""
     element = SubElement(parent, tag)
     for name, value in attributes.items():
         element.set(name, f"{value:.1f}" if isinstance(value, float) else str(value))

@@ -1,10 +1,10 @@
 """Compute the layout of a history's picture, in pixels.
 
-Only the order of the events matters for a verdict, so the time axis keeps their order, not their distances. Each bar
-gets the width of its label. Where many events are omitted, the axis has a visible *gap* of a fixed width. So a
-contradiction takes the same room whether its operations are ten events apart or a million.
+Only the order of the events matters for a verdict, so the time axis is not to scale. Each bar is as wide as its label.
+Where many events are omitted, the axis has a break of a fixed width. Two operations therefore take the same room
+whether they are ten events apart or a million.
 
-If space is tight, the labels shrink. The list below the bars shows the longer texts.
+If space is tight, the labels are shortened. The list below the bars shows the longer texts.
 """
 
 import math
@@ -30,7 +30,7 @@ LANES_TOP = 122
 
 CHARACTER_WIDTH = 7.25
 LINE_HEIGHT = 18
-"""Of the monospace font at 12 pixels."""
+"""The size of a character in the monospace font at 12 pixels."""
 
 BAR_HEIGHT = 22
 BAR_PADDING = 5
@@ -41,9 +41,9 @@ LANE_HEIGHT = 42
 ARROW_LANE_HEIGHT = 76
 
 EVENT_DISTANCE = 10
-GAP_WIDTH = 56
-MIN_GAP_EVENTS = 10
-"""Fewer events than this are omitted without a gap."""
+BREAK_WIDTH = 56
+MIN_BREAK_EVENTS = 10
+"""Fewer events than this are omitted without a break in the axis."""
 
 MAX_LABEL_COLUMNS = 48
 MAX_CONTEXT_LABEL_COLUMNS = 26
@@ -63,7 +63,7 @@ END = math.inf
 
 
 class Bar(NamedTuple):
-    """An operation on the screen."""
+    """The position of the bar that represents one operation."""
 
     left: float
     right: float
@@ -74,8 +74,8 @@ class Bar(NamedTuple):
         return self.left + share * (self.right - self.left)
 
 
-class Gap(NamedTuple):
-    """A stretch of the axis that stands for many events."""
+class AxisBreak(NamedTuple):
+    """A break in the time axis, where many events are omitted."""
 
     left: float
     right: float
@@ -84,7 +84,7 @@ class Gap(NamedTuple):
 
 @dataclass(frozen=True)
 class Layout:
-    """The places of the parts of a picture.
+    """The positions and sizes of everything in the picture, in pixels.
 
     Attributes:
         width: The width of the picture.
@@ -92,8 +92,8 @@ class Layout:
         lane_height: The distance between two lanes.
         bar_height: The height of a bar.
         bars: The operations that are drawn.
-        places: The x of each of their events, by its position in the history.
-        gaps: Where events are omitted.
+        places: The x coordinate of each drawn event, keyed by its position in the history.
+        breaks: Where events are omitted.
     """
 
     width: float
@@ -102,7 +102,7 @@ class Layout:
     bar_height: float
     bars: Mapping[ClientCall, Bar]
     places: Mapping[float, float]
-    gaps: Sequence[Gap]
+    breaks: Sequence[AxisBreak]
 
     @property
     def lanes_bottom(self) -> float:
@@ -134,17 +134,20 @@ def layout_of(content: PictureContent) -> Layout:
         for call in lane:
             bars[call] = Bar(places[call.invoked], places[end_of(call)], top, number)
 
-    gaps = []
+    breaks = []
     for earlier, later in pairwise(places):
-        if has_gap(earlier, later):
+        if has_break(earlier, later):
             middle = (places[earlier] + places[later]) / 2
-            half = min(GAP_WIDTH, places[later] - places[earlier]) * 0.4
-            gaps.append(Gap(middle - half, middle + half, events_between(earlier, later)))
-    return Layout(width, lanes, lane_height, bar_height, bars, places, gaps)
+            half = min(BREAK_WIDTH, places[later] - places[earlier]) * 0.4
+            breaks.append(AxisBreak(middle - half, middle + half, events_between(earlier, later)))
+    return Layout(width, lanes, lane_height, bar_height, bars, places, breaks)
 
 
 def fit_to_screen(content: PictureContent) -> tuple[list[ClientCall], dict[float, float]]:
-    """Return the marked operations, and the offsets of their events with the longest labels that fit."""
+    """Shorten the labels of the contradicting operations until their bars fit the width of the picture.
+
+    Return these operations, and the horizontal offsets of their events.
+    """
     calls = list(content.marked)
     for label_columns in range(MAX_LABEL_COLUMNS, 0, -1):
         offsets = axis_offsets(calls, content, label_columns)
@@ -154,19 +157,22 @@ def fit_to_screen(content: PictureContent) -> tuple[list[ClientCall], dict[float
 
 
 def axis_offsets(calls: Sequence[ClientCall], content: PictureContent, label_columns: int) -> dict[float, float]:
-    """Place each event as far left as the labels allow. The result is sorted by position, and ends with END."""
+    """Compute the horizontal offset of each invocation and response, leaving room in each bar for its label.
+
+    The keys of the result are positions in the history, in ascending order. The last key is END.
+    """
     ending_at: dict[float, list[ClientCall]] = {END: []}
     for call in calls:
         ending_at.setdefault(call.invoked, [])
         ending_at.setdefault(end_of(call), []).append(call)
     positions = sorted(ending_at)
-    # Many gaps share a third of the axis, so that the bars keep room for their letters.
-    gap_count = sum(has_gap(earlier, later) for earlier, later in pairwise(positions))
-    gap_width = min(GAP_WIDTH, AXIS_WIDTH / 3 / max(1, gap_count))
+    # Many breaks share a third of the axis, so that the bars keep room for their letters.
+    break_count = sum(has_break(earlier, later) for earlier, later in pairwise(positions))
+    break_width = min(BREAK_WIDTH, AXIS_WIDTH / 3 / max(1, break_count))
     distance = min(EVENT_DISTANCE, AXIS_WIDTH / 3 / len(positions)) if content.marked else EVENT_DISTANCE
     offsets = {positions[0]: 0.0}
     for earlier, position in pairwise(positions):
-        offset = offsets[earlier] + (gap_width if has_gap(earlier, position) else distance)
+        offset = offsets[earlier] + (break_width if has_break(earlier, position) else distance)
         for call in ending_at[position]:
             limit = label_columns if call in content.marked else MAX_CONTEXT_LABEL_COLUMNS
             if call == content.impossible and len(content.marked) <= MAX_LISTED:
@@ -177,8 +183,8 @@ def axis_offsets(calls: Sequence[ClientCall], content: PictureContent, label_col
     return offsets
 
 
-def has_gap(earlier: float, later: float) -> bool:
-    return later != END and events_between(earlier, later) >= MIN_GAP_EVENTS
+def has_break(earlier: float, later: float) -> bool:
+    return later != END and events_between(earlier, later) >= MIN_BREAK_EVENTS
 
 
 def events_between(earlier: float, later: float) -> int:
@@ -191,7 +197,10 @@ def end_of(call: ClientCall) -> float:
 
 
 def lanes_of(calls: Sequence[ClientCall]) -> list[list[ClientCall]]:
-    """Return a lane for each process. One gets several if its bars overlap, as after a timeout or for a stale read."""
+    """Assign the operations to horizontal lanes, normally one lane per process.
+
+    A process gets extra lanes if its bars would overlap, as happens after a timeout or with a stale read.
+    """
     lanes: list[list[ClientCall]] = []
     for call in sorted(calls, key=lambda call: call.number):
         for lane in lanes:
@@ -209,7 +218,7 @@ def lanes_of(calls: Sequence[ClientCall]) -> list[list[ClientCall]]:
 
 
 def lane_height_of(content: PictureContent, lane_count: int) -> float:
-    """Return a height with which the lanes fit on the first screen, if possible with the texts below them."""
+    """Choose the height of a lane so that all lanes, and if possible the text below them, fit on one screen."""
     if not content.marked:
         return LANE_HEIGHT
     lines = sum(len(list_lines(call, content)) for call in content.marked) + len(content.notes)
@@ -225,7 +234,7 @@ def lane_height_of(content: PictureContent, lane_count: int) -> float:
 
 
 def summary_of(call: ClientCall, max_key_columns: int = MAX_LABEL_KEY_COLUMNS) -> str:
-    """Return the request and its result. A long key is cut first: it is usually the same in all operations."""
+    """Describe an operation and its result briefly. A long key is shortened first, because it rarely differs."""
     key = text_of(call.operation.key)
     return shortened(call.summary.replace(key, shortened(key, max_key_columns), 1), 2 * LIST_COLUMNS)
 
@@ -250,7 +259,7 @@ def columns(text: str) -> int:
 
 
 def shortened(text: str, max_columns: int) -> str:
-    """Return a text without its middle if it is too wide. The request is at its start, the result at its end."""
+    """Cut the middle out of a text that is too wide. This keeps the request at its start and the result at its end."""
     if len(text) <= max_columns and columns(text) <= max_columns:  # a value may have megabytes: do not measure it
         return text
     for kept in range(min(len(text), max_columns) - 1, 1, -1):

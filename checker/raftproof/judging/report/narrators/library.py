@@ -1,4 +1,4 @@
-"""Narrates the model of another library, from the steps that its adapter reports."""
+"""Describe a library's steps in sentences while a user steps through the library in the explorer."""
 
 from collections.abc import Sequence
 from typing import Any, cast
@@ -23,7 +23,7 @@ from raftspec import properties
 
 
 class LibraryLabels(PlainLabels):
-    """An adapter counts its servers from 1. Their states are opaque."""
+    """Formats a library's servers and messages for display. Servers are numbered from 1, as in the adapter."""
 
     def process(self, pid: int) -> str:
         return str(pid + 1)
@@ -39,7 +39,10 @@ class LibraryLabels(PlainLabels):
 
 
 class LibraryNarrator(Narrator):
-    """Narrates a model whose steps go on after unsafe deviations. It judges each step again, to point them out."""
+    """Describes a library's steps for the explorer, and marks those that the specification forbids.
+
+    The explorer lets a run continue after a deviation, so this class validates each step itself.
+    """
 
     def __init__(self, steps: LibrarySteps, invariants: Sequence[Property], footer: str, is_lagging: bool) -> None:
         super().__init__(invariants, LibraryLabels())

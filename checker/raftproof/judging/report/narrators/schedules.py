@@ -16,7 +16,7 @@ from raftspec.properties import NO_PANIC
 
 
 def narrate_schedule(saved: SavedSchedule) -> Narration:
-    """Narrate the steps that an implementation took in a schedule, or the last ones if they are very many."""
+    """Describe the steps of a saved schedule and the failure that they lead to. A very long run keeps only its end."""
     footer = ", ".join([saved.implementation, *saved.options.describe(), f"seed {saved.seed}, network {saved.network}"])
     narration = ScheduleNarrator(saved).narrate(footer)
     if saved.down is not None:
@@ -37,7 +37,7 @@ def shown_state(state: TraceState, log: Log, is_complete: bool = False) -> Shown
 
 
 class ScheduleNarrator:
-    """Goes through the narration of a saved schedule, and keeps the latest state of each server."""
+    """Turns the steps of a saved schedule into a `Narration`, tracking the state of each server along the way."""
 
     def __init__(self, saved: SavedSchedule) -> None:
         self._saved = saved
@@ -104,7 +104,7 @@ class ScheduleNarrator:
         return told
 
     def _addressees(self, step: TraceStep) -> str:
-        """Name the servers that get a heartbeat, if some member does not."""
+        """Return a clause such as ", and sends only to server 2" if a heartbeat omits a voter; otherwise ""."""
         addressees = sorted({message.to for message in step.sends})
         members = step.state.configuration.voters if step.state.configuration else self._saved.schedule.setup.members
         if step.event != "heartbeat" or not addressees or {*members} <= {step.server, *addressees}:
@@ -126,7 +126,7 @@ def add_failure(narration: Narration, reason: str) -> None:
 
 
 def add_stall(narration: Narration, saved: SavedSchedule) -> None:
-    """Mark where the faults end, and the steps that repeat."""
+    """Present a narration as a stall: set its title, and mark where the faults end and which steps then repeat."""
     last = len(saved.steps)
     liveness_test_start, loop_start = saved.liveness_test_positions
     down = [server_phrase(server) for server in saved.down or ()]

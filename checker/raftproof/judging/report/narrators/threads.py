@@ -1,4 +1,4 @@
-"""Narrates a run of a threaded Raft: the steps, as in any other trace, and the injected faults."""
+"""Describe a run of `judge threads` in sentences: the servers' steps, and the faults that were injected."""
 
 import re
 from collections.abc import Iterator
@@ -37,7 +37,10 @@ def duration_text(microseconds: int) -> str:
 
 
 def is_effect_unknown(step: ServerStep) -> bool:
-    """Return whether the usual sentence would rest on a guess: a term or a vote that could not be decoded or seen."""
+    """Return whether too little was observed to say how a server reacted to a message.
+
+    This happens if the message's term could not be decoded, or if no reply to a vote request was seen.
+    """
     request = step.message
     if isinstance(request, trace.Other):
         return request.term == 0 < step.before.term
@@ -47,7 +50,7 @@ def is_effect_unknown(step: ServerStep) -> bool:
 
 
 def holds_entries(view: ObservedState, request: trace.AppendEntries) -> bool:
-    """Return whether a request has entries, and a log has them at their indexes."""
+    """Return whether a server's log contains all entries of an AppendEntries request; false for an empty request."""
     return bool(request.entries) and traced(view.log[request.prev_index :][: len(request.entries)]) == request.entries
 
 
@@ -59,7 +62,7 @@ def shown_state(view: ObservedState, is_complete: bool = False) -> ShownState:
 
 
 def network_text(event: RunEvent) -> str:
-    names = listed([server_name(each) for each in sorted(set(event.servers))])
+    names = listed([server_name(server) for server in sorted(set(event.servers))])
     is_one = len(set(event.servers)) == 1
     if event.kind == "elect":
         return f"Only the RPCs that {server_name(event.server)} makes get through"
@@ -69,7 +72,10 @@ def network_text(event: RunEvent) -> str:
 
 
 class ThreadsNarrator:
-    """Builds the `narration` of a reproduction. A change of the network becomes the heading of the next step."""
+    """Describes a failing run step by step. The result is in the attribute `narration`.
+
+    A change to the network, such as a partition, is shown as a heading above the next step.
+    """
 
     def __init__(self, found: RunReproduction) -> None:
         self._found = found
@@ -104,13 +110,16 @@ class ThreadsNarrator:
             told.repeats = True
             if not any(step.repeats for step in self.narration.steps):
                 told.heading = "At the end, calls like these repeat"
-        elif step.event.kind == "waiter" and not any(each.event.kind == "waiter" for each in self._told):
+        elif step.event.kind == "waiter" and not any(earlier.event.kind == "waiter" for earlier in self._told):
             told.heading = "At the end, these goroutines wait"
         self.narration.steps.append(told)
         self._told.append(step)
 
     def _call_details(self, step: ServerStep) -> str:
-        """Return a message in the program's own fields. If it repeats, add the line of the call or of the reply."""
+        """Return the raw fields of an RPC or its reply, to append to a step's sentence.
+
+        For an RPC that repeats during a stall, also say where in the source it is made or answered.
+        """
         call, reply = self._calls[step.call], self._replies.get(step.call)
         if reply and step.event.kind == "return":
             fields, line = reply.text, call.place and f"; the call is at {call.place}"
@@ -157,9 +166,14 @@ class ThreadsNarrator:
         return f" ({duration_text(step.event.time - delays[0].time)} late)" if delays else ""
 
     def _add_message(self, message: trace.Message, sent_at: int) -> int:
-        """Let its arrow begin at the last shown step of the sender before it."""
+        """Add a message to the diagram, and return its position in `narration.messages`.
+
+        The step that sent it may not be shown, so the arrow starts at the sender's last shown step up to that moment.
+        """
         source, to = (self.narration.lanes.index(name) for name in (message.sender, message.to))
-        rows = [row for row, each in enumerate(self._told, 1) if each.server == source and each.position <= sent_at]
+        rows = [
+            row for row, earlier in enumerate(self._told, 1) if earlier.server == source and earlier.position <= sent_at
+        ]
         self.narration.messages.append(
             ShownMessage(source, to, max(rows, default=0), message.term, message_text(message))
         )
@@ -203,7 +217,10 @@ class ThreadsNarrator:
 
 
 def input_text(step: ServerStep, is_readable: bool) -> str:
-    """Describe a step without a message. `add_sentence` adds elections and commits."""
+    """Describe a step in which a server receives no message, such as a restart or a proposal.
+
+    Elections and commits are not mentioned here, because `add_sentence` adds them later.
+    """
     before, after = step.before, step.after
     if step.input == "start":
         has = f" in term {after.term}, with {counted(len(after.log), 'entry', 'entries')}"
@@ -224,7 +241,7 @@ def input_text(step: ServerStep, is_readable: bool) -> str:
         return f"lowers its commit index from {before.commit} to {after.commit}"
     if after.vote == NOBODY != before.vote:
         return f"forgets its vote for {server_name(before.vote)}"
-    sent = [f"sends {message_text(each)} of term {each.term} to {each.to}" for each in step.sends]
+    sent = [f"sends {message_text(message)} of term {message.term} to {message.to}" for message in step.sends]
     return "" if after.commit > before.commit and after.role == "leader" else next(iter(sent), "changes its state")
 
 
@@ -254,7 +271,7 @@ def compact(fields: str) -> str:
 
 
 def log_lines(output: bytes) -> Iterator[str]:
-    """Yield all events of a detailed run, with their virtual times, and the program's own output between them."""
+    """Yield the lines that --log prints: each event with its virtual time, interleaved with the program's output."""
     for number, part in enumerate(RECORD.split(output)):
         if number % 2 == 0:
             yield from part.decode(errors="replace").splitlines()

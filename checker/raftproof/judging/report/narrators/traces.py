@@ -1,7 +1,7 @@
-"""Narrates the traces of other implementations.
+"""Describe the steps of a recorded trace in sentences, for the explorer.
 
-A trace can have millions of steps, and it records only the changes of each log. So the steps are collected while the
-validator, which knows the whole logs, goes through the trace, and only the last ones are kept.
+A trace records only the changes to each log. The validator reconstructs the full logs, so the steps are collected while
+it runs. Only the last steps are kept, because a trace can have millions.
 """
 
 from collections import defaultdict, deque
@@ -31,10 +31,10 @@ from raftproof.oracle import steps as trace
 from raftproof.oracle.log import LogEntry, SpecLog
 
 MAX_STEPS = 300
-"""A narration has the last steps of a trace."""
+"""How many steps are shown from the end of a long run."""
 
 MAX_ENTRIES = 10
-"""A state has the last entries of its log."""
+"""How many entries are shown from the end of a long log."""
 
 MAX_SERVERS = 50
 MAX_COMMAND_LENGTH = 40
@@ -53,7 +53,10 @@ RecordedMessage = trace.Message | EtcdMessage
 
 
 class ValidatedStep(NamedTuple):
-    """A step of a trace, its server with the log after it, and the new kinds of deviations in it."""
+    """A step of a trace, with what the validator knows about it.
+
+    `log` is the server's log after the step. `deviations` lists the kinds of deviation that first occur in this step.
+    """
 
     step: RecordedStep
     server: str
@@ -62,9 +65,9 @@ class ValidatedStep(NamedTuple):
 
 
 class MessageMatcher:
-    """Adds the messages of a trace to a narration, and finds the sending of each one that arrives.
+    """Pairs each received message with the step that sent it, so that the diagram can draw an arrow between them.
 
-    With `has_ids`, each message has an id of its own, so equal messages can be told apart.
+    Messages are matched by their content. With `has_ids`, their unique ids are compared too.
     """
 
     def __init__(self, narration: Narration, has_ids: bool = False) -> None:
@@ -75,7 +78,7 @@ class MessageMatcher:
         self._in_flight: dict[Hashable, deque[int]] = defaultdict(deque)
 
     def send(self, message: RecordedMessage, step: int) -> None:
-        """Add a message, unless it is from or to a server without a lane."""
+        """Record that a step has sent a message. It is ignored if its sender or receiver is not in the diagram."""
         if isinstance(message, EtcdMessage):
             sender = message.source
             text = message.type
@@ -90,7 +93,11 @@ class MessageMatcher:
             messages.append(ShownMessage(lanes.index(sender), lanes.index(message.to), step, message.term, text))
 
     def receive(self, message: RecordedMessage) -> int | None:
-        """Return the position of the oldest equal message in flight; of a duplicate, that of the newest."""
+        """Record that a message has arrived, and return its position in `narration.messages`.
+
+        Equal messages are assumed to arrive in the order of sending. If all of them have already arrived, this one
+        counts as a duplicate of the last.
+        """
         content = self._key(message)
         if content not in self._newest:  # it was sent before the first step that is kept
             self.send(message, step=0)
@@ -103,7 +110,7 @@ def content_of(message: RecordedMessage) -> Hashable:
 
 
 class TraceWindow:
-    """Keeps the last steps of a trace, up to step number `end`, while the trace is judged."""
+    """Collects the most recent steps of a trace while it is validated. Steps after number `end` are ignored."""
 
     def __init__(self, end: int | None = None) -> None:
         self._end = end
@@ -123,7 +130,7 @@ class TraceWindow:
         log = validator.log_of(server)
         if isinstance(step, trace.TraceStep) and step.log:  # the validator does not apply a rejected step
             log = log.cut(step.log.keep).followed_by(LogEntry(e.term, e.configuration) for e in step.log.entries)
-        deviations = [each.first for each in validator.deviations.values()]
+        deviations = [deviation.first for deviation in validator.deviations.values()]
         self._steps.append(ValidatedStep(step, server, log, deviations[self._deviation_count :]))
         self._step_count += 1
         self._deviation_count = len(deviations)
@@ -133,13 +140,13 @@ class TraceWindow:
 
     def narration(self, title: str, footer: str) -> Narration:
         """Narrate the steps. Raises UsageError for too many servers."""
-        servers = {*self._earlier, *(each.server for each in self._steps)}
+        servers = {*self._earlier, *(judged.server for judged in self._steps)}
         if len(servers) > MAX_SERVERS:
             raise UsageError(f"cannot draw {len(servers):,} servers: expected at most {MAX_SERVERS}")
         names = sorted(servers, key=lambda name: (len(name), name))  # "s2" before "s10"
         for judged in reversed(self._steps):
             self._commands |= commands_in(judged.step)
-        states = {name: self._state_after(each) for name, each in self._earlier.items()}
+        states = {name: self._state_after(judged) for name, judged in self._earlier.items()}
         start = [states.get(name, NEW_SERVER) for name in names]
         narration = Narration(title, names, start, footer=footer, skipped=self._step_count - len(self._steps))
         matcher = MessageMatcher(narration)
@@ -161,7 +168,8 @@ class TraceWindow:
         text = step.name if isinstance(step, EtcdEvent) else trace.EVENTS[step.event]
         told = NarratedStep(lane, "input", text, str(step), self._state_after(judged))
         told.notes = [
-            Note("", f"This step deviates from {each.requirement}", each.reason) for each in judged.deviations
+            Note("", f"This step deviates from {deviation.requirement}", deviation.reason)
+            for deviation in judged.deviations
         ]
         if isinstance(step, EtcdEvent):  # etcd records parts of steps, so its own names say more than a sentence
             told.is_key = step.name in ("BecomeLeader", "Commit")
@@ -199,7 +207,7 @@ class TraceWindow:
 
 
 def commands_in(step: RecordedStep) -> dict[tuple[int, int], str]:
-    """Return the commands that a step stores, by their indexes and terms."""
+    """Return the commands that a step adds to its server's log, keyed by index and term."""
     if isinstance(step, EtcdEvent) or step.log is None:
         return {}
     entries = enumerate(step.log.entries, step.log.keep + 1)
@@ -232,7 +240,10 @@ def add_violation(narration: Narration, requirement: str, reason: str) -> None:
 
 
 def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Narration:
-    """Judge a trace; narrate its steps up to the rejected one, or up to `end`. Raises UsageError and FormatError."""
+    """Validate a trace file, and describe its steps in sentences.
+
+    The narration stops at the first rejected step, or at step number `end`. Raises UsageError and FormatError.
+    """
     window = TraceWindow(end)
 
     def observe(validator: TraceValidator | EtcdTraceValidator, line: str) -> None:
