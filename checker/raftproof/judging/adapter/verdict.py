@@ -266,7 +266,7 @@ def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[s
     if judgement.unseen_inputs:
         yield f"the run did not exercise {counted(len(judgement.unseen_inputs), 'kind', 'kinds')} of input"
     if judgement.idle_duties:
-        yield f"{counted(len(judgement.idle_duties), 'duty', 'duties')} never fell due"
+        yield f"{counted(len(judgement.idle_duties), 'duty was', 'duties were')} never tested"
     if unfinished := {str(result.part) for result in suite.results if result.skip_reason}:
         yield f"the adapter could not run {counted(len(unfinished), 'part')} of the suite"
 

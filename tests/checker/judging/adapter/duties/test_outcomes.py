@@ -124,7 +124,7 @@ def test_the_report_lists_the_duties_that_never_fell_due() -> None:
     assert "time-out" in judgement.idle_duties
     assert "campaign-at-timeout" not in judgement.idle_duties
     assert "finish-a-transfer" not in judgement.idle_duties, "the adapter does not promise it"
-    assert f"{len(judgement.idle_duties)} duties never fell due" in judgement.summary
+    assert f"{len(judgement.idle_duties)} duties were never tested" in judgement.summary
 
 
 class RefusesEarlyReads(ReferenceServer):
