@@ -99,9 +99,9 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
             that were checked against both the specification and the safety properties. `queue_steps[False]` counts the
             steps that were checked only against the safety properties.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
-        duty_counts: How often each duty fell due. Each key consists of the duty's name, whether the duty was promised
+        duty_counts: How often each duty applied. Each key consists of the duty's name, whether the duty was promised
             for the run, and whether it was met.
-        idle_duties: The promised duties that never fell due, and so were not tested.
+        idle_duties: The promised duties that never applied, and so were not tested.
         accepted: The deviations that you accept under any circumstances, with `allow` or in the baseline.
         entries: The known findings of your baseline, each with its status. They are not among the `findings`.
         earlier: The results of replaying the findings of earlier runs.
@@ -328,9 +328,9 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     yield from unreplayable_findings(suite)
     yield from open_conditions_of_play(suite, judgement.played)
     # After one failure, most other questions cannot be asked.
-    for result in [result for result in judgement.questions if result.answer == "no"] or judgement.questions:
-        if result.answer in ("no", "not_asked"):
-            yield f'the adapter did not pass the self-check question "{result.question}"'
+    for question in [question for question in judgement.questions if question.answer == "no"] or judgement.questions:
+        if question.answer in ("no", "not_asked"):
+            yield f'the adapter did not pass the self-check question "{question.question}"'
     runs = sum(result.runs for result in suite.results)
     if 2 * abandoned_runs(suite) > runs and all(deviation.is_allowed for deviation in judgement.deviations):
         yield f"{abandoned_runs(suite):,} of {counted(runs, 'run')} could not be checked to the end"

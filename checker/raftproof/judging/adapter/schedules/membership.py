@@ -41,7 +41,7 @@ def competing_changes(cluster: ScriptedCluster) -> None:
 def lost_promotion(cluster: ScriptedCluster) -> None:
     """Make the next election hard by interrupting the promotion of a learner.
 
-    In the end, only server 1 counts the learner 4 as a voter, and 4 has a newer log than 1. If server 2 then stays
+    Afterwards, only server 1 counts the learner 4 as a voter, and 4 has a newer log than 1. If server 2 then stays
     down, 4 refuses to vote for 1, and 1 refuses to vote for 3.
     """
     cluster.elect("1", "123")
