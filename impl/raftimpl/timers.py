@@ -106,7 +106,7 @@ class Timers:
         """Grant a short grace period after this process's own pause, in which it can read the waiting messages.
 
         Each timeout is extended only once, so that it also expires in a process that pauses regularly. The length is
-        random, because servers that wake together would split the vote. docs/design/server.md compares other rules.
+        random, because servers that wake together would split the vote. benchmarks/pauses.py compares alternatives.
         """
         grace = self.heartbeat_interval * (1 + (MAX_GRACE_HEARTBEATS - 1) * draw)
         if timers.has_had_grace or timers.election_in >= grace:
