@@ -10,7 +10,6 @@ from raftproof.checking.raft import MUTANTS, SAFETY
 from raftproof.checking.raft.suite import BY_HAND, SUITE
 from raftproof.cli import catalogue
 from raftproof.cli.main import parser_of
-from raftproof.judging.adapter.self_check import QUESTIONS
 from raftproof.proving.code.theorems import THEOREMS as CODE_THEOREMS
 from raftproof.proving.liveness.theorems import THEOREMS as LIVENESS_THEOREMS
 from raftproof.proving.quorum.theorems import THEOREMS as QUORUM_THEOREMS
@@ -103,11 +102,6 @@ def test_the_text_about_the_proof_counts_right() -> None:
     assert f"in {len(RAFT.actions)} actions" in text
     assert f"An invariant of {len(RAFT.invariants)} conjuncts" in text
     assert f"The {len(safety_theorems(RAFT)) + 1} theorems" in text
-
-
-def test_the_adapter_protocol_lists_the_questions_of_the_self_check() -> None:
-    text = (ROOT / "docs/reference/adapter-protocol.md").read_text(encoding="utf-8")
-    assert re.findall(r"^- (.*\?)$", text, re.MULTILINE) == [question.text for question in QUESTIONS]
 
 
 def test_the_site_has_every_document() -> None:

@@ -120,7 +120,8 @@ def test_these_tests_cover_the_whole_protocol() -> None:
 
 def test_the_reference_page_lists_every_capability() -> None:
     page = (ROOT / "docs/reference/kits.md").read_text(encoding="utf-8")
-    assert set(re.findall(r"^\| `(\w+)` \|", page, re.MULTILINE)) >= set(get_args(Capability))
+    first_cells = " ".join(re.findall(r"^\|([^|]*)\|", page, re.MULTILINE))
+    assert set(re.findall(r"`(\w+)`", first_cells)) >= set(get_args(Capability))
 
 
 def test_a_kit_declares_everything(stub: Stub, language: str) -> None:

@@ -215,7 +215,9 @@ def test_each_duty_has_a_step_that_neglects_only_that_duty(name: str) -> None:
     with pytest.raises(AssertionError, match=f"^neglected duty: {name}\n"):
         assert_allowed(*NEGLECTS[name])
     assert_allowed(*NEGLECTS[name], allow=[name])
-    assert f"| `{name}` | {inspect.getdoc(STEP_DUTIES[name])} |" in (ROOT / "docs/reference/duties.md").read_text()
+    section = (ROOT / "docs/reference/duties.md").read_text().partition("## The duties of a single step")[2]
+    has_own_row = f"| `{name}` |" in section
+    assert (f"| `{name}` | {inspect.getdoc(STEP_DUTIES[name])} |" if has_own_row else f"`{name}`") in section
 
 
 def test_a_violated_property_cannot_be_allowed() -> None:

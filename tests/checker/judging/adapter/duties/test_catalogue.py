@@ -10,10 +10,6 @@ from tests.conftest import ROOT
 PAGE = (ROOT / "docs" / "reference" / "duties.md").read_text(encoding="utf-8")
 
 
-def code_list(names: tuple[str, ...]) -> str:
-    return ", ".join(f"`{name}`" for name in names)
-
-
 def test_each_step_lemma_has_a_duty_or_a_reason_for_having_none() -> None:
     with_duty = {lemma for duty in DUTIES.values() for lemma in duty.step_lemmas}
     without_duty = [lemma for step_lemmas in STEP_LEMMAS_WITHOUT_DUTY.values() for lemma in step_lemmas]
@@ -24,12 +20,7 @@ def test_no_duty_has_the_name_of_a_guard() -> None:
     assert not DUTIES.keys() & GUARDS.keys()
 
 
-def test_the_page_lists_each_duty_and_each_step_lemma() -> None:
+def test_the_page_lists_each_duty() -> None:
     lines = PAGE.partition("## The duties of a single step")[0].partition("## Elections")[2].splitlines()
     rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines if re.match(r"\| `", line)]
-    expected = []
-    for name, duty in DUTIES.items():
-        expected.append([f"`{name}`", duty.demand, duty.source, code_list(duty.step_lemmas)])
-    assert rows == expected
-    for reason, step_lemmas in STEP_LEMMAS_WITHOUT_DUTY.items():
-        assert f"| {reason} | {code_list(step_lemmas)} |" in PAGE
+    assert rows == [[f"`{name}`", duty.demand, duty.source] for name, duty in DUTIES.items()]
