@@ -61,8 +61,7 @@ nav:
       - The MIT Raft lab: tutorials/lab.md
   - Guides:
       - Model your protocol: guides/protocols.md
-      - Simulate a large cluster: guides/simulate.md
-      - Check larger bounds: guides/large.md
+      - Larger clusters: guides/large.md
       - Broken links and failures: guides/fault-tolerance.md
       - Call the reference from Python: guides/raft-in-python.md
       - Change Raft, and prove it: guides/change-raft.md
