@@ -143,11 +143,11 @@ def test_the_step_of_one_process_makes_messages_relevant_to_its_images() -> None
     system = System([tables.TableProcess({(1, "m0"): tables.Row(2, ())}, 2)] * 2, permute=tables.permute)
     steps = StepTable(Semantics(system), Symmetry(system, True), Monitor([]), lambda: None)
     relevance = Relevance(steps, OutcomeTable(steps, []))
-    nodes = tuple(steps.nodes.number((pid, tables.Local(pid, 0))) for pid in range(2))
+    local_states = tuple(steps.local_states.number((pid, tables.Local(pid, 0))) for pid in range(2))
     message = steps.sent_by(0, (Send(1, "m0"),))
-    assert relevance.relevant_among(message, nodes) == 0
-    relevance.add_step(nodes[0], steps.nodes.number((0, tables.Local(0, 1))))
-    assert relevance.relevant_among(message, nodes) == message
+    assert relevance.relevant_among(message, local_states) == 0
+    relevance.add_step(local_states[0], steps.local_states.number((0, tables.Local(0, 1))))
+    assert relevance.relevant_among(message, local_states) == message
 
 
 def test_the_limit_of_states_applies() -> None:

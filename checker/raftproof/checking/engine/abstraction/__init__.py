@@ -1,13 +1,13 @@
 """Abstraction mode: merges all states that have the same abstraction keys and ghost, and explores them together.
 
 The abstraction key of a process comes from `System.abstraction_key`. The *ghost* is the state of the system's
-constraint, like a history variable in TLA+. A *node* is one process in one of its states. docs/design/exploration.md
-explains why the mode is sound.
+constraint, like a history variable in TLA+. A local state is one process in one of its states.
+docs/design/exploration.md explains why the mode is sound.
 
-An *abstract state* contains a set of nodes for each process, and the messages of all its states. It stands for every
-vector of these nodes, so it includes unreachable states. The abstract states grow until no step leaves them. Then
-they are an inductive invariant, and a property that is true of them is true of all behaviours (trace partitioning:
-Rival and Mauborgne, "The trace partitioning abstract domain", TOPLAS 2007).
+An *abstract state* contains a set of local states for each process, and the messages of all its states. It stands for
+every vector of these local states, so it includes unreachable states. The abstract states grow until no step leaves
+them. Then they are an inductive invariant, and a property that is true of them is true of all behaviours (trace
+partitioning: Rival and Mauborgne, "The trace partitioning abstract domain", TOPLAS 2007).
 
 The converse is false: a violation in an abstract state (an *alarm*) may be unreachable, and so may a state that
 satisfies a `sometimes` property (a witness). The search reports either only after it has found a real behaviour.

@@ -268,7 +268,7 @@ class GuidedSearch:
             self.witnesses.setdefault(name, events)
 
     def _key_after(self, key: int | None, pid: int, state: Value) -> int:
-        return self._naming.key_after(key, self._steps.nodes.number((pid, state)))
+        return self._naming.key_after(key, self._steps.local_states.number((pid, state)))
 
     def _waypoint_of(self, path: WalkedPath) -> Waypoint:
         name, _ = self._naming.without_case(self._steps.ghosts.number(path.abstract_ghost), path.keys)

@@ -3,10 +3,10 @@
 A step belongs to the epoch in which it ends. Earlier epochs leave two things behind, and neither is assumed harmless:
 
 - Stale messages. If an abstract state of an earlier epoch leads to an abstract state of this epoch, then all its
-  messages are delivered to the nodes of the later state.
-- *Dormant* nodes, which have not entered this epoch. Dormant nodes that have the same key and look the same to every
-  property form an equivalence class. Abstract states store only one example of each class, which can do whatever any
-  node of the class can do.
+  messages are delivered to the local states of the later state.
+- *Dormant* local states, which have not entered this epoch. Dormant local states that have the same key and look the
+  same to every property form an equivalence class. Abstract states store only one example of each class, which can do
+  whatever any local state of the class can do.
 """
 
 from collections import defaultdict
@@ -18,7 +18,7 @@ from raftproof.checking.engine.abstraction.steps import IMPOSSIBLE, NO_EFFECT, A
 
 
 class EpochSteps:
-    """The steps that end in epoch `number`. Dormant nodes are merged only if they have the same `signature`."""
+    """The steps that end in epoch `number`. Dormant local states are merged only if they have the same `signature`."""
 
     def __init__(
         self, steps: StepTable, number: int, earlier: "EpochSteps | None", signature: Callable[[int], Hashable]
@@ -32,10 +32,10 @@ class EpochSteps:
         self.departures: defaultdict[int, defaultdict[int, set[int]]] = (
             earlier.departures if earlier else defaultdict(lambda: defaultdict(set))
         )
-        """For each later epoch and each node, the effects that enter that epoch without a message sent in it."""
+        """For each later epoch and each local state, the effects that enter that epoch without a message sent in it."""
 
         self._arrivals: dict[int, set[int]] = self.departures.pop(number, {})
-        # Every node receives one stale message of each type at once. `deliver_stale` delivers the others later,
+        # Every local state receives one stale message of each type at once. `deliver_stale` delivers the others later,
         # because they rarely have a new effect.
         self._stale_samples: int = self._one_of_each_type(earlier._stale_samples | earlier.sent) if earlier else 0
         self._stale_delivered: defaultdict[int, int] = defaultdict(int)  # by representative
@@ -46,7 +46,7 @@ class EpochSteps:
 
         self._signature = signature
         self.examples: dict[int, int] = {}
-        """The example of each dormant node's class."""
+        """The example of each dormant local state's class."""
         self._classes: defaultdict[int, list[int]] = defaultdict(list)
 
         # Each of these is a cached form of the method `_compute_...` of the same name.
@@ -64,43 +64,50 @@ class EpochSteps:
             self.next_ghost(ghost, label) is not None for ghost in ghosts for label in labels if label is not None
         )
 
-    def classify_dormant_nodes(self) -> None:
-        """Divide all explored nodes into classes.
+    def classify_dormant_local_states(self) -> None:
+        """Divide all explored local states into classes.
 
-        The nodes are first grouped by signature. The groups are then split until every permutation maps each class to a
-        whole class.
+        The local states are first grouped by signature. The groups are then split until every permutation maps each
+        class to a whole class.
         """
-        nodes = self.steps.nodes
-        dormant = [node for representative in self.steps.inputs for node in nodes.orbit(representative)]
-        examples = _first_with_same({node: self._signature(node) for node in dormant})
-        images = {node: [node, *(nodes.permuted(node, by) for by in self.steps.group.generators)] for node in dormant}
+        local_states = self.steps.local_states
+        dormant = [
+            local_state for representative in self.steps.inputs for local_state in local_states.orbit(representative)
+        ]
+        examples = _first_with_same({local_state: self._signature(local_state) for local_state in dormant})
+        images = {
+            local_state: [local_state, *(local_states.permuted(local_state, by) for by in self.steps.group.generators)]
+            for local_state in dormant
+        }
         while examples != self.examples:
             self.examples = examples
-            examples = _first_with_same({node: tuple(map(examples.get, images[node])) for node in dormant})
-        for node, example in examples.items():
-            self._classes[example].append(node)
+            examples = _first_with_same(
+                {local_state: tuple(map(examples.get, images[local_state])) for local_state in dormant}
+            )
+        for local_state, example in examples.items():
+            self._classes[example].append(local_state)
 
-    def nodes_like(self, node: int) -> list[int]:
-        """Return the nodes that a stored node stands for: its whole class if it is an example, or else only itself."""
-        return self._classes.get(node) or [node]
+    def local_states_like(self, local_state: int) -> list[int]:
+        """Return the local states that a stored one stands for: its whole class if it is an example, else itself."""
+        return self._classes.get(local_state) or [local_state]
 
     # Effects
 
-    def own_effects(self, node: int) -> list[int]:
-        """Return the effects that a node can have without any message of this epoch."""
-        representative, permutation = self.steps.nodes.origin(node)
+    def own_effects(self, local_state: int) -> list[int]:
+        """Return the effects that a local state can have without any message of this epoch."""
+        representative, permutation = self.steps.local_states.origin(local_state)
         return [self.steps.permuted_effect(effect, permutation) for effect in self._own_effects(representative)]
 
-    def _compute_own_effects(self, node: int) -> list[int]:
+    def _compute_own_effects(self, local_state: int) -> list[int]:
         steps = self.steps
-        if node in self.examples:
-            alike = self._classes[self.examples[node]]
+        if local_state in self.examples:
+            alike = self._classes[self.examples[local_state]]
             return sorted({effect for dormant in alike for effect in self._arrivals.get(dormant, ())})
-        pid, _ = steps.nodes.values[node]
-        effects = steps.input_effects(node)
+        pid, _ = steps.local_states.values[local_state]
+        effects = steps.input_effects(local_state)
         for event in bits_of(self._stale_samples & steps.addressed_to[pid]):
-            effects.append(steps.delivery_effect(node, event, "stale"))
-        return [effect for effect in dict.fromkeys(effects) if self._belongs_here(node, effect)]
+            effects.append(steps.delivery_effect(local_state, event, "stale"))
+        return [effect for effect in dict.fromkeys(effects) if self._belongs_here(local_state, effect)]
 
     def _one_of_each_type(self, messages: int) -> int:
         first: dict[type, int] = {}
@@ -108,73 +115,82 @@ class EpochSteps:
             first.setdefault(type(self.steps.delivery(event).message), event)
         return self.steps.with_all_images(mask_of(first.values()))
 
-    def deliver_stale(self, nodes: frozenset[int], stale: int) -> bool:
-        """Deliver messages of earlier epochs to the `nodes` that are not dormant. Return whether any effect is new.
+    def deliver_stale(self, local_states: frozenset[int], stale: int) -> bool:
+        """Deliver messages of earlier epochs to `local_states`, unless dormant. Return whether any effect is new.
 
-        `stale` must include all permuted images of its messages. A new effect is added to the node's `own_effects`, so
-        the abstract states must then be expanded again.
+        `stale` must include all permuted images of its messages. A new effect is added to the local state's
+        `own_effects`, so the abstract states must then be expanded again.
         """
         steps = self.steps
         has_new_effect = False
-        for node in self._awake_representatives(nodes):
-            pid, _ = steps.nodes.values[node]
-            known = self._own_effects(node)
-            for event in bits_of(stale & steps.addressed_to[pid] & ~self._stale_delivered[node]):
-                effect = steps.delivery_effect(node, event, "stale")
-                if effect not in known and self._belongs_here(node, effect):
+        for local_state in self._awake_representatives(local_states):
+            pid, _ = steps.local_states.values[local_state]
+            known = self._own_effects(local_state)
+            for event in bits_of(stale & steps.addressed_to[pid] & ~self._stale_delivered[local_state]):
+                effect = steps.delivery_effect(local_state, event, "stale")
+                if effect not in known and self._belongs_here(local_state, effect):
                     known.append(effect)
                     has_new_effect = True
-            self._stale_delivered[node] |= stale
+            self._stale_delivered[local_state] |= stale
         return has_new_effect
 
-    def _compute_awake_representatives(self, nodes: frozenset[int]) -> list[int]:
-        return sorted({self.steps.nodes.origin(node)[0] for node in nodes if node not in self.examples})
+    def _compute_awake_representatives(self, local_states: frozenset[int]) -> list[int]:
+        return sorted(
+            {
+                self.steps.local_states.origin(local_state)[0]
+                for local_state in local_states
+                if local_state not in self.examples
+            }
+        )
 
-    def delivery_effects(self, node: int, event: int) -> list[int]:
-        """Return the effects of delivering a message of this epoch. A dormant node has the effects of its class."""
+    def delivery_effects(self, local_state: int, event: int) -> list[int]:
+        """Return the effects of delivering a message of this epoch. A dormant local state has those of its class."""
         steps = self.steps
-        if node not in self.examples:
-            effect = steps.delivery_effect(node, event)
-            return [effect] if self._belongs_here(node, effect) else []
-        representative, permutation, event = steps.representative_delivery(node, event)
+        if local_state not in self.examples:
+            effect = steps.delivery_effect(local_state, event)
+            return [effect] if self._belongs_here(local_state, effect) else []
+        representative, permutation, event = steps.representative_delivery(local_state, event)
         effects = self._waking_effects(self.examples[representative], event)
         return [steps.permuted_effect(effect, permutation) for effect in effects]
 
     def _compute_waking_effects(self, example: int, event: int) -> list[int]:
-        """Deliver a message to each dormant node of a class, and return the effects that enter this epoch."""
+        """Deliver a message to each dormant local state of a class, and return the effects that enter this epoch."""
         effects = set()
-        for node in self._classes[example]:
-            effect = self.steps.delivery_effect(node, event, "newer")
+        for local_state in self._classes[example]:
+            effect = self.steps.delivery_effect(local_state, event, "newer")
             if effect in effects:
                 continue
             after = self._epoch_of(effect)
             if after is None or after < self.number:
-                self._require_ignored(node, effect)
-            elif self._belongs_here(node, effect):
+                self._require_ignored(local_state, effect)
+            elif self._belongs_here(local_state, effect):
                 effects.add(effect)
         return sorted(effects)
 
-    def _belongs_here(self, node: int, effect: int) -> bool:
+    def _belongs_here(self, local_state: int, effect: int) -> bool:
         """Return whether an effect must be explored in this epoch. If it enters a later epoch, save it for then."""
         after = self._epoch_of(effect)
         if after is None or after <= self.number:
             return effect not in (NO_EFFECT, IMPOSSIBLE)
-        self._add_departure(self.departures[after], node, effect)
+        self._add_departure(self.departures[after], local_state, effect)
         return False
 
-    def _add_departure(self, departures: defaultdict[int, set[int]], node: int, effect: int) -> None:
+    def _add_departure(self, departures: defaultdict[int, set[int]], local_state: int, effect: int) -> None:
         """Save an effect and all its images for a later epoch. That epoch needs the images if it renames processes."""
         steps = self.steps
-        queue = [(node, effect)]
-        for node, effect in queue:  # it grows during the loop
-            if effect not in departures[node]:
-                departures[node].add(effect)
+        queue = [(local_state, effect)]
+        for local_state, effect in queue:  # it grows during the loop
+            if effect not in departures[local_state]:
+                departures[local_state].add(effect)
                 generators = steps.group.generators
-                queue += [(steps.nodes.permuted(node, by), steps.permuted_effect(effect, by)) for by in generators]
+                queue += [
+                    (steps.local_states.permuted(local_state, by), steps.permuted_effect(effect, by))
+                    for by in generators
+                ]
 
     def _compute_epoch_of(self, effect: int) -> int | None:
-        node = self.steps.effects.values[effect].node
-        return None if node is None else self.steps.reading(node).epoch
+        local_state = self.steps.effects.values[effect].local_state
+        return None if local_state is None else self.steps.reading(local_state).epoch
 
     def next_ghost(self, ghost: int, label: int) -> int | None:
         after = self.ghost_updates[ghost, label] = self.steps.next_ghost(ghost, label)
@@ -182,7 +198,7 @@ class EpochSteps:
 
     # Side conditions
 
-    def _require_ignored(self, node: int, effect: int) -> None:
+    def _require_ignored(self, local_state: int, effect: int) -> None:
         """Raise AlarmError if a message of this epoch affects a process that stays in an earlier epoch.
 
         Sorting by epoch would put this delivery before the step that sends the message, so it must do nothing.
@@ -191,7 +207,7 @@ class EpochSteps:
         if label is not None:
             self.steps.allow(effect)
             self._ignored_labels |= self._images([label])
-        if sent or after not in (None, node):
+        if sent or after not in (None, local_state):
             raise AlarmError(f"a message of epoch {self.number} may affect a process that stays in an earlier epoch")
 
     def verify_ghosts(self, ghosts: Collection[int]) -> None:
@@ -219,6 +235,6 @@ class EpochSteps:
 
 
 def _first_with_same(signatures: dict[int, Hashable]) -> dict[int, int]:
-    """Map each node to the first node with the same signature."""
+    """Map each local state to the first local state with the same signature."""
     first: dict[Hashable, int] = {}
-    return {node: first.setdefault(signature, node) for node, signature in signatures.items()}
+    return {local_state: first.setdefault(signature, local_state) for local_state, signature in signatures.items()}

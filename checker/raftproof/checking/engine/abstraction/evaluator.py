@@ -5,7 +5,7 @@ from functools import cache
 from itertools import permutations, product
 from typing import Any
 
-from raftproof.checking.engine.abstraction.local_search import NodeSet
+from raftproof.checking.engine.abstraction.local_search import LocalStateSet
 from raftproof.checking.engine.abstraction.steps import StepTable
 from raftproof.checking.engine.tables.interners import ExactInterner, Interner
 from raftproof.model import Property, PropertyKind, Value
@@ -17,9 +17,9 @@ Numbers = tuple[int, ...]
 class AbstractEvaluator:
     """Evaluates one `always` or `sometimes` property on abstract states.
 
-    An abstract state stands for every combination of one node per process. To evaluate fewer combinations, each
-    process's set of nodes is first reduced to its distinct views. A *view* is the part of a state that the property
-    reads (`Property.view`). Results are cached for the reduced sets.
+    An abstract state stands for every combination of one local state per process. To evaluate fewer combinations, each
+    process's set of local states is first reduced to its distinct views. A *view* is the part of a state that the
+    property reads (`Property.view`). Results are cached for the reduced sets.
     """
 
     def __init__(self, checked: Property, steps: StepTable) -> None:
@@ -38,12 +38,12 @@ class AbstractEvaluator:
         self._finds_in = cache(self._compute_finds_in)
         self._finds_at = cache(self._compute_finds_at)
 
-    def finds(self, nodes: tuple[NodeSet, ...], ghost: int) -> bool:
+    def finds(self, local_states: tuple[LocalStateSet, ...], ghost: int) -> bool:
         """Return whether an abstract state violates an invariant, or satisfies a reachability property."""
         group = self._steps.group
         for permutation in self._permutations:
             old_pids = group.values[group.inverses[permutation]]
-            reduced = tuple([self._reduced(nodes[pid], permutation) for pid in old_pids])
+            reduced = tuple([self._reduced(local_states[pid], permutation) for pid in old_pids])
             if self.property.over == "cluster":
                 if self._finds_in(reduced, self._ghost_view_of(ghost, permutation)):
                     return True
@@ -51,8 +51,8 @@ class AbstractEvaluator:
                 return True
         return False
 
-    def _compute_view_of(self, node: int) -> int:
-        _, state = self._steps.nodes.values[node]
+    def _compute_view_of(self, local_state: int) -> int:
+        _, state = self._steps.local_states.values[local_state]
         return self._number(self.property.view, state)
 
     def _compute_ghost_view_of(self, ghost: int, permutation: int) -> int:
@@ -64,9 +64,13 @@ class AbstractEvaluator:
         require_hashable(viewed, "the view of a property")
         return self._views.number(viewed)
 
-    def _compute_reduced(self, nodes: NodeSet, permutation: int) -> int:
-        """Permute a set of nodes, reduce it to the set of their views, and return the number of that set."""
-        images = [self._steps.nodes.permuted(node, permutation) for node in nodes] if permutation else nodes
+    def _compute_reduced(self, local_states: LocalStateSet, permutation: int) -> int:
+        """Permute a set of local states, reduce it to the set of their views, and return the number of that set."""
+        images = (
+            [self._steps.local_states.permuted(local_state, permutation) for local_state in local_states]
+            if permutation
+            else local_states
+        )
         return self._view_sets.number(tuple(sorted(set(map(self.view_of, images)))))
 
     def _compute_finds_among(self, reduced: Numbers) -> bool:

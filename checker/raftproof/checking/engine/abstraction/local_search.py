@@ -1,7 +1,7 @@
 """The steps of one process within one abstract state.
 
-A process sees only its own nodes, its inbox and the ghost. So `LocalSearch.exits` does not depend on the other
-processes, and its result can be reused for all abstract states with the same nodes, inbox and ghost.
+A process sees only its own local states, its inbox and the ghost. So `LocalSearch.exits` does not depend on the other
+processes, and its result can be reused for all abstract states with the same local states, inbox and ghost.
 """
 
 from collections import defaultdict
@@ -13,10 +13,10 @@ from raftproof.checking.engine.abstraction.epochs import EpochSteps
 from raftproof.checking.engine.abstraction.numbering import bits_of
 from raftproof.checking.engine.abstraction.voting import Stance, permits_vote
 
-NodeSet = frozenset[int]
+LocalStateSet = frozenset[int]
 
 MAX_SET_SIZE = 200_000
-"""The search gives up at a larger set of nodes or messages: even a finite model may have endless unreachable states."""
+"""The limit for a set of local states or messages: even a finite model may have endless unreachable states."""
 
 
 class LocalPosition(NamedTuple):
@@ -28,36 +28,36 @@ class LocalPosition(NamedTuple):
 
 
 class Exit(NamedTuple):
-    """The combined result of all steps of a process that lead to one position: the new nodes and the sent messages."""
+    """The new local states and the sent messages of all steps of a process that lead to one position."""
 
     position: LocalPosition
-    nodes: NodeSet
+    local_states: LocalStateSet
     sent: int
 
 
-class NodeEffects:
-    """The effects found so far for one node. `own` lists the effects that need no message of the current epoch."""
+class LocalStateEffects:
+    """The effects found so far for one local state. `own` lists those that need no message of the current epoch."""
 
     __slots__ = ("causes", "delivered", "own")
 
     def __init__(self, own: list[int]) -> None:
         self.own = own
-        self.delivered = 0  # the mask of the messages that the node has been given
+        self.delivered = 0  # the mask of the messages that the local state has been given
         self.causes: dict[int, int] = {}  # for each effect, the mask of the messages that cause it
 
 
 class LocalSearch:
     """Explores the steps of one process at a time within an epoch.
 
-    `key_after(key, node)` returns the abstraction key that a process has after it enters `node`.
+    `key_after(key, local_state)` returns the abstraction key that a process has after it enters `local_state`.
     """
 
     def __init__(self, current: EpochSteps, key_after: Callable[[int, int], int]) -> None:
         self._epoch = current
         self._steps = current.steps
         self._key_after = key_after
-        self._effects: dict[int, NodeEffects] = {}
-        self._sets: dict[NodeSet, NodeSet] = {}
+        self._effects: dict[int, LocalStateEffects] = {}
+        self._sets: dict[LocalStateSet, LocalStateSet] = {}
         self._targets: defaultdict[object, dict[int, LocalPosition | None]] = defaultdict(dict)
         self._positions = cache(LocalPosition)
 
@@ -72,38 +72,38 @@ class LocalSearch:
         for function in (self.exits, self.union, self.permuted):
             function.cache_clear()
 
-    def shared(self, nodes: Collection[int]) -> NodeSet:
+    def shared(self, local_states: Collection[int]) -> LocalStateSet:
         """Return the same object for equal sets, which saves memory and makes comparisons fast."""
-        _require_small(len(nodes))
-        frozen = frozenset(nodes)
+        _require_small(len(local_states))
+        frozen = frozenset(local_states)
         return self._sets.setdefault(frozen, frozen)
 
-    def _compute_union(self, one: NodeSet, other: NodeSet) -> NodeSet:
+    def _compute_union(self, one: LocalStateSet, other: LocalStateSet) -> LocalStateSet:
         return self.shared(one | other)
 
-    def _compute_permuted(self, nodes: NodeSet, permutation: int) -> NodeSet:
-        """Return the image of a set of nodes. A node of an earlier epoch is replaced by the example of its class."""
+    def _compute_permuted(self, local_states: LocalStateSet, permutation: int) -> LocalStateSet:
+        """Permute a set of local states. One of an earlier epoch is replaced by the example of its class."""
         examples = self._epoch.examples
-        reduced = {examples.get(node, node) for node in nodes}
-        images = (self._steps.nodes.permuted(node, permutation) for node in reduced)
+        reduced = {examples.get(local_state, local_state) for local_state in local_states}
+        images = (self._steps.local_states.permuted(local_state, permutation) for local_state in reduced)
         return self.shared({examples.get(image, image) for image in images})
 
     def _compute_exits(
-        self, position: LocalPosition, winner: int | None, stance: Stance, nodes: NodeSet, inbox: int
+        self, position: LocalPosition, winner: int | None, stance: Stance, local_states: LocalStateSet, inbox: int
     ) -> list[Exit]:
-        """Execute every input and inbox message in each node, and group the results by the position that they reach.
+        """Execute every input and inbox message in each local state, and group the results by their new position.
 
-        The first `Exit` collects the steps that leave the position unchanged. These steps reach nodes of the same
-        abstract state, so the steps of those nodes are executed too.
+        The first `Exit` collects the steps that leave the position unchanged. These steps reach local states of the
+        same abstract state, so the steps of those local states are executed too.
         """
         _require_small(inbox.bit_count())
         effects = self._steps.effects.values
         targets = self._targets[position, winner, stance]
-        staying = set(nodes)
+        staying = set(local_states)
         reached = defaultdict(set, {position: staying})
         sent: defaultdict[LocalPosition, int] = defaultdict(int)
         taken: set[int] = set()
-        frontier = list(nodes)
+        frontier = list(local_states)
         depth = 0
         while frontier:
             depth += 1
@@ -125,17 +125,17 @@ class LocalSearch:
                             frontier.append(after)
         return [Exit(target, self.shared(there), sent[target]) for target, there in reached.items()]
 
-    def _possible_effects(self, nodes: list[int], inbox: int) -> set[int]:
+    def _possible_effects(self, local_states: list[int], inbox: int) -> set[int]:
         possible: set[int] = set()
-        for node in nodes:
-            known = self._effects.get(node)
+        for local_state in local_states:
+            known = self._effects.get(local_state)
             if known is None:
-                known = self._effects[node] = NodeEffects(self._epoch.own_effects(node))
+                known = self._effects[local_state] = LocalStateEffects(self._epoch.own_effects(local_state))
             causes = known.causes
             delivered = known.delivered | inbox
             if delivered != known.delivered:
                 for event in bits_of(delivered ^ known.delivered):
-                    for effect in self._epoch.delivery_effects(node, event):
+                    for effect in self._epoch.delivery_effects(local_state, event):
                         causes[effect] = causes.get(effect, 0) | 1 << event
                 known.delivered = delivered
             possible.update(known.own, [effect for effect, messages in causes.items() if messages & inbox])
@@ -144,21 +144,21 @@ class LocalSearch:
     def _target(self, position: LocalPosition, winner: int | None, stance: Stance, effect: int) -> LocalPosition | None:
         """Return the position after an effect, or None if the constraint or the voting case excludes the effect."""
         steps = self._steps
-        node, _, label = steps.effects.values[effect]
-        if node is None:
+        local_state, _, label = steps.effects.values[effect]
+        if local_state is None:
             return position
         ghost = position.ghost if label is None else self._epoch.next_ghost(position.ghost, label)
         if ghost is None:
             return None
         if label is not None:
             steps.allow(effect)
-        steps.nodes.origin(node)  # verifies that the clock reads the same under all permutations
-        pid, _ = steps.nodes.values[node]
-        reading = steps.reading(node)
+        steps.local_states.origin(local_state)  # verifies that the clock reads the same under all permutations
+        pid, _ = steps.local_states.values[local_state]
+        reading = steps.reading(local_state)
         is_first_winner = reading.leads and not position.has_winner
         if (is_first_winner and pid != winner) or not permits_vote(winner, stance, reading):
             return None
-        return self._positions(ghost, self._key_after(position.key, node), position.has_winner or reading.leads)
+        return self._positions(ghost, self._key_after(position.key, local_state), position.has_winner or reading.leads)
 
 
 def _require_small(size: int) -> None:

@@ -112,16 +112,18 @@ class AbstractionSearch:
     def _begin_first_epoch(self) -> EpochSteps:
         steps = self._steps
         initial = self.semantics.initial()
-        nodes = [steps.nodes.number(node) for node in enumerate(initial.processes)]
-        number, *others = {steps.reading(node).epoch for node in nodes}
+        local_states = [steps.local_states.number(local_state) for local_state in enumerate(initial.processes)]
+        number, *others = {steps.reading(local_state).epoch for local_state in local_states}
         if others:
             raise AlarmError("the processes start in different epochs")
         first = EpochSteps(steps, number, None, self._signature)
         self._epochs.append(EpochStates(first, self._naming))
-        keys = tuple(self._naming.key_after(None, node) for node in nodes)
-        name = StateName(no_prediction(len(nodes)), False, steps.ghosts.number(initial.ghost), keys)
+        keys = tuple(self._naming.key_after(None, local_state) for local_state in local_states)
+        name = StateName(no_prediction(len(local_states)), False, steps.ghosts.number(initial.ghost), keys)
         network = sum(steps.sent_by(pid, start.sends) for pid, start in self.semantics.first_steps)
-        self._split_into_cases({name: AbstractState(tuple(frozenset([node]) for node in nodes), network)})
+        self._split_into_cases(
+            {name: AbstractState(tuple(frozenset([local_state]) for local_state in local_states), network)}
+        )
         return first
 
     def _begin_next_epoch(self, current: EpochSteps) -> None:
@@ -129,7 +131,7 @@ class AbstractionSearch:
         self.depth += 1
         earlier = self._epochs[-1]
         earlier.drop_caches()
-        current.classify_dormant_nodes()
+        current.classify_dormant_local_states()
         self._epochs.append(EpochStates(current, self._naming))
         boundary = self._epochs[-1].boundary_after(earlier)
         for name in boundary:
@@ -143,15 +145,17 @@ class AbstractionSearch:
                 self._tick()
                 self._epochs[-1].merge(name._replace(case=case), state)
 
-    def _signature(self, node: int) -> Hashable:
-        """Return the facts that later epochs need about a dormant node, whose process is still in an earlier epoch.
+    def _signature(self, local_state: int) -> Hashable:
+        """Return what later epochs must know about a dormant local state, whose process is still in an earlier epoch.
 
-        Nodes with equal signatures may be merged. Properties of a single process are omitted, because they were already
-        evaluated on the node in its own epoch.
+        Local states with equal signatures may be merged. Properties of a single process are omitted, because they were
+        already evaluated on the local state in its own epoch.
         """
-        pid, state = self._steps.nodes.values[node]
-        views = [evaluator.view_of(node) for evaluator in self._evaluators if evaluator.property.over != "process"]
-        return pid, self._naming.key_after(None, node), self._steps.clock.remembered(state), *views
+        pid, state = self._steps.local_states.values[local_state]
+        views = [
+            evaluator.view_of(local_state) for evaluator in self._evaluators if evaluator.property.over != "process"
+        ]
+        return pid, self._naming.key_after(None, local_state), self._steps.clock.remembered(state), *views
 
     def _explore_epoch(self) -> list[int]:
         """Expand the abstract states of the current epoch until none grows, and return their ghosts."""
@@ -195,7 +199,9 @@ class AbstractionSearch:
     def _evaluate(self, name: StateName, state: AbstractState) -> None:
         """Evaluate the state properties on an abstract state: record witnesses, and raise AlarmError at a violation."""
         self._waypoint = waypoint = self._waypoint_of(name)
-        for evaluator in [evaluator for evaluator in self._evaluators if evaluator.finds(state.nodes, name.ghost)]:
+        for evaluator in [
+            evaluator for evaluator in self._evaluators if evaluator.finds(state.local_states, name.ghost)
+        ]:
             if evaluator.property.kind is PropertyKind.ALWAYS:
                 raise AlarmError(may_be_violated(evaluator.property.name))
             self._abstract_monitor.witness_depth[evaluator.property.name] = self.depth
@@ -210,8 +216,8 @@ class AbstractionSearch:
             if state.stale:
                 self._tick()
                 self._waypoint = self._waypoint_of(name)
-                for nodes in state.nodes:
-                    has_new_effect |= deliver(nodes, state.stale)
+                for local_states in state.local_states:
+                    has_new_effect |= deliver(local_states, state.stale)
                 self._locate_witnesses(self._waypoint)
         if has_new_effect:
             current.drop_caches()
@@ -268,7 +274,7 @@ class AbstractionSearch:
     def _tick(self) -> None:
         """Count a piece of work, and check the limits now and then. Raises LimitError."""
         if self._ticks % TICKS_PER_BUDGET_CHECK == 0:
-            # A single abstract state can grow without end, so its nodes count too.
+            # A single abstract state can grow without end, so its local states count too.
             states = max(self.states, len(self._steps.inputs))
             waiting = sum(len(current.grown) for current in self._epochs[-1:])
             self.budget.require_within_limits(states, self.transitions, self.depth, waiting)
@@ -276,17 +282,20 @@ class AbstractionSearch:
 
     def configurations(self) -> Iterator[tuple[tuple[Value, ...], Value]]:
         """Yield every combination of process states that the search considers possible, with its ghost state."""
-        for node_sets, ghost in self.abstract_states():
-            yield from ((vector, ghost) for vector in product(*node_sets))
+        for local_state_sets, ghost in self.abstract_states():
+            yield from ((vector, ghost) for vector in product(*local_state_sets))
 
     def abstract_states(self) -> Iterator[tuple[list[list[Value]], Value]]:
         """Yield each abstract state as the possible states of each process, and the ghost."""
-        values = self._steps.nodes.values
+        values = self._steps.local_states.values
         for current in self._epochs:
-            nodes_like = current.epoch.nodes_like
+            local_states_like = current.epoch.local_states_like
             for name, state in current.states.items():
-                node_sets = [[values[like][1] for node in nodes for like in nodes_like(node)] for nodes in state.nodes]
-                yield node_sets, self._steps.ghosts.values[name.ghost]
+                local_state_sets = [
+                    [values[like][1] for local_state in local_states for like in local_states_like(local_state)]
+                    for local_states in state.local_states
+                ]
+                yield local_state_sets, self._steps.ghosts.values[name.ghost]
 
     # The rest of `Engine`
 
@@ -296,8 +305,14 @@ class AbstractionSearch:
 
     @property
     def local_states(self) -> int:
-        nodes = self._steps.nodes
-        return len({nodes.values[node][1] for explored in self._steps.inputs for node in nodes.orbit(explored)})
+        local_states = self._steps.local_states
+        return len(
+            {
+                local_states.values[local_state][1]
+                for explored in self._steps.inputs
+                for local_state in local_states.orbit(explored)
+            }
+        )
 
     @property
     def local_transitions(self) -> int:

@@ -52,9 +52,9 @@ class Naming:
         self._least_prefix = cache(self._compute_least_prefix)
         self.without_case = cache(self._compute_without_case)
 
-    def _compute_key_after(self, before: int | None, node: int) -> int:
-        """Return a process's abstraction key after it enters a node. `before` is its previous key, or None."""
-        _, state = self._steps.nodes.values[node]
+    def _compute_key_after(self, before: int | None, local_state: int) -> int:
+        """Return a process's abstraction key after it enters a local state. `before` is its previous key, or None."""
+        _, state = self._steps.local_states.values[local_state]
         declared = None
         if self._abstraction_key is not None:
             declared = self._abstraction_key(None if before is None else self._keys.values[before].declared, state)

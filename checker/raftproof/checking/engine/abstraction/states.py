@@ -6,7 +6,7 @@ from functools import cache, lru_cache
 from typing import NamedTuple
 
 from raftproof.checking.engine.abstraction.epochs import EpochSteps
-from raftproof.checking.engine.abstraction.local_search import Exit, LocalPosition, LocalSearch, NodeSet
+from raftproof.checking.engine.abstraction.local_search import Exit, LocalPosition, LocalSearch, LocalStateSet
 from raftproof.checking.engine.abstraction.numbering import IDENTITY, bits_of, mask_of
 from raftproof.checking.engine.abstraction.state_names import Naming, StateName
 
@@ -17,10 +17,10 @@ MAX_EXCHANGES = 2_000
 
 
 class AbstractState(NamedTuple):
-    """The nodes and messages of an abstract state. The search adds to them, but never removes any."""
+    """The local states and messages of an abstract state. The search adds to them, but never removes any."""
 
-    nodes: tuple[NodeSet, ...]
-    """For each process, the set of its nodes."""
+    local_states: tuple[LocalStateSet, ...]
+    """For each process, the set of its local states."""
 
     network: int
     """The mask of the messages that were sent in this epoch."""
@@ -77,13 +77,13 @@ class EpochStates:
             stale = state.stale
             for addressed in self._steps.addressed_to:
                 stale |= with_all_images(state.network & addressed)
-            state = self._permuted(AbstractState(state.nodes, 0, stale), permutation)
+            state = self._permuted(AbstractState(state.local_states, 0, stale), permutation)
             boundary[name] = self._union(boundary.get(name, state), state)
         return boundary
 
     def _union(self, one: AbstractState, other: AbstractState) -> AbstractState:
-        nodes = tuple(map(self._local.union, one.nodes, other.nodes))
-        return AbstractState(nodes, one.network | other.network, one.stale | other.stale)
+        local_states = tuple(map(self._local.union, one.local_states, other.local_states))
+        return AbstractState(local_states, one.network | other.network, one.stale | other.stale)
 
     def _permuted(self, state: AbstractState, permutation: int) -> AbstractState:
         steps = self._steps
@@ -91,29 +91,29 @@ class EpochStates:
         network = 0
         for addressed in steps.addressed_to:  # inboxes repeat much more often than networks, so they are cached
             network |= steps.permuted_messages(state.network & addressed, permutation)
-        nodes = tuple([self._local.permuted(state.nodes[pid], permutation) for pid in old_pids])
-        return AbstractState(nodes, network, state.stale)
+        local_states = tuple([self._local.permuted(state.local_states[pid], permutation) for pid in old_pids])
+        return AbstractState(local_states, network, state.stale)
 
     def expand(self, name: StateName) -> Iterator[tuple[StateName, AbstractState]]:
         """Take all steps within an abstract state, and yield the results of the steps that leave it."""
         exits = self._close(name)
-        nodes, network, stale = self.states[name]
+        local_states, network, stale = self.states[name]
         self.epoch.sent |= network
         for pid, (_, *leaving) in enumerate(exits):
             keys = list(name.keys)
-            nodes_after = list(nodes)
+            local_states_after = list(local_states)
             for position, reached, sent in leaving:
                 keys[pid] = position.key
-                nodes_after[pid] = reached
+                local_states_after[pid] = reached
                 target = StateName(name.case, position.has_winner, position.ghost, tuple(keys))
-                yield target, AbstractState(tuple(nodes_after), network | sent, stale)
+                yield target, AbstractState(tuple(local_states_after), network | sent, stale)
 
     def _close(self, name: StateName) -> list[list[Exit]]:
         """Add the results of all steps that stay within an abstract state, and return the exits of each process.
 
         The messages of one process let others take more steps, so this repeats until the network stops growing.
         """
-        nodes, network, stale = self.states[name]
+        local_states, network, stale = self.states[name]
         winner, stances = name.case
         positions = [LocalPosition(name.ghost, key, name.has_winner) for key in name.keys]
         repetitions = 0
@@ -126,17 +126,19 @@ class EpochStates:
             exits = []
             for pid, position in enumerate(positions):
                 inbox = self._inbox(name, pid, network)
-                exits.append(self._local.exits(position, winner, stances[pid], nodes[pid], inbox))
+                exits.append(self._local.exits(position, winner, stances[pid], local_states[pid], inbox))
                 network |= exits[pid][0].sent
             if network == network_before:
-                self.states[name] = AbstractState(tuple([staying.nodes for staying, *_ in exits]), network, stale)
+                self.states[name] = AbstractState(
+                    tuple([staying.local_states for staying, *_ in exits]), network, stale
+                )
                 return exits
 
     def _inbox(self, name: StateName, pid: int, network: int) -> int:
         """Return the mask of the messages to deliver to a process.
 
-        The winner of an epoch has by far the most nodes, so it pays to reuse its cached results. To make more of its
-        inboxes equal, all abstract states in which the winner has the same key share the messages for which
+        The winner of an epoch has by far the most local states, so it pays to reuse its cached results. To make more of
+        its inboxes equal, all abstract states in which the winner has the same key share the messages for which
         `Voting.is_evidence` is false. Delivering these extra messages is sound, because it only adds behaviours.
         """
         inbox = network & self._steps.addressed_to[pid]

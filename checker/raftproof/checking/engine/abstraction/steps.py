@@ -1,8 +1,8 @@
 """Executes the steps of single processes, checks them, and stores their effects as numbers.
 
-Nodes that differ only by a permutation of the processes form an orbit. Steps are executed in only one node of each
-orbit, the representative, and their effects are permuted for the other nodes. `symmetry_check` verifies afterwards
-that this shortcut was valid.
+Local states that differ only by a permutation of the processes form an orbit. Steps are executed in only one local
+state of each orbit, the representative, and their effects are permuted for the other local states. `symmetry_check`
+verifies afterwards that this shortcut was valid.
 """
 
 from collections import defaultdict
@@ -44,8 +44,8 @@ class AlarmError(Exception):
 class StepEffect(NamedTuple):
     """The result of a step. Many steps share one effect."""
 
-    node: int | None
-    """The node after the step. None if the node is unchanged and there is no label, so nodes can share the effect."""
+    local_state: int | None
+    """The local state after the step. None if it is unchanged and there is no label, so the effect can be shared."""
 
     sent: int
     """The deliveries of the sent messages, as a mask of events."""
@@ -55,17 +55,17 @@ class StepEffect(NamedTuple):
 
 
 class StepCall(NamedTuple):
-    """The node and the event of a step.
+    """The local state and the event of a step.
 
     The pair also serves as the step's label if the step raises, or if the constraint is not a `LabelledConstraint`.
     """
 
-    node: int
+    local_state: int
     event: int
 
 
 class ClockReading(NamedTuple):
-    """A node's epoch, its vote in that epoch, and whether it has won the epoch, according to the system's `Clock`."""
+    """A local state's epoch, its vote in that epoch, and whether it has won the epoch, according to the `Clock`."""
 
     epoch: int
     vote: int | None = None
@@ -89,7 +89,7 @@ class StepTable:
         self._label_of = constraint.label if isinstance(constraint, LabelledConstraint) else None
 
         self.group = group = PermutationGroup(symmetry)
-        self.nodes: Numbering[tuple[int, Value]] = Numbering(group, self._permute_node)
+        self.local_states: Numbering[tuple[int, Value]] = Numbering(group, self._permute_local_state)
         self.events: Numbering[Event] = Numbering(group, symmetry.event)
         self.ghosts: Numbering[Value] = Numbering(group, lambda *given: semantics.ghosts.add(symmetry.value(*given)))
         self.labels: Numbering[Value] = Numbering(group, self._permute_label, ExactInterner())
@@ -100,7 +100,7 @@ class StepTable:
         """For each process, the mask of all known messages to it."""
 
         self.results: defaultdict[int, dict[int, int]] = defaultdict(dict)
-        """The effect of each executed step, by node and event."""
+        """The effect of each executed step, by local state and event."""
         self.inputs: dict[int, list[int]] = {}
         """The input events of each explored representative."""
         self.recorded: list[StepCall] = []
@@ -121,56 +121,61 @@ class StepTable:
         self._frames = cache(self._compute_frames)
         self._permuted_event = cache(self.events.permuted)
 
-    # Effects of any node
+    # Effects of any local state
 
-    def input_effects(self, node: int) -> list[int]:
-        """Return the effects of a node's inputs."""
-        representative, permutation = self.nodes.origin(node)
+    def input_effects(self, local_state: int) -> list[int]:
+        """Return the effects of a local state's inputs."""
+        representative, permutation = self.local_states.origin(local_state)
         results = self.results[representative]
         if representative not in self.inputs:
-            pid, state = self.nodes.values[representative]
+            pid, state = self.local_states.values[representative]
             inputs = self.semantics.inputs(pid, state)
             self.inputs[representative] = [self.events.number(Event(pid, input)) for input in inputs]
             for event in self.inputs[representative]:
                 results[event] = self._execute_new(StepCall(representative, event), "current")
         return [self.permuted_effect(results[event], permutation) for event in self.inputs[representative]]
 
-    def delivery_effect(self, node: int, event: int, age: MessageAge = "current") -> int:
-        """Return the effect of delivering a message to a node."""
-        representative, permutation, event = self.representative_delivery(node, event)
+    def delivery_effect(self, local_state: int, event: int, age: MessageAge = "current") -> int:
+        """Return the effect of delivering a message to a local state."""
+        representative, permutation, event = self.representative_delivery(local_state, event)
         results = self.results[representative]
         effect = results.get(event)
         if effect is None:
             effect = results[event] = self._execute_new(StepCall(representative, event), age)
         return self.permuted_effect(effect, permutation)
 
-    def representative_delivery(self, node: int, event: int) -> tuple[int, int, int]:
-        """Translate a delivery to a node into the equivalent delivery to the representative of the node's orbit.
+    def representative_delivery(self, local_state: int, event: int) -> tuple[int, int, int]:
+        """Translate a delivery to a local state into the equivalent delivery to the representative of its orbit.
 
-        Return the representative, the permutation that maps it to the node, and the event that it receives.
+        Return the representative, the permutation that maps it to the local state, and the event that it receives.
         """
-        representative, permutations = self._frames(node)
+        representative, permutations = self._frames(local_state)
         permutation = permutations[self.delivery(event).sender]
         return representative, permutation, self._permuted_event(event, self.group.inverses[permutation])
 
-    def _compute_frames(self, node: int) -> tuple[int, list[int]]:
-        """Return a node's representative, and for each sender a permutation that maps the representative to the node.
+    def _compute_frames(self, local_state: int) -> tuple[int, list[int]]:
+        """Return a local state's representative, and for each sender a permutation that maps it to that state.
 
         If swapping two senders leaves the representative unchanged, their messages have symmetric effects. The
         permutations are then chosen so that both messages appear to come from the sender with the lower pid, and only
         that delivery needs to be executed.
         """
         group = self.group
-        representative, permutation = self.nodes.origin(node)
-        if node != representative:
+        representative, permutation = self.local_states.origin(local_state)
+        if local_state != representative:
             _, exchanges = self._frames(representative)
             senders = group.values[group.inverses[permutation]]
             return representative, [group.compose(permutation, exchanges[sender]) for sender in senders]
         exchanges = []
         for sender in group.values[IDENTITY]:
             possible = filter(None, (group.exchange(first, sender) for first in range(sender)))
-            exchanges.append(next((swap for swap in possible if self.nodes.permuted(node, swap) == node), IDENTITY))
-        return node, exchanges
+            exchanges.append(
+                next(
+                    (swap for swap in possible if self.local_states.permuted(local_state, swap) == local_state),
+                    IDENTITY,
+                )
+            )
+        return local_state, exchanges
 
     # Executing and checking
 
@@ -178,11 +183,11 @@ class StepTable:
         """Execute a step that the search meets for the first time, record it for the audits, and return its effect.
 
         Most steps deliver a message of another epoch. All such steps are checked, but with `Clock.audits_a_sample`,
-        only one is recorded for each node, message type and age.
+        only one is recorded for each local state, message type and age.
         """
         is_recorded = True
         if age != "current" and self.clock.audits_a_sample:
-            kind = (call.node, type(self.delivery(call.event).message), age)
+            kind = (call.local_state, type(self.delivery(call.event).message), age)
             is_recorded = kind not in self._recorded_kinds
             self._recorded_kinds.add(kind)
         if is_recorded:
@@ -212,15 +217,15 @@ class StepTable:
             return IMPOSSIBLE
         label = self._number_label(call, step)
         if isinstance(step, Exception):
-            return self.effects.number(StepEffect(call.node, 0, label))
-        pid, before = self.nodes.values[call.node]
-        after = call.node if step.state is before else self.nodes.number((pid, step.state))
-        only_sends = after == call.node and label is None
+            return self.effects.number(StepEffect(call.local_state, 0, label))
+        pid, before = self.local_states.values[call.local_state]
+        after = call.local_state if step.state is before else self.local_states.number((pid, step.state))
+        only_sends = after == call.local_state and label is None
         return self.effects.number(StepEffect(None if only_sends else after, self.sent_by(pid, step.sends), label))
 
     def arguments(self, call: StepCall) -> tuple[int, Value, Value]:
         """Return the pid, the state and the input of a step."""
-        return (*self.nodes.values[call.node], self.events.values[call.event].input)
+        return (*self.local_states.values[call.local_state], self.events.values[call.event].input)
 
     def delivery(self, event: int) -> Deliver:
         return self.events.values[event].input  # type: ignore[return-value]
@@ -253,9 +258,9 @@ class StepTable:
             self._monitor.evaluated_steps.add((pid, before, input))
         if broken := self._monitor.evaluate_step(before, input, step, depth=0):
             raise AlarmError(may_be_violated(broken))
-        after = self.effects.values[effect].node
+        after = self.effects.values[effect].local_state
         if after is not None:
-            old = self.reading(call.node)
+            old = self.reading(call.local_state)
             new = self.reading(after)
             if new.epoch < old.epoch:
                 raise AlarmError(f"a process may return from epoch {old.epoch} to epoch {new.epoch}")
@@ -275,8 +280,8 @@ class StepTable:
     def with_all_images(self, messages: int) -> int:
         return self._messages([image for event in bits_of(messages) for image in self.events.orbit(event)])
 
-    def _compute_reading(self, node: int) -> ClockReading:
-        _, state = self.nodes.values[node]
+    def _compute_reading(self, local_state: int) -> ClockReading:
+        _, state = self.local_states.values[local_state]
         return self._read_clock(state)
 
     def _read_clock(self, state: Value) -> ClockReading:
@@ -333,13 +338,15 @@ class StepTable:
             if isinstance(step, Step):
                 next_ghost = None if after is None else self.ghosts.values[after]
                 observations.append(Observation(self.ghosts.values[ghost], *arguments, step, next_ghost))
-        explored = [self.nodes.values[node] for node in self.inputs]
+        explored = [self.local_states.values[local_state] for local_state in self.inputs]
         return Answers(explored, list(map(self.arguments, self.recorded)), observations)
 
     # Permutations
 
     def permuted_call(self, call: StepCall, permutation: int) -> StepCall:
-        return StepCall(self.nodes.permuted(call.node, permutation), self._permuted_event(call.event, permutation))
+        return StepCall(
+            self.local_states.permuted(call.local_state, permutation), self._permuted_event(call.event, permutation)
+        )
 
     def _compute_permuted_messages(self, messages: int, permutation: int) -> int:
         return self._messages([self._permuted_event(event, permutation) for event in bits_of(messages)])
@@ -351,10 +358,10 @@ class StepTable:
         """
         if permutation == IDENTITY or effect == IMPOSSIBLE:
             return effect
-        node, sent, label = self.effects.values[effect]
+        local_state, sent, label = self.effects.values[effect]
         image = self.effects.number(
             StepEffect(
-                None if node is None else self.nodes.permuted(node, permutation),
+                None if local_state is None else self.local_states.permuted(local_state, permutation),
                 self.permuted_messages(sent, permutation),
                 None if label is None else self.labels.permuted(label, permutation),
             )
@@ -368,8 +375,8 @@ class StepTable:
     def is_allowed(self, effect: int) -> bool:
         return effect in self._allowed or self.effects.values[effect].label is None
 
-    def _permute_node(self, node: tuple[int, Value], names: Permutation) -> tuple[int, Value]:
-        pid, state = node
+    def _permute_local_state(self, local_state: tuple[int, Value], names: Permutation) -> tuple[int, Value]:
+        pid, state = local_state
         image = self.symmetry.value(state, names)
         self.semantics.add_state(names[pid], image)
         current, vote, leads = self._read_clock(state)

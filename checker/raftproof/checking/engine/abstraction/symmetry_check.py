@@ -23,12 +23,12 @@ def verify_symmetry(steps: StepTable, tells_names_apart: bool) -> None:
     verify_constraint(steps)
     if steps.semantics.system.audit or tells_names_apart:
         verify_inputs(steps)
-        for node, results in steps.results.items():
+        for local_state, results in steps.results.items():
             for event in results:
-                call = StepCall(node, event)
+                call = StepCall(local_state, event)
                 _verify_step(steps, call, _permutations_of_orbit(steps, call), tells_names_apart)
     else:
-        for pid, state in (steps.nodes.values[node] for node in steps.inputs):
+        for pid, state in (steps.local_states.values[local_state] for local_state in steps.inputs):
             steps.symmetry.verify_inputs(pid, state, steps.semantics.inputs(pid, state))
         for call in steps.recorded:
             _verify_step(steps, call, steps.symmetry.tested_permutations, tells_names_apart)
@@ -57,7 +57,7 @@ def _verify_step(steps: StepTable, call: StepCall, permutations: Iterable[int], 
     pid, state, input = steps.arguments(call)
     first = steps.semantics.cached_steps.get((steps.semantics.same_process[pid], state, input))
     first_step = first or execute_step(processes[pid], state, input)
-    effect = steps.results[call.node][call.event]
+    effect = steps.results[call.local_state][call.event]
     effects = {call: effect}
     for permutation in permutations:
         image = steps.permuted_call(call, permutation)
@@ -87,20 +87,20 @@ def _has_permuted_outputs(steps: StepTable, first: Answer, permutation: int, ima
 
 
 def verify_inputs(steps: StepTable) -> None:
-    """Raise AsymmetryError unless permuting an explored node also permutes its inputs."""
+    """Raise AsymmetryError unless permuting an explored local state also permutes its inputs."""
     for representative, inputs in steps.inputs.items():
         actual = {}
-        for node in steps.nodes.orbit(representative):
+        for local_state in steps.local_states.orbit(representative):
             steps.tick()
-            pid, state = steps.nodes.values[node]
-            actual[node] = set(execute_inputs(steps.semantics.system.processes[pid], state))
-        for node in actual:
-            _, first = steps.nodes.origin(node)
+            pid, state = steps.local_states.values[local_state]
+            actual[local_state] = set(execute_inputs(steps.semantics.system.processes[pid], state))
+        for local_state in actual:
+            _, first = steps.local_states.origin(local_state)
             for generator in steps.group.generators:
                 permutation = steps.group.compose(generator, first)
                 expected = {steps.events.values[steps.events.permuted(event, permutation)].input for event in inputs}
-                if actual[steps.nodes.permuted(node, generator)] != expected:
-                    pid, state = steps.nodes.values[node]
+                if actual[steps.local_states.permuted(local_state, generator)] != expected:
+                    pid, state = steps.local_states.values[local_state]
                     steps.symmetry.refuse(
                         f"process {pid} in {state!r} has different inputs once the processes are renamed"
                     )

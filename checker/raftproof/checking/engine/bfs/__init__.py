@@ -6,5 +6,5 @@
 - `shards`: the set of visited states.
 - `inboxes`, `inbox_kernels`: the messages in flight to a process, and its possible steps.
 
-`raftproof.checking.engine.tables` defines node, step, vector and cache miss.
+`raftproof.checking.engine.tables` defines local state, step, vector and cache miss.
 """

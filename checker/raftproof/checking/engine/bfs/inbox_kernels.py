@@ -11,7 +11,7 @@ There are three operations on an inbox: adding a message, removing one, and perm
 results are cached in a hash map. So the search never reads a list: it only looks up the number of the next inbox.
 
 For each process, the search can choose an input, or deliver or lose a message that can arrive next. These choices
-depend only on the process's node and inbox, so they too are computed only once for each such pair.
+depend only on the process's local state and inbox, so they too are computed only once for each such pair.
 """
 
 from typing import NamedTuple
@@ -91,10 +91,10 @@ SPAN_COUNT = 1
 
 
 class ChoiceArrays(NamedTuple):
-    """The choices of all known pairs of a node and an inbox. `inboxes.Choices` owns these arrays."""
+    """The choices of all known pairs of a local state and an inbox. `inboxes.Choices` owns these arrays."""
 
     span_keys: np.ndarray
-    """With `span_values`, a map: (node << 32) | inbox -> span (absent: MISS_CHOICES)."""
+    """With `span_values`, a map: (local state << 32) | inbox -> span (absent: MISS_CHOICES)."""
     span_values: np.ndarray
     items: np.ndarray
     """int32[choice, CHOICE_STEP or CHOICE_INBOX]: all lists, one after another."""
@@ -242,16 +242,16 @@ def compute_choices(keys, first, local, inboxes, lossy, choices, misses):
     counts = choices.counts
     for position in range(first, keys.size):
         key = keys[position]
-        node = key >> 32
+        local_state = key >> 32
         inbox = key & LOW_32
-        max_length = local.input_counts[node] + 2 * inboxes.lengths[inbox]  # a message is delivered, or lost
+        max_length = local.input_counts[local_state] + 2 * inboxes.lengths[inbox]  # a message is delivered, or lost
         has_room = (
             counts[CHOICE_COUNT] + max_length <= choices.items.shape[0]
             and counts[SPAN_COUNT] * 100 <= choices.span_keys.size * MAX_LOAD_PERCENT
         )
         if not has_room:
             return position
-        length = list_choices(node, inbox, local, inboxes, lossy, choices, misses)
+        length = list_choices(local_state, inbox, local, inboxes, lossy, choices, misses)
         if length == UNKNOWN:
             defer(misses, key)
         else:
@@ -262,23 +262,23 @@ def compute_choices(keys, first, local, inboxes, lossy, choices, misses):
 
 
 @kernel
-def list_choices(node, inbox, local, inboxes, lossy, choices, misses):
+def list_choices(local_state, inbox, local, inboxes, lossy, choices, misses):
     """Append the choices of a process to `choices.items`. Return how many there are, or UNKNOWN after a cache miss."""
     end = choices.counts[CHOICE_COUNT]
     known = True
-    first_input = local.input_starts[node]
+    first_input = local.input_starts[local_state]
     if first_input == UNKNOWN:
-        known = record_miss(misses, MISS_INPUTS, node)
+        known = record_miss(misses, MISS_INPUTS, local_state)
     else:
-        for position in range(first_input, first_input + local.input_counts[node]):
+        for position in range(first_input, first_input + local.input_counts[local_state]):
             end = append_choice(choices, end, local.input_steps[position], inbox)
     for position in range(inboxes.lengths[inbox]):
         message = inboxes.items[inboxes.starts[inbox] + position]
-        step = local.deliveries[node, local.places[message]]
+        step = local.deliveries[local_state, local.places[message]]
         if not can_arrive_next(inboxes, inbox, position) or (step == DISABLED and not lossy):
             continue
         if step == UNKNOWN:
-            known = record_miss(misses, MISS_DELIVERY, (np.int64(node) << 32) | message)
+            known = record_miss(misses, MISS_DELIVERY, (np.int64(local_state) << 32) | message)
             continue
         rest = inbox  # a set keeps the message, which can arrive again
         if inboxes.kind != SET:

@@ -133,13 +133,13 @@ class Choices:
         self._tables.compute_entries(keys, compute)
 
     def _make_room(self, key: int) -> None:
-        """Make room for the choices of the node and the inbox that are packed into `key`.
+        """Make room for the choices of the local state and the inbox that are packed into `key`.
 
         Raises MemoryError if the number of choices could exceed LENGTH_MASK, the largest length that can be stored.
         """
-        node = key >> 32
+        local_state = key >> 32
         inbox = key & LOW_32
-        max_length = int(self._tables.input_counts.array[node]) + 2 * int(self._inboxes.lengths[inbox])
+        max_length = int(self._tables.input_counts.array[local_state]) + 2 * int(self._inboxes.lengths[inbox])
         if max_length > LENGTH_MASK:
             raise MemoryError
         while self._counts[CHOICE_COUNT] + max_length > len(self._items):

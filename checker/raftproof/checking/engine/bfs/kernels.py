@@ -3,7 +3,7 @@
 The network is stored as a row with the inbox of each process (see `inbox_kernels`). A state is stored as the numbers of
 its vector and its network, packed into one int64. Each part is stored once, however many states have it:
 
-    state (7 << 32) | 2  ->  vector 7: nodes [4, 9, 5], ghost 0     in the tables that all shards share
+    state (7 << 32) | 2  ->  vector 7: local states [4, 9, 5], ghost 0     in the tables that all shards share
                              network 2: inboxes [0, 3, 0]           in the state's own shard
 
 The visited states are divided into shards, by the hash of their network. The search alternates between two phases,
@@ -235,9 +235,9 @@ def find_spans(states, networks, chunk, start, stop, tables, output):
 
 @inline
 def span_key(state, pid, networks, tables):
-    node = np.int64(tables.vectors.rows[state >> 32, pid])
+    local_state = np.int64(tables.vectors.rows[state >> 32, pid])
     inbox = networks[state & LOW_32, pid]
-    return (node << 32) | inbox
+    return (local_state << 32) | inbox
 
 
 @inline

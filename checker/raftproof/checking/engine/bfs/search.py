@@ -152,9 +152,9 @@ class BfsSearch:
     @property
     def local_states(self) -> int:
         """Number of distinct process states; with symmetry, including permutations."""
-        stored_nodes = np.unique(self.vectors.rows[:, :-1])
-        nodes = np.unique(self.tables.permuted_nodes.array[stored_nodes])
-        return len({self.tables.nodes.values[node][1] for node in nodes})
+        stored_local_states = np.unique(self.vectors.rows[:, :-1])
+        local_states = np.unique(self.tables.permuted_local_states.array[stored_local_states])
+        return len({self.tables.local_states.values[local_state][1] for local_state in local_states})
 
     @property
     def _queued(self) -> int:
@@ -166,8 +166,8 @@ class BfsSearch:
     def _search(self) -> None:
         initial = self.semantics.initial()
         self.symmetry.verify_initial(initial)  # so every permutation leaves the initial state unchanged
-        nodes = [self.tables.node(pid, state) for pid, state in enumerate(initial.processes)]
-        vector = self.vectors.number([*nodes, self.tables.ghost(initial.ghost)])
+        local_states = [self.tables.local_state(pid, state) for pid, state in enumerate(initial.processes)]
+        vector = self.vectors.number([*local_states, self.tables.ghost(initial.ghost)])
         network = self._inboxes.network_with(list(map(self.tables.message, self.semantics.initial_messages)))
         kernels.write_initial(vector, network, len(self.symmetry.permutations), self._outputs[0])
         self._absorb(self._outputs[:1])
@@ -295,11 +295,11 @@ class BfsSearch:
 
     def _report_broken_step(self, error: BrokenStepError, deferred: list[Chunk]) -> None:
         """Find a deferred state in which the violating step is enabled, and report the path through that step."""
-        pid, _ = self.tables.nodes.values[error.node]
+        pid, _ = self.tables.local_states.values[error.local_state]
         for shard, states in deferred:
             vectors = self.shards[shard].vector_numbers()[states]
-            has_node = self.vectors.rows[vectors, pid] == error.node
-            for number in states[has_node]:
+            has_local_state = self.vectors.rows[vectors, pid] == error.local_state
+            for number in states[has_local_state]:
                 candidate = StateId(shard, int(number))
                 successors = self.semantics.successors(self.state(candidate))
                 if any(successor.event == Event(pid, error.input) for successor in successors):

@@ -33,25 +33,25 @@ class OutcomeTable:
         self.evaluated: set[StepCall] = set()
         """The recorded steps that the search has taken, or has skipped because they change nothing."""
 
-    def inputs(self, node: int) -> list[int]:
-        """Return the input events of a node."""
+    def inputs(self, local_state: int) -> list[int]:
+        """Return the input events of a local state."""
         steps = self._steps
-        representative, permutation = steps.nodes.origin(node)
+        representative, permutation = steps.local_states.origin(local_state)
         if representative not in steps.inputs:
-            pid, state = steps.nodes.values[representative]
+            pid, state = steps.local_states.values[representative]
             inputs = steps.semantics.inputs(pid, state)
             steps.inputs[representative] = [steps.events.number(Event(pid, input)) for input in inputs]
         return [steps.events.permuted(event, permutation) for event in steps.inputs[representative]]
 
-    def of(self, node: int, event: int) -> StepOutcome:
-        call = StepCall(node, event)
+    def of(self, local_state: int, event: int) -> StepOutcome:
+        call = StepCall(local_state, event)
         if call not in self._known:
             self._add_orbit(call)
         return self._known[call]
 
-    def is_ignored(self, node: int, event: int) -> bool:
+    def is_ignored(self, local_state: int, event: int) -> bool:
         """Return whether a delivery changes nothing, and concerns neither the constraint nor any property."""
-        effect, findings, _ = self.of(node, event)
+        effect, findings, _ = self.of(local_state, event)
         return effect in (NO_EFFECT, IMPOSSIBLE) and not findings
 
     def _add_orbit(self, first: StepCall) -> None:

@@ -46,19 +46,19 @@ class LinkedPath(NamedTuple):
 
 
 class AllowedMove(NamedTuple):
-    """A step that the constraint allows, with the node and the ghost after it."""
+    """A step that the constraint allows, with the local state and the ghost after it."""
 
     event: int
-    node: int
+    local_state: int
     ghost: int
     sent: int
 
 
 @dataclass(slots=True, eq=False)
 class Vector:
-    """The node of each process and the ghost, with all networks that the search has found for them."""
+    """The local state of each process and the ghost, with all networks that the search has found for them."""
 
-    nodes: tuple[int, ...]
+    local_states: tuple[int, ...]
     ghost: int
     explored: list[int] = field(default_factory=list)
     unexplored: dict[int, LinkedPath | None] = field(default_factory=dict)
@@ -104,12 +104,12 @@ class SubsumptionSearch:
         self._evaluators = [AbstractEvaluator(checked, self._steps) for checked in self.monitor.state_properties]
         self._vectors: dict[tuple[tuple[int, ...], int], Vector] = {}
         self._waiting: dict[Vector, None] = {}  # an ordered set
-        self._moves: dict[tuple[int, int, int], list[AllowedMove]] = {}  # by node, ghost and inbox
+        self._moves: dict[tuple[int, int, int], list[AllowedMove]] = {}  # by local state, ghost and inbox
 
         # Each of these is a cached form of the method `_compute_...` of the same name.
         self._canonical = cache(self._compute_canonical)
         self._sorting_permutations = cache(self._compute_sorting_permutations)
-        self._permuted_node = cache(self._steps.nodes.permuted)
+        self._permuted_local_state = cache(self._steps.local_states.permuted)
 
     def run(self) -> None:
         """Explore until every state is explored or subsumed, or a property is violated. Raises LimitError."""
@@ -135,8 +135,10 @@ class SubsumptionSearch:
     def _explore(self) -> None:
         steps = self._steps
         initial = self.semantics.initial()
-        nodes = tuple(steps.nodes.number(node) for node in enumerate(initial.processes))
-        vector, _ = self._canonical(nodes, steps.ghosts.number(initial.ghost))  # no permutation changes this state
+        local_states = tuple(steps.local_states.number(local_state) for local_state in enumerate(initial.processes))
+        vector, _ = self._canonical(
+            local_states, steps.ghosts.number(initial.ghost)
+        )  # no permutation changes this state
         self._add(vector, sum(steps.sent_by(pid, start.sends) for pid, start in self.semantics.first_steps), None)
         while self._waiting:
             for vector in list(self._waiting):
@@ -148,7 +150,7 @@ class SubsumptionSearch:
 
     def _is_outdated(self, vector: Vector) -> bool:
         self._tick()
-        return vector.relevant != self._relevance.relevant_among(vector.messages, vector.nodes)
+        return vector.relevant != self._relevance.relevant_among(vector.messages, vector.local_states)
 
     def _add(self, vector: Vector, network: int, path: LinkedPath | None) -> None:
         if not (vector.explored or vector.unexplored):
@@ -160,7 +162,7 @@ class SubsumptionSearch:
 
     def _visit(self, vector: Vector) -> None:
         """Explore each network of a vector, unless an explored network contains all its relevant messages."""
-        vector.relevant = relevant = self._relevance.relevant_among(vector.messages, vector.nodes)
+        vector.relevant = relevant = self._relevance.relevant_among(vector.messages, vector.local_states)
         self._tick()
         for network in sorted(vector.unexplored, key=lambda network: -(network & relevant).bit_count()):
             needed = network & relevant
@@ -181,13 +183,13 @@ class SubsumptionSearch:
         permuted = self._steps.permuted_messages
         images = {IDENTITY: network}
         for pid, own_moves in enumerate(moves):
-            nodes = list(vector.nodes)
-            for event, node, ghost, sent in own_moves:
-                if node == vector.nodes[pid] and ghost == vector.ghost:
+            local_states = list(vector.local_states)
+            for event, local_state, ghost, sent in own_moves:
+                if local_state == vector.local_states[pid] and ghost == vector.ghost:
                     continue
                 self.transitions += 1
-                nodes[pid] = node
-                target, permutation = self._canonical(tuple(nodes), ghost)
+                local_states[pid] = local_state
+                target, permutation = self._canonical(tuple(local_states), ghost)
                 if permutation not in images:  # inboxes repeat much more often than networks, so they are cached
                     inboxes = [network & addressed for addressed in self._steps.addressed_to]
                     images[permutation] = sum([permuted(inbox, permutation) for inbox in inboxes])
@@ -204,24 +206,27 @@ class SubsumptionSearch:
         while True:
             self._enter_depth(_length(path))
             network_before = network
-            inboxes = zip(vector.nodes, self._steps.addressed_to, strict=True)
-            moves = [self._moves_of(node, vector.ghost, network & addressed, path) for node, addressed in inboxes]
-            for node, own_moves in zip(vector.nodes, moves, strict=True):
+            inboxes = zip(vector.local_states, self._steps.addressed_to, strict=True)
+            moves = [
+                self._moves_of(local_state, vector.ghost, network & addressed, path)
+                for local_state, addressed in inboxes
+            ]
+            for local_state, own_moves in zip(vector.local_states, moves, strict=True):
                 for move in own_moves:
-                    if move.node == node and move.ghost == vector.ghost and move.sent & ~network:
+                    if move.local_state == local_state and move.ghost == vector.ghost and move.sent & ~network:
                         network |= move.sent
                         path = LinkedPath(path, move.event, IDENTITY, _length(path) + 1)
             if network == network_before:
                 return network, path, moves
 
-    def _moves_of(self, node: int, ghost: int, inbox: int, path: LinkedPath | None) -> list[AllowedMove]:
+    def _moves_of(self, local_state: int, ghost: int, inbox: int, path: LinkedPath | None) -> list[AllowedMove]:
         """Return the distinct moves of one process at the end of a path, and check the steps that make them."""
-        inbox = self._relevance.effective_among(inbox, node)
-        if (known := self._moves.get((node, ghost, inbox))) is not None:
+        inbox = self._relevance.effective_among(inbox, local_state)
+        if (known := self._moves.get((local_state, ghost, inbox))) is not None:
             return known
         moves: dict[int, AllowedMove] = {}
-        for event in [*self._outcomes.inputs(node), *bits_of(inbox)]:
-            effect, findings, recorded = self._outcomes.of(node, event)
+        for event in [*self._outcomes.inputs(local_state), *bits_of(inbox)]:
+            effect, findings, recorded = self._outcomes.of(local_state, event)
             after, sent, label = self._steps.effects.values[effect]
             next_ghost = ghost if label is None else self._steps.next_ghost(ghost, label)
             if effect == IMPOSSIBLE or next_ghost is None:
@@ -230,20 +235,22 @@ class SubsumptionSearch:
             for name in findings:
                 if name not in self.monitor.witness_depth:
                     self._report(name, LinkedPath(path, event, IDENTITY, _length(path) + 1))
-            move = moves.setdefault(effect, AllowedMove(event, node if after is None else after, next_ghost, sent))
-            self._relevance.add_step(node, move.node)
-        return self._moves.setdefault((node, ghost, inbox), list(moves.values()))
+            move = moves.setdefault(
+                effect, AllowedMove(event, local_state if after is None else after, next_ghost, sent)
+            )
+            self._relevance.add_step(local_state, move.local_state)
+        return self._moves.setdefault((local_state, ghost, inbox), list(moves.values()))
 
     # Symmetry
 
-    def _compute_canonical(self, nodes: tuple[int, ...], ghost: int) -> tuple[Vector, int]:
+    def _compute_canonical(self, local_states: tuple[int, ...], ghost: int) -> tuple[Vector, int]:
         """Return the canonical image of a vector, and the permutation that leads to it."""
         steps = self._steps
-        orbits = [steps.nodes.origin(node)[0] for node in nodes]
+        orbits = [steps.local_states.origin(local_state)[0] for local_state in local_states]
         steps.ghosts.origin(ghost)  # verifies that permutations compose
         images = []
         for permutation, old_pids in self._sorting_permutations(tuple(map(sorted(orbits).index, orbits))):
-            image = tuple([self._permuted_node(nodes[pid], permutation) for pid in old_pids])
+            image = tuple([self._permuted_local_state(local_states[pid], permutation) for pid in old_pids])
             images.append(((image, steps.ghosts.permuted(ghost, permutation)), permutation))
         least, permutation = min(images)
         if least not in self._vectors:
@@ -260,10 +267,10 @@ class SubsumptionSearch:
     # Findings
 
     def _evaluate(self, vector: Vector, path: LinkedPath | None) -> None:
-        nodes = tuple([frozenset([node]) for node in vector.nodes])
+        local_states = tuple([frozenset([local_state]) for local_state in vector.local_states])
         for evaluator in self._evaluators:
             name = evaluator.property.name
-            if name not in self.monitor.witness_depth and evaluator.finds(nodes, vector.ghost):
+            if name not in self.monitor.witness_depth and evaluator.finds(local_states, vector.ghost):
                 self._report(name, path)
 
     def _report(self, name: str, path: LinkedPath | None) -> None:
@@ -333,8 +340,14 @@ class SubsumptionSearch:
 
     @property
     def local_states(self) -> int:
-        nodes = self._steps.nodes
-        return len({nodes.values[node][1] for explored in self._steps.inputs for node in nodes.orbit(explored)})
+        local_states = self._steps.local_states
+        return len(
+            {
+                local_states.values[local_state][1]
+                for explored in self._steps.inputs
+                for local_state in local_states.orbit(explored)
+            }
+        )
 
     @property
     def local_transitions(self) -> int:

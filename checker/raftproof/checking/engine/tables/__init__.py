@@ -6,20 +6,20 @@ itself only looks numbers up. Its inner loops are compiled kernels (`raftproof.c
 
 Everything in this list is a number, counted from 0 in the order of discovery:
 
-- *node*: one process in one of its states, `(pid, state)`.
+- local state: one process in one of its states, `(pid, state)`.
 - message: an envelope, `(to, sender, content)`.
-- step: a node takes an input. The step leads to a node, and sends messages.
+- step: a local state takes an input. The step leads to a local state, and sends messages.
 - *ghost*: the state of the constraint, which sees the steps and may forbid them.
 - *label*: the facts about a step that the constraint reads. Many steps share one.
 - permutation: new names for the processes. Permutation 0 is the identity; without symmetry it is the only one.
-- *vector*: one node for each process, and a ghost. It is a global state without its network.
+- *vector*: one local state for each process, and a ghost. It is a global state without its network.
 
 For example, process 0 sends "ping" to process 1:
 
-    nodes         0: (0, "idle")    1: (1, "idle")    2: (0, "waiting")
+    local states  0: (0, "idle")    1: (1, "idle")    2: (0, "waiting")
     messages      0: (to 1, from 0, "ping")
-    steps         0: node 0 takes the input "start", becomes node 2, and sends message 0
-    vectors       0: nodes [0, 1], ghost 0    1: nodes [2, 1], ghost 0
+    steps         0: local state 0 takes the input "start", becomes local state 2, and sends message 0
+    vectors       0: local states [0, 1], ghost 0    1: local states [2, 1], ghost 0
     moves         step 0 turns vector 0 into vector 1
 
 The tables are filled on demand. A kernel that finds no entry records a cache miss, Python computes the entry, and the

@@ -3,8 +3,8 @@
 No property reads the network, so vectors are enough. Three filters then reduce the calls, which are slow:
 
 1. A property over one process or a pair reads only some columns of a vector. Many vectors agree in them.
-2. A property may have a *view*, which extracts the relevant part of a state. With the view `(role, term)`, all nodes
-   that differ only in their logs are the same to the property.
+2. A property may have a *view*, which extracts the relevant part of a state. With the view `(role, term)`, all local
+   states that differ only in their logs are the same to the property.
 3. The result of the predicate is cached for each argument.
 
 A stored vector stands for all its permutations, and a predicate may tell processes apart by name. So each argument
@@ -39,7 +39,7 @@ class BrokenInvariant(NamedTuple):
 
 
 class ViewTable:
-    """Stores the results of applying a property's view to a list of items: either all nodes or all ghosts.
+    """Stores the results of applying a property's view to a list of items: either all local states or all ghosts.
 
     The property cannot tell two items apart if their views are identical under every permutation. Such items form an
     equivalence class, and the property is evaluated for only one of them. If the property has no view, each item is its
@@ -89,12 +89,15 @@ class ViewTable:
 class PropertyEvaluator:
     """One property of states, with the cached results of its predicate.
 
-    The argument of each call is a part of a vector: one node, two nodes, or all nodes and the ghost.
+    The argument of each call is a part of a vector: one local state, two local states, or all local states and the
+    ghost.
     """
 
     def __init__(self, checked: Property, tables: Tables) -> None:
         self.property = checked
-        self.states = ViewTable(lambda node: tables.nodes.values[node][1], checked.view, tables.permuted_nodes)
+        self.states = ViewTable(
+            lambda local_state: tables.local_states.values[local_state][1], checked.view, tables.permuted_local_states
+        )
         self.ghosts = ViewTable(lambda ghost: tables.ghosts.values[ghost], checked.ghost_view, tables.permuted_ghosts)
         self._tables = tables
         self._permutations = range(len(tables.symmetry.permutations))
@@ -157,25 +160,25 @@ class PropertyEvaluator:
     def _classes(self, arguments: Array) -> Array:
         if self.property.over != "cluster":
             return self.states.classes(arguments)
-        of_nodes = self.states.classes(arguments[:, :-1])
+        of_local_states = self.states.classes(arguments[:, :-1])
         of_ghosts = self.ghosts.classes(arguments[:, -1:])
-        return np.concatenate([of_nodes, of_ghosts], axis=1)
+        return np.concatenate([of_local_states, of_ghosts], axis=1)
 
     def _permuted(self, argument: Sequence[int], permutation: int) -> list[int]:
-        permuted_nodes = self._tables.permuted_nodes.array
+        permuted_local_states = self._tables.permuted_local_states.array
         if self.property.over != "cluster":
-            return [permuted_nodes.item(node, permutation) for node in argument]
-        # The nodes of a cluster are in the order of their pids, so they also change places.
+            return [permuted_local_states.item(local_state, permutation) for local_state in argument]
+        # The local states of a cluster are in the order of their pids, so they also change places.
         old_pids = inverse(self._tables.symmetry.permutations[permutation])
-        nodes = [permuted_nodes.item(argument[pid], permutation) for pid in old_pids]
-        return [*nodes, self._tables.permuted_ghosts.array.item(argument[-1], permutation)]
+        local_states = [permuted_local_states.item(argument[pid], permutation) for pid in old_pids]
+        return [*local_states, self._tables.permuted_ghosts.array.item(argument[-1], permutation)]
 
     def _result(self, argument: list[int]) -> bool:
         if self.property.over == "cluster":
-            *nodes, ghost = argument
-            key = (*map(self.states.number, nodes), self.ghosts.number(ghost))
+            *local_states, ghost = argument
+            key = (*map(self.states.number, local_states), self.ghosts.number(ghost))
             if key not in self._results:
-                states = tuple(map(self.states.value, nodes))
+                states = tuple(map(self.states.value, local_states))
                 self._results[key] = self.property.says(states, self.ghosts.value(ghost))
         else:
             key = tuple(map(self.states.number, argument))

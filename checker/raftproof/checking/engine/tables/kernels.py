@@ -1,14 +1,14 @@
 """The arrays that the compiled search reads, and the kernels that number vectors.
 
-The package's docstring defines node, step, ghost, label and vector.
+The package's docstring defines local state, step, ghost, label and vector.
 
 With symmetry, a vector stands for all its permutations, and only the lexicographically least row of numbers is stored.
 A *move* is the result of a step in a vector: the least permutation of the next vector, and the permutation that made it
 least. The search must apply that permutation to the network too.
 
-For example, let nodes 0 and 1 be "process 0 is idle" and "process 1 is idle", and 2 and 3 the same for "busy". In the
-vector [0, 1], process 0 becomes busy. The result is [2, 1]. Exchanging the processes gives [0, 3], which is less.
-So the move consists of the vector [0, 3] and the permutation that exchanges the processes.
+For example, let local states 0 and 1 be "process 0 is idle" and "process 1 is idle", and 2 and 3 the same for "busy".
+In the vector [0, 1], process 0 becomes busy. The result is [2, 1]. Exchanging the processes gives [0, 3], which is
+less. So the move consists of the vector [0, 3] and the permutation that exchanges the processes.
 """
 
 from typing import NamedTuple
@@ -52,7 +52,7 @@ PERMUTATION_BITS = 16
 PERMUTATION_MASK = (1 << PERMUTATION_BITS) - 1
 
 # Columns of `LocalArrays.steps`. AFTER, FIRST_SEND and SEND_COUNT are valid only once HAS_OUTCOME is 1.
-AFTER = 0  # the node after the step; until then UNKNOWN
+AFTER = 0  # the local state after the step; until then UNKNOWN
 LABEL = 1  # the constraint's label of the step, or NO_LABEL
 HAS_OUTCOME = 2  # 1 once the constraint has allowed the step somewhere, and the properties have seen it
 FIRST_SEND = 3  # where the step's messages start in `LocalArrays.sends`
@@ -68,13 +68,13 @@ class LocalArrays(NamedTuple):
     """
 
     input_starts: np.ndarray
-    """[node] -> where the steps of its inputs start in `input_steps`, or UNKNOWN (MISS_INPUTS)."""
+    """[local state] -> where the steps of its inputs start in `input_steps`, or UNKNOWN (MISS_INPUTS)."""
     input_counts: np.ndarray
-    """[node] -> the number of these steps. Inputs are timeouts, requests and the like: all events but deliveries."""
+    """[local state] -> the number of these steps. Inputs are all events but deliveries, such as timeouts."""
     input_steps: np.ndarray
-    """The lists of steps of all nodes, one after another."""
+    """The lists of steps of all local states, one after another."""
     deliveries: np.ndarray
-    """[node, place of a message to it] -> step, DISABLED, or UNKNOWN (MISS_DELIVERY)."""
+    """[local state, place of a message to it] -> step, DISABLED, or UNKNOWN (MISS_DELIVERY)."""
     places: np.ndarray
     """[message] -> its number among the messages to its receiver."""
     receivers: np.ndarray
@@ -86,8 +86,8 @@ class LocalArrays(NamedTuple):
     ghost_keys: np.ndarray
     """With `ghost_values`, a map: (ghost << 32) | label -> next ghost, or FORBIDDEN_GHOST (absent: MISS_GHOST)."""
     ghost_values: np.ndarray
-    permuted_nodes: np.ndarray
-    """[node, permutation] -> node."""
+    permuted_local_states: np.ndarray
+    """[local state, permutation] -> local state."""
     permuted_ghosts: np.ndarray
     """[ghost, permutation] -> ghost."""
     permutations: np.ndarray
@@ -112,7 +112,7 @@ class VectorArrays(NamedTuple):
     """
 
     rows: np.ndarray
-    """int32[vector] -> the node of each pid, then the ghost. Each row is the least of its permutations."""
+    """int32[vector] -> the local state of each pid, then the ghost. Each row is the least of its permutations."""
     slots: np.ndarray
     """The hash table that finds a row of `rows` (see `row_kernels`)."""
     stabiliser_sizes: np.ndarray
@@ -136,7 +136,7 @@ def permute_vector(permutation, local, row, permuted):
     """Write a permutation of the vector `row` to `permuted`."""
     processes = local.permutations.shape[1]
     for pid in range(processes):
-        permuted[local.permutations[permutation, pid]] = local.permuted_nodes[row[pid], permutation]
+        permuted[local.permutations[permutation, pid]] = local.permuted_local_states[row[pid], permutation]
     permuted[processes] = local.permuted_ghosts[row[processes], permutation]
 
 

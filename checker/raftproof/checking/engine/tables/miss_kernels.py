@@ -20,12 +20,12 @@ import numpy as np
 from raftproof.checking.engine.jit.kernel import inline
 
 # The kinds of misses, in the order in which they are resolved. Each comment reads "key: missing entry".
-MISS_INPUTS = 0  # node: the steps of its inputs
-MISS_DELIVERY = 1  # (node << 32) | message: the step that delivers the message
+MISS_INPUTS = 0  # local state: the steps of its inputs
+MISS_DELIVERY = 1  # (local state << 32) | message: the step that delivers the message
 MISS_GHOST = 2  # (ghost << 32) | label: the next ghost
-MISS_OUTCOME = 3  # step: the next node and the sent messages, after the properties have seen the step
+MISS_OUTCOME = 3  # step: the next local state and the sent messages, after the properties have seen the step
 MISS_INBOX = 4  # an operation on an inbox: the resulting inbox
-MISS_CHOICES = 5  # (node << 32) | inbox: everything that the process can do
+MISS_CHOICES = 5  # (local state << 32) | inbox: everything that the process can do
 MISS_MOVE = 6  # (vector << 32) | step: the next vector
 MISS_KINDS = 7
 

@@ -1,13 +1,13 @@
 """Calls the model's Python functions, and stores their results as numbers.
 
-The package's docstring defines node, message, step, ghost and label; `kernels.LocalArrays` documents the arrays.
+The package's docstring defines local state, message, step, ghost and label; `kernels.LocalArrays` documents the arrays.
 
 A step enters the tables in three stages, each only when a search needs it:
 
 1. It is executed (`Tables.step`), and gets a number and a label.
 2. The constraint sees its label together with a ghost, and allows or forbids it (`Tables._compute_ghost`).
-3. Once it is allowed somewhere, it is checked against the step properties, and the next node and the sent messages get
-   numbers (`Tables._compute_outcome`).
+3. Once it is allowed somewhere, it is checked against the step properties, and the next local state and the sent
+   messages get numbers (`Tables._compute_outcome`).
 
 So a step that the constraint always forbids is never a violation, even if it raises, and the states after it never
 count.
@@ -75,20 +75,20 @@ class ExecutedStep(NamedTuple):
 
 
 class BrokenStepError(Exception):
-    """The step in which `node` takes `input` violates the property `name`, or raises.
+    """The step in which `local_state` takes `input` violates the property `name`, or raises.
 
     The tables do not know global states. The search catches this error, and finds a path to the step.
     """
 
-    def __init__(self, name: str, node: int, input: Value) -> None:
+    def __init__(self, name: str, local_state: int, input: Value) -> None:
         super().__init__(name)
         self.name = name
-        self.node = node
+        self.local_state = local_state
         self.input = input
 
 
 class Tables:
-    """Numbers a system's nodes, messages, steps and ghosts as they are discovered, and owns the `LocalArrays`."""
+    """Numbers a system's local states, messages, steps and ghosts as they are found, and owns the `LocalArrays`."""
 
     def __init__(self, semantics: Semantics, symmetry: Symmetry, monitor: Monitor) -> None:
         self.semantics = semantics
@@ -105,9 +105,9 @@ class Tables:
         self._tested = [0, *symmetry.tested_permutations]  # the permutations under which each step is executed
         self._permute_input = {first: cache(symmetry.value) for first in semantics.same_process}
 
-        # By node.
-        self.nodes: Interner[tuple[int, Value]] = Interner()
-        self.permuted_nodes = Column(permutation_count)
+        # By local state.
+        self.local_states: Interner[tuple[int, Value]] = Interner()
+        self.permuted_local_states = Column(permutation_count)
         self._input_starts = Column(fill=UNKNOWN)
         self.input_counts = Column()
         self._input_steps = Column()
@@ -122,9 +122,9 @@ class Tables:
         self._place_counts = [0] * len(semantics.system.processes)  # by receiver
 
         # By step.
-        self._step_numbers: dict[tuple[int, Value], int] = {}  # (node, input) -> step, or DISABLED
+        self._step_numbers: dict[tuple[int, Value], int] = {}  # (local state, input) -> step, or DISABLED
         self.step_rows = Column(width=STEP_COLUMNS)
-        self.befores = Column()  # the node that takes the step
+        self.befores = Column()  # the local state that takes the step
         self._inputs: list[Value] = []
         self._sends = Column()
         self._raising: set[int] = set()  # each is a violation as soon as the constraint allows it
@@ -149,7 +149,7 @@ class Tables:
 
     def arrays(self) -> LocalArrays:
         """Return the arrays for kernels; valid until the next miss is resolved."""
-        self._deliveries = with_room(self._deliveries, len(self.nodes), self.max_places, fill=UNKNOWN)
+        self._deliveries = with_room(self._deliveries, len(self.local_states), self.max_places, fill=UNKNOWN)
         return LocalArrays(
             input_starts=self._input_starts.array,
             input_counts=self.input_counts.array,
@@ -161,22 +161,22 @@ class Tables:
             sends=self._sends.array,
             ghost_keys=self.next_ghosts.keys,
             ghost_values=self.next_ghosts.values,
-            permuted_nodes=self.permuted_nodes.array,
+            permuted_local_states=self.permuted_local_states.array,
             permuted_ghosts=self.permuted_ghosts.array,
             permutations=np.array(self.symmetry.permutations, np.int32),
         )
 
     # From values to numbers
 
-    def node(self, pid: int, state: Value) -> int:
-        if (pid, state) not in self.nodes:
-            first = len(self.nodes)
-            self.number_orbit(self.nodes, self.permuted_nodes, (pid, state), self._permute_node)
-            for new in self.nodes.values[first:]:
+    def local_state(self, pid: int, state: Value) -> int:
+        if (pid, state) not in self.local_states:
+            first = len(self.local_states)
+            self.number_orbit(self.local_states, self.permuted_local_states, (pid, state), self._permute_local_state)
+            for new in self.local_states.values[first:]:
                 self.semantics.add_state(*new)
-            self._input_starts.reserve(len(self.nodes))
-            self.input_counts.reserve(len(self.nodes))
-        return self.nodes.number((pid, state))
+            self._input_starts.reserve(len(self.local_states))
+            self.input_counts.reserve(len(self.local_states))
+        return self.local_states.number((pid, state))
 
     def ghost(self, ghost: Value) -> int:
         if ghost not in self.ghosts:
@@ -198,8 +198,8 @@ class Tables:
                 self.senders.append(new.sender)
         return self.messages.number(envelope)
 
-    def _permute_node(self, node: tuple[int, Value], permutation: Permutation) -> tuple[int, Value]:
-        pid, state = node
+    def _permute_local_state(self, local_state: tuple[int, Value], permutation: Permutation) -> tuple[int, Value]:
+        pid, state = local_state
         return permutation[pid], self.symmetry.value(state, permutation)
 
     def number_orbit(
@@ -227,20 +227,22 @@ class Tables:
 
     def vector(self, row: Iterable[int]) -> tuple[tuple[Value, ...], Value]:
         """Return the states of the processes and the ghost of a vector."""
-        *nodes, ghost = (int(number) for number in row)
-        return tuple(self.nodes.values[node][1] for node in nodes), self.ghosts.values[ghost]
+        *local_states, ghost = (int(number) for number in row)
+        return tuple(self.local_states.values[local_state][1] for local_state in local_states), self.ghosts.values[
+            ghost
+        ]
 
     def executed(self, step: int, permutation: int = 0) -> ExecutedStep:
         """Return a step, or a permutation of it. `semantics` caches the results, so the tables need not keep them."""
         return self._execute(self.befores.array[step], self._inputs[step], permutation)
 
-    def _execute(self, node: int, input: Value, permutation: int) -> ExecutedStep:
-        """Execute a permutation of the step in which `node` takes `input`.
+    def _execute(self, local_state: int, input: Value, permutation: int) -> ExecutedStep:
+        """Execute a permutation of the step in which `local_state` takes `input`.
 
         The `step` field of the result is None if the input is disabled. If the process raised an exception, the field
         contains that exception.
         """
-        pid, before = self.nodes.values[self.permuted_nodes.array[node, permutation]]
+        pid, before = self.local_states.values[self.permuted_local_states.array[local_state, permutation]]
         if permutation != 0:
             permute = self._permute_input[self.semantics.same_process[pid]]
             input = permute(input, self.symmetry.permutations[permutation])
@@ -248,8 +250,8 @@ class Tables:
 
     def calls(self) -> Answers:
         """Return the calls of the model that filled the tables, so that the audit can repeat them."""
-        nodes = self.nodes.values
-        with_inputs = np.flatnonzero(self._input_starts.array[: len(nodes)] != UNKNOWN)
+        local_states = self.local_states.values
+        with_inputs = np.flatnonzero(self._input_starts.array[: len(local_states)] != UNKNOWN)
         observations = []
         for key, next_ghost in zip(*self.next_ghosts.entries(), strict=True):
             executed = self.executed(self._examples[int(key) & LOW_32])
@@ -257,8 +259,8 @@ class Tables:
             if isinstance(executed.step, Step):
                 observations.append(Observation(self.ghosts.values[int(key) >> 32], *executed, after))
         return Answers(
-            [nodes[node] for node in with_inputs],
-            [(*nodes[node], input) for node, input in self._step_numbers],
+            [local_states[local_state] for local_state in with_inputs],
+            [(*local_states[local_state], input) for local_state, input in self._step_numbers],
             observations,
         )
 
@@ -285,28 +287,28 @@ class Tables:
 
     # Stage 1: executing steps
 
-    def _compute_inputs(self, node: int) -> None:
-        pid, state = self.nodes.values[node]
+    def _compute_inputs(self, local_state: int) -> None:
+        pid, state = self.local_states.values[local_state]
         inputs = self.semantics.inputs(pid, state)
         self.symmetry.verify_inputs(pid, state, inputs)
-        steps = [self.step(node, input) for input in inputs]
+        steps = [self.step(local_state, input) for input in inputs]
         enabled = [step for step in steps if step != DISABLED]
-        self._input_starts.array[node] = self._input_steps.count
-        self.input_counts.array[node] = len(enabled)
+        self._input_starts.array[local_state] = self._input_steps.count
+        self.input_counts.array[local_state] = len(enabled)
         for step in enabled:
             self._input_steps.append(step)
 
     def _compute_delivery(self, key: int) -> None:
-        node = key >> 32
+        local_state = key >> 32
         message = key & LOW_32
         _, sender, content = self.messages.values[message]
-        step = self.step(node, Deliver(sender, content))
+        step = self.step(local_state, Deliver(sender, content))
         # A duplicating network keeps the message, so a delivery that does nothing leads to the same global state.
         # The properties see it once; then it is marked as disabled, and kernels skip it.
         if self.semantics.system.network is Network.DUPLICATING and self._does_nothing(step):
             self._compute_outcome(step)
             step = DISABLED
-        self._deliveries[node, self.places.array[message]] = step
+        self._deliveries[local_state, self.places.array[message]] = step
 
     def _does_nothing(self, step: int) -> bool:
         if step == DISABLED or step in self._raising:
@@ -314,20 +316,21 @@ class Tables:
         _, before, _, result = self.executed(step)
         return bool(result.state == before and not result.sends and self.step_rows.array[step, LABEL] == NO_LABEL)
 
-    def step(self, node: int, input: Value) -> int:
+    def step(self, local_state: int, input: Value) -> int:
         """Return the number of a step, or DISABLED. A new step is executed, and its symmetry is verified."""
-        key = (node, input)
+        key = (local_state, input)
         if key not in self._step_numbers:
-            self._step_numbers[key] = self._new_step(node, input)
+            self._step_numbers[key] = self._new_step(local_state, input)
         return self._step_numbers[key]
 
-    def _new_step(self, node: int, input: Value) -> int:
-        pid, before = self.nodes.values[node]
+    def _new_step(self, local_state: int, input: Value) -> int:
+        pid, before = self.local_states.values[local_state]
         result = self.semantics.step(pid, before, input)
         if isinstance(result, Exception):
-            return self._new_raising_step(node, input)
+            return self._new_raising_step(local_state, input)
         permuted = [
-            self._verify_permuted(node, input, result, permutation) for permutation in self.symmetry.tested_permutations
+            self._verify_permuted(local_state, input, result, permutation)
+            for permutation in self.symmetry.tested_permutations
         ]
         if result is None:
             return DISABLED
@@ -335,36 +338,36 @@ class Tables:
         for executed in copies:
             self.semantics.envelopes(executed.pid, executed.step.sends)  # raises for an unknown receiver
         label = NO_LABEL if self._constraint is None else self._number_label(copies)
-        return self._append_step(node, input, label)
+        return self._append_step(local_state, input, label)
 
-    def _new_raising_step(self, node: int, input: Value) -> int:
+    def _new_raising_step(self, local_state: int, input: Value) -> int:
         """Assign a number to a step in which the process raised an exception.
 
         Raises BrokenStepError if the system has no constraint, because nothing can then forbid the step.
         """
         if self._constraint is None:
-            raise BrokenStepError(RAISED, node, input)
+            raise BrokenStepError(RAISED, local_state, input)
         own_label = self.labels.number(object())  # a unique label, because there is no result to compute one from
-        step = self._append_step(node, input, own_label)
+        step = self._append_step(local_state, input, own_label)
         self._raising.add(step)
         self._examples.append(step)
         return step
 
-    def _append_step(self, node: int, input: Value, label: int) -> int:
+    def _append_step(self, local_state: int, input: Value, label: int) -> int:
         row = [0] * STEP_COLUMNS
         row[AFTER] = UNKNOWN
         row[LABEL] = label
-        row[PID], _ = self.nodes.values[node]
-        self.befores.append(node)
+        row[PID], _ = self.local_states.values[local_state]
+        self.befores.append(local_state)
         self._inputs.append(input)
         return self.step_rows.append(row)
 
-    def _verify_permuted(self, node: int, input: Value, result: Step | None, permutation: int) -> ExecutedStep:
+    def _verify_permuted(self, local_state: int, input: Value, result: Step | None, permutation: int) -> ExecutedStep:
         """Execute a permutation of a step. Raises ModelError unless it gives the permuted `result`."""
         names = self.symmetry.permutations[permutation]
-        permuted = self._execute(node, input, permutation)
+        permuted = self._execute(local_state, input, permutation)
         if isinstance(permuted.step, Exception) or not self.symmetry.is_permuted(result, names, permuted.step):
-            pid, state = self.nodes.values[node]
+            pid, state = self.local_states.values[local_state]
             self.symmetry.refuse(
                 f"process {pid} in {state!r} reacts to {input!r} differently once the processes are renamed"
             )
@@ -431,10 +434,10 @@ class Tables:
         executed = self.executed(step)
         broken = RAISED if step in self._raising else self._broken_property(step)
         if broken is not None:
-            raise BrokenStepError(broken, self.node(executed.pid, executed.before), executed.input)
+            raise BrokenStepError(broken, self.local_state(executed.pid, executed.before), executed.input)
         pid, _, _, result = executed
         sends = [self.message(envelope) for envelope in self.semantics.envelopes(pid, result.sends)]
-        after = self.node(pid, result.state)
+        after = self.local_state(pid, result.state)
         row = self.step_rows.array[step]
         row[AFTER] = after
         row[FIRST_SEND] = self._sends.count

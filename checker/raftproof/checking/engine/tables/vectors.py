@@ -36,7 +36,7 @@ class Vectors:
 
     @property
     def rows(self) -> Array:
-        """For each vector, the node of each pid and then the ghost."""
+        """For each vector, the local state of each pid and then the ghost."""
         return self._rows[: len(self)]
 
     @property
@@ -70,13 +70,13 @@ class Vectors:
         permutations.
         """
         tables = self._tables
-        node_hashes = stable_hashes(tables.nodes.values)
+        local_state_hashes = stable_hashes(tables.local_states.values)
         ghost_hashes = stable_hashes(tables.ghosts.values)
 
         def hashes_under(permutation: int) -> Array:
-            nodes = tables.permuted_nodes.array[self.rows[:, :-1], permutation]
+            local_states = tables.permuted_local_states.array[self.rows[:, :-1], permutation]
             ghosts = tables.permuted_ghosts.array[self.rows[:, -1], permutation]
-            hashes: Array = node_hashes[nodes].sum(axis=1) + ghost_hashes[ghosts]
+            hashes: Array = local_state_hashes[local_states].sum(axis=1) + ghost_hashes[ghosts]
             return hashes
 
         least = reduce(np.minimum, map(hashes_under, range(self._permutation_count)))
