@@ -9,7 +9,7 @@ import pytest
 
 import raftproof
 from tests.conftest import ROOT
-from tests.structure.test_source_rules import PACKAGES, paths
+from tests.structure.test_source_conventions import PACKAGES, paths
 from tests.support.marks import thorough_among
 
 WITH_EXAMPLES = [

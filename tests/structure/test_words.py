@@ -5,7 +5,7 @@ import re
 from collections import defaultdict
 
 from tests.conftest import ROOT
-from tests.structure.test_source_rules import PACKAGES, parsed, paths
+from tests.structure.test_source_conventions import PACKAGES, parsed, paths
 
 SOURCES = [path for package in PACKAGES for _, path in paths(package)]
 

@@ -65,7 +65,7 @@ from raftproof.serving.torture.runs import TorturePlan, TortureRun
 from raftproof.serving.torture.state_machine import MachineResult
 from raftspec.proof import RAFT
 from tests.checker.judging.adapter.model_checking.support import checked
-from tests.structure.test_source_rules import sources
+from tests.structure.test_source_conventions import sources
 
 PROVED = TheoremResult("A theorem", "", "", "proved", 0)
 UNDECIDED = replace(PROVED, verdict="inconclusive")

@@ -21,8 +21,8 @@ from raftproof.common.report.wrapping import wrapped
 from raftproof.common.tasks import Tasks, tasks_on
 from raftproof.judging.history import UNKNOWN, HistoryJudgement
 from raftproof.judging.history.catalogue import FORMATS, MODELS
+from raftproof.judging.history.caveats import CONDITION_NAMES
 from raftproof.judging.history.formats.folders import find_runs
-from raftproof.judging.history.gaps import CONDITION_NAMES
 from raftproof.judging.history.judge import EXPLANATION_PHASE, MAX_CONFIGURATIONS, judge_history
 from raftproof.judging.history.loading import ValueText
 from raftproof.judging.history.models.transactions import ISOLATION_LEVELS

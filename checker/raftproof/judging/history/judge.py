@@ -20,6 +20,7 @@ from raftproof.common.budget import Budget, Limit, LimitError, LimitKind, Search
 from raftproof.common.errors import UsageError, known_name
 from raftproof.common.lines import Record
 from raftproof.judging.history.catalogue import resolve_names
+from raftproof.judging.history.caveats import CONDITION_NAMES, find_gaps
 from raftproof.judging.history.events import (
     UNKNOWN,
     ClientEvent,
@@ -28,7 +29,6 @@ from raftproof.judging.history.events import (
     numbered,
 )
 from raftproof.judging.history.explanation import LimitedSearcher, first_impossible
-from raftproof.judging.history.gaps import CONDITION_NAMES, find_gaps
 from raftproof.judging.history.initial_value_advice import initial_value_advice
 from raftproof.judging.history.key_groups import HistoryPart, parts_of
 from raftproof.judging.history.linearizability import ModelSteps, SearchResult, search, search_all

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from raftproof.common.wording import counted
+from raftproof.judging.history.caveats import hardly_succeeded
 from raftproof.judging.history.events import (
     ClientCall,
     ClientHistory,
@@ -12,7 +13,6 @@ from raftproof.judging.history.events import (
 from raftproof.judging.history.explanation import (
     HistoryExplanation,
 )
-from raftproof.judging.history.gaps import hardly_succeeded
 from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import SearchResult
 from raftproof.judging.history.models.anomaly import Anomaly

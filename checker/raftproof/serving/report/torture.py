@@ -11,7 +11,7 @@ from raftproof.common.report.model import Block, InlineList, Paragraph, render
 from raftproof.common.report.wrapping import keep_verdict_on_screen, wrapped
 from raftproof.common.verdict import BaseResult, Conclusion, Verdict
 from raftproof.common.wording import counted, listed, sentence, span
-from raftproof.judging.history.gaps import success_gaps
+from raftproof.judging.history.caveats import success_gaps
 from raftproof.judging.judgement import with_gaps
 from raftproof.serving.torture.checks import HISTORY_FILE, TRACE_FILE
 from raftproof.serving.torture.lasting_cuts import cut_text, leaves_connected_majority

@@ -23,8 +23,8 @@ from raftproof.judging.report.page import save_report
 from raftproof.narration.page import Page as ReportPage
 from raftproof.narration.page import html
 from tests.checker.judging.adapter.adapters import replayed
-from tests.checker.judging.adapter.test_causes import two_leaders
 from tests.checker.judging.adapter.test_liveness import IgnoresRejections, after, leave_one_behind
+from tests.checker.judging.adapter.test_root_causes import two_leaders
 from tests.checker.narration.counterexamples import BOUNDS, WRONG_VOTE, lost_entry
 from tests.conftest import ROOT
 

@@ -8,7 +8,7 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.judging.history import ARBITRARY, ClientEvent, judge_history
-from tests.checker.judging.history.test_gaps import write_run
+from tests.checker.judging.history.test_caveats import write_run
 
 TEXTS = [None, "", "a", "b", "aa", "ab", "ba"]
 CANDIDATES = [*TEXTS, "other", 0]
