@@ -16,7 +16,7 @@ from raftproof.judging.adapter.baseline.comparison import (
     CheckedEntry,
     check_entries,
     new_entries,
-    new_faults_in,
+    new_failures_in,
     patterns_of,
 )
 from raftproof.judging.adapter.baseline.file_format import (
@@ -259,7 +259,7 @@ def write_baseline(
 ) -> int:
     """Add the findings of a judgement to a baseline, so that later runs fail only for new ones.
 
-    Each entry gets a shrunk schedule, so this function runs the adapter again. A fault of the adapter, such as a
+    Each entry gets a shrunk schedule, so this function runs the adapter again. A failure of the adapter, such as a
     missing response, gets no entry, and neither does a finding whose schedule does not fail again.
 
     Args:
@@ -300,9 +300,9 @@ def judgement_of_replay(
     cluster = run.cluster
     counts = Counter(symptom.deviation for symptom, _ in deviation_symptoms(cluster) if symptom.deviation)
     reproductions = []
-    for fault in new_faults_in(run, accepted, patterns_of(entries)):
-        turning_point = None if fault.symptom.deviation else find_turning_point(fault.run)
-        reproductions.append(reproduction_of(fault.run, fault.symptom, REPLAY, turning_point))
+    for failure in new_failures_in(run, accepted, patterns_of(entries)):
+        turning_point = None if failure.symptom.deviation else find_turning_point(failure.run)
+        reproductions.append(reproduction_of(failure.run, failure.symptom, REPLAY, turning_point))
     findings = merge_findings(reproductions)
     errors = tuple(finding.main.violation.reason for finding in findings if finding.kind == "adapter")
     return AdapterJudgement(

@@ -141,7 +141,7 @@ class AdapterCluster:
         made_of_ticks: The requests for timers that the adapter has refused, and that ticks replace.
         promises: The duties that are promised for this run, by the adapter or by the setup.
         duties: Checks and counts what the servers must do. A broken promise also counts as a deviation of its event.
-        violation: The first violated property, failure of the implementation, or fault of the adapter.
+        violation: The first violated property, failure of the implementation, or error of the adapter.
         traceback: If the last response was a failure, its traceback.
         failure: The `essence` of the first failure, which tells it from other failures.
         abandoned_because: Why the run can no longer be checked although it has no violation, or "" if it can.
@@ -511,8 +511,8 @@ class AdapterCluster:
         """Judge the steps of a response, and record their effects. Raises AdapterError if the response is invalid."""
         event = executed.event
         try:
-            if fault := mismatch(event, steps, executed.message):
-                raise MalformedStepError(fault)
+            if problem := mismatch(event, steps, executed.message):
+                raise MalformedStepError(problem)
             for step in steps:
                 if step.server not in self.logs:
                     raise MalformedStepError(f"unknown server {step.server!r}")

@@ -300,12 +300,12 @@ def ask_adapter(adapter: Adapter, request: Mapping[str, Any]) -> AdapterResponse
     said = adapter.ask(request)
     try:
         response = parse_response(said)
-        fault = fault_of(response, request)
+        problem = problem_of(response, request)
     except (msgspec.ValidationError, TypeError, RecursionError) as error:
-        fault = str(error)
-    if fault:
+        problem = str(error)
+    if problem:
         raise AdapterError(
-            f"{adapter.name}: invalid response to {shown(request)}: {fault}. The response: {shown(said)}"
+            f"{adapter.name}: invalid response to {shown(request)}: {problem}. The response: {shown(said)}"
         )
     return response
 
@@ -318,7 +318,7 @@ def parse_response(said: Any) -> AdapterResponse:
         return msgspec.convert(msgspec.to_builtins(said), AdapterResponse)
 
 
-def fault_of(response: AdapterResponse, request: Mapping[str, Any]) -> str:
+def problem_of(response: AdapterResponse, request: Mapping[str, Any]) -> str:
     """Describe the first missing, unexpected or wrong field of a response, or return "" if the response is valid."""
     if (response.steps is None) + (response.error is None) + (response.unsupported is None) != 2:
         return 'expected exactly one of "steps", "error" and "unsupported"'

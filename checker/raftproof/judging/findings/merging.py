@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar, get_args
 
 from raftproof.judging.findings.proof_layers import DeviatingStep
-from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, FaultClass, Symptom
+from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, FailureClass, Symptom
 from raftproof.judging.judgement import Violation
 from raftspec import properties
 
@@ -69,7 +69,7 @@ class Finding(Generic[R]):
     variants: tuple[R, ...] = ()
 
     @property
-    def kind(self) -> FaultClass:
+    def kind(self) -> FailureClass:
         return self.main.symptom.kind
 
     @property
@@ -152,8 +152,8 @@ def rank(finding: Finding[R]) -> tuple[int, int, bool, bool]:
 
 
 def severity(reproduction: AnyReproduction) -> tuple[int, bool, bool, int, int]:
-    """Return a sort key that puts the most severe kinds of fault first, and then the simplest reproductions."""
-    kind = get_args(FaultClass).index(reproduction.symptom.kind)
+    """Return a sort key that puts the most severe kinds of failure first, and then the simplest reproductions."""
+    kind = get_args(FailureClass).index(reproduction.symptom.kind)
     effort = reproduction.length + REQUESTS_PER_CIRCUMSTANCE * len(reproduction.needs)
     # A stall has only suspects, so having fewer of them does not make up for a schedule that nobody can read.
     is_long_stall = reproduction.symptom.kind == "stall" and reproduction.length > MAX_READABLE_REQUESTS

@@ -7,10 +7,10 @@ from typing import Generic, NamedTuple
 
 from raftproof.common.wording import counted, listed, printable
 from raftproof.judging.findings.merging import Finding, R
-from raftproof.judging.findings.symptoms import FaultClass
+from raftproof.judging.findings.symptoms import FailureClass
 from raftproof.judging.judgement import Judgement, with_gaps
 
-FINDING_NOUNS: Mapping[FaultClass, str] = {
+FINDING_NOUNS: Mapping[FailureClass, str] = {
     "safety": "safety violation",
     "panic": "failure",
     "stall": "liveness violation",

@@ -6,10 +6,10 @@ from typing import Literal, NamedTuple
 from raftproof.common.wording import printable
 from raftproof.oracle.steps import Role
 
-FaultClass = Literal["safety", "panic", "stall", "adapter", "deviation"]
-"""The kinds of fault, in the order in which reports list them. The first three reject an implementation."""
+FailureClass = Literal["safety", "panic", "stall", "adapter", "deviation"]
+"""The kinds of failure, in the order in which reports list them. The first three reject an implementation."""
 
-VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "stall")
+VIOLATIONS: tuple[FailureClass, ...] = ("safety", "panic", "stall")
 
 REPLAY = "the replay"
 """What a report names as the origin (`found_by`) of a schedule that the user has asked to replay."""
@@ -49,7 +49,7 @@ class DeviationKind(NamedTuple):
 class Symptom(NamedTuple):
     """What went wrong in a run. A shrunk schedule must show the same symptom as the original schedule."""
 
-    kind: FaultClass
+    kind: FailureClass
     requirement: str
     """The violated property, or the false guard."""
     detail: str = ""

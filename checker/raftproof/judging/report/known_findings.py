@@ -7,7 +7,7 @@ from raftproof.common.report.junit import JunitCase
 from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import counted, listed
 from raftproof.judging.adapter.baseline.comparison import CheckedEntry
-from raftproof.judging.adapter.reproductions.fault_patterns import ANY_CAUSE
+from raftproof.judging.adapter.reproductions.failure_patterns import ANY_CAUSE
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.report.content import CoverageSection

@@ -8,7 +8,7 @@ from raftproof.common.report import hooks
 from raftproof.common.wording import counted, listed_briefly
 from raftproof.judging.findings.merging import Finding, merge_findings
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
-from raftproof.judging.findings.symptoms import FaultClass, Symptom
+from raftproof.judging.findings.symptoms import FailureClass, Symptom
 from raftproof.judging.threads.monitor import BEHIND, NO_COMMIT
 from raftproof.judging.threads.reproductions import RunReproduction
 from raftproof.judging.threads.schedules import LIVENESS_TEST_TIME, SECOND
@@ -82,7 +82,7 @@ def short_first(findings: Sequence[Finding[RunReproduction]]) -> tuple[Finding[R
     """Sort findings by severity and then by length, but put those with very long reproductions last."""
 
     def key(finding: Finding[RunReproduction]) -> tuple[bool, int, int]:
-        return finding.main.length > SHORT_NARRATION, get_args(FaultClass).index(finding.kind), finding.main.length
+        return finding.main.length > SHORT_NARRATION, get_args(FailureClass).index(finding.kind), finding.main.length
 
     return tuple(sorted(findings, key=key))
 

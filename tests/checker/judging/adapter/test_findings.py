@@ -15,7 +15,7 @@ from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction, shrunk_reproduction
 from raftproof.judging.findings.merging import merge_findings
 from raftproof.judging.findings.proof_layers import DeviatingStep
-from raftproof.judging.findings.symptoms import FaultClass, Symptom
+from raftproof.judging.findings.symptoms import FailureClass, Symptom
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.report.adapters import deviation_facts
 from tests.checker.judging.adapter.adapters import (
@@ -90,7 +90,7 @@ def test_an_unrelated_unsafe_deviation_is_no_cause() -> None:
     assert [each.requirement for each in judgement.findings[1:]] == ["no-up-to-date-check"]
 
 
-def found(kind: FaultClass, rule: str, guards: str = "", detail: str = "", needs: str = "") -> Reproduction:
+def found(kind: FailureClass, rule: str, guards: str = "", detail: str = "", needs: str = "") -> Reproduction:
     """Return a reproduction with a guard, and a circumstance, for each character."""
     violation = Violation("", "", rule, "")
     causes = tuple(DeviatingStep(1, Deviation(violation, guard, is_unsafe=True)) for guard in guards)

@@ -1,4 +1,4 @@
-"""Compare a library with its baseline: which entries still fail, which faults are new, and what to add for them."""
+"""Compare a library with its baseline: which entries still fail, which failures are new, and what to add for them."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -8,11 +8,11 @@ from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, Ba
 from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER
 from raftproof.judging.adapter.protocol import Adapter, UnsupportedSetupError
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, problem_of_replay, replay
-from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern
+from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
 from raftproof.judging.adapter.reproductions.reproduction import (
-    ObservedFault,
+    ObservedFailure,
     Reproduction,
-    faults_in,
+    failures_in,
     shrunk_reproduction,
 )
 
@@ -33,7 +33,7 @@ class CheckedEntry(NamedTuple):
     number: int
     entry: KnownFinding
     status: Literal["known", "fixed", "outdated"]
-    pattern: FaultPattern | None = None
+    pattern: FailurePattern | None = None
     remark: str = ""
     matches: int = 0
 
@@ -53,10 +53,10 @@ def check_entries(
 
 
 def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: FinishedRun) -> CheckedEntry:
-    alike = [fault for fault in faults_in(run) if str(fault.symptom) == entry.symptom]
-    for fault in alike:
-        pattern = FaultPattern(fault.symptom.broad, frozenset(entry.cause), frozenset(entry.needs))
-        if fault.pattern.find_match([pattern]) and fault.symptom.kind != "adapter":
+    alike = [failure for failure in failures_in(run) if str(failure.symptom) == entry.symptom]
+    for failure in alike:
+        pattern = FailurePattern(failure.symptom.broad, frozenset(entry.cause), frozenset(entry.needs))
+        if failure.pattern.find_match([pattern]) and failure.symptom.kind != "adapter":
             return CheckedEntry(number, entry, "known", pattern)
     if alike:
         remark = "its schedule fails with another cause, or without something that the entry needs"
@@ -67,34 +67,34 @@ def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: Fin
     return CheckedEntry(number, entry, "outdated" if remark else "fixed", remark=remark)
 
 
-def patterns_of(entries: Iterable[CheckedEntry]) -> list[FaultPattern]:
+def patterns_of(entries: Iterable[CheckedEntry]) -> list[FailurePattern]:
     return [checked.pattern for checked in entries if checked.pattern]
 
 
-def new_faults_in(
-    run: FinishedRun, accepted: Sequence[AcceptedDeviation], known: Sequence[FaultPattern]
-) -> Iterator[ObservedFault]:
-    """Yield the faults of a run that the baseline neither accepts nor lists as known.
+def new_failures_in(
+    run: FinishedRun, accepted: Sequence[AcceptedDeviation], known: Sequence[FailurePattern]
+) -> Iterator[ObservedFailure]:
+    """Yield the failures of a run that the baseline neither accepts nor lists as known.
 
     A new bug can resemble a known one by coincidence: for example, the known bug needs a restart, and this run happens
-    to contain one. So a matching run is replayed without each thing that the known bug needs. If the fault persists, or
-    another new violation appears, the fault of that replay is yielded.
+    to contain one. So a matching run is replayed without each thing that the known bug needs. If the failure persists,
+    or another new violation appears, the failure of that replay is yielded.
     """
-    waiting = list(faults_in(run))
+    waiting = list(failures_in(run))
     tried: set[Schedule] = set()
     while waiting:
-        fault = waiting.pop(0)
-        if fault.symptom.deviation and is_accepted(fault.symptom.deviation, accepted):
+        failure = waiting.pop(0)
+        if failure.symptom.deviation and is_accepted(failure.symptom.deviation, accepted):
             continue
-        if not (match := fault.pattern.find_match(known)):
-            yield fault
+        if not (match := failure.pattern.find_match(known)):
+            yield failure
             continue
-        tests_leader = fault.symptom.detail in GOALS_OF_A_LEADER
-        for schedule in fault.schedules_without(match.needs):
+        tests_leader = failure.symptom.detail in GOALS_OF_A_LEADER
+        for schedule in failure.schedules_without(match.needs):
             if schedule not in tried:
                 tried.add(schedule)
                 with suppress(*END_OF_RUN):
-                    plainer = faults_in(replay(run.cluster.adapter, schedule, tests_leader=tests_leader))
+                    plainer = failures_in(replay(run.cluster.adapter, schedule, tests_leader=tests_leader))
                     waiting += (
                         other
                         for other in plainer
@@ -102,16 +102,16 @@ def new_faults_in(
                     )
 
 
-def ends_in_known_violation(adapter: Adapter, known: Sequence[FaultPattern], schedule: Schedule) -> bool:
+def ends_in_known_violation(adapter: Adapter, known: Sequence[FailurePattern], schedule: Schedule) -> bool:
     run = replay(adapter, schedule)
-    is_new = any(not fault.symptom.deviation for fault in new_faults_in(run, (), known))
+    is_new = any(not failure.symptom.deviation for failure in new_failures_in(run, (), known))
     return run.cluster.violation is not None and not is_new
 
 
 def new_entries(adapter: Adapter, findings: Iterable[Reproduction], baseline: Baseline) -> list[Reproduction]:
     """Return the shrunk reproductions that must be added to a baseline so that it covers all of `findings`.
 
-    Replaying a new entry may reveal further faults. These get entries too, because they would fail the next run.
+    Replaying a new entry may reveal further failures. These get entries too, because they would fail the next run.
     """
     known = patterns_of(checked for checked, _ in check_entries(adapter, baseline.known))
     added: list[Reproduction] = []
@@ -119,10 +119,10 @@ def new_entries(adapter: Adapter, findings: Iterable[Reproduction], baseline: Ba
     waiting = sorted(listable, key=lambda found: (len(found.pattern.needs), found.length))
     while waiting:
         found = waiting.pop(0)
-        for fault in new_faults_in(replay(adapter, found.saved.schedule), baseline.accept, known):
-            if fault.symptom.kind == "adapter":
+        for failure in new_failures_in(replay(adapter, found.saved.schedule), baseline.accept, known):
+            if failure.symptom.kind == "adapter":
                 continue
-            entry = fault.reproduction(found.found_by)
+            entry = failure.reproduction(found.found_by)
             if not (found.is_minimal and entry.pattern == found.pattern):
                 entry = shrunk_reproduction(adapter, entry, ENTRY_SHRINK_REQUESTS, lambda: False, keeps_pattern=True)
             if not entry.is_repeated:

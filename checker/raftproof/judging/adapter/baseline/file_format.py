@@ -15,9 +15,9 @@ from raftproof.common.files import read_file, write_file
 from raftproof.common.wording import find_name, printable
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.adapter.reproductions.fault_patterns import TIME_INPUTS
+from raftproof.judging.adapter.reproductions.failure_patterns import TIME_INPUTS
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
-from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, fault_of_schedule
+from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, problem_of_schedule
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm
 from raftproof.judging.trace.guards import GUARDS, allowed_guards
 from raftproof.oracle.steps import Role
@@ -52,7 +52,7 @@ class AcceptedDeviation(msgspec.Struct, frozen=True, omit_defaults=True, forbid_
 class KnownFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A `[[known]]` entry, which describes one known bug.
 
-    `symptom`, `cause` and `needs` identify the bug, as in `FaultPattern`. `schedule` reproduces it, and is a
+    `symptom`, `cause` and `needs` identify the bug, as in `FailurePattern`. `schedule` reproduces it, and is a
     `StoredSchedule` in JSON. `reason` is the maintainers' comment.
     """
 
@@ -92,11 +92,11 @@ def read_baseline(path: Path) -> Baseline:
         raise FormatError(str(path), 0, f"invalid baseline: {error}") from error
     for number, known in enumerate(baseline.known, 1):
         try:
-            fault = fault_of_schedule(known.parsed_schedule())
+            problem = problem_of_schedule(known.parsed_schedule())
         except msgspec.DecodeError as error:
-            fault = str(error)
-        if fault:
-            raise FormatError(str(path), 0, f"known finding {number} has an invalid schedule: {fault}")
+            problem = str(error)
+        if problem:
+            raise FormatError(str(path), 0, f"known finding {number} has an invalid schedule: {problem}")
     for number, entry in enumerate(baseline.accept, 1):
         if entry.guard not in GUARDS and entry.guard not in DUTIES:
             try:

@@ -122,16 +122,16 @@ def check_adapter(
         capabilities=capabilities,
         questions=tuple(check.questions),
         explorations=tuple(check.summaries),
-        findings=tuple(merge_findings(prefer_replayable(check.faults.values()))),
+        findings=tuple(merge_findings(prefer_replayable(check.failures.values()))),
         early_end=early_end,
         seconds=time.monotonic() - started,
     )
 
 
-def prefer_replayable(faults: Collection[Reproduction]) -> Collection[Reproduction]:
-    """Drop the faults that a replay cannot reproduce, provided that at least one violation can be reproduced."""
-    replayable = [found for found in faults if found.is_repeated]
-    return replayable if any(found.symptom.kind in VIOLATIONS for found in replayable) else faults
+def prefer_replayable(failures: Collection[Reproduction]) -> Collection[Reproduction]:
+    """Drop the failures that a replay cannot reproduce, provided that at least one violation can be reproduced."""
+    replayable = [found for found in failures if found.is_repeated]
+    return replayable if any(found.symptom.kind in VIOLATIONS for found in replayable) else failures
 
 
 @dataclass
@@ -146,7 +146,7 @@ class LibraryCheck:
     on_explored: Callable[[ExplorationSummary], None]
     questions: list[QuestionResult] = field(default_factory=list)
     summaries: list[ExplorationSummary] = field(default_factory=list)
-    faults: dict[Symptom, Reproduction] = field(default_factory=dict)
+    failures: dict[Symptom, Reproduction] = field(default_factory=dict)
 
     def test_adapter(self, has_spares: bool) -> None:
         """Run the self-check, because an adapter that misreports its library could cause a wrong "holds"."""
@@ -167,20 +167,20 @@ class LibraryCheck:
             self.on_explored(summary)
             if summary.ending in ("finding", "unsound hash"):
                 break
-        for symptom, found in self.faults.items():
-            self.faults[symptom] = shrunk_reproduction(self.adapter, found, SHRINK_REQUESTS, self._is_late)
+        for symptom, found in self.failures.items():
+            self.failures[symptom] = shrunk_reproduction(self.adapter, found, SHRINK_REQUESTS, self._is_late)
 
     def _search(self, exploration: Exploration) -> ExplorationSummary:
-        known = self.allowed | {symptom.requirement for symptom in self.faults}
+        known = self.allowed | {symptom.requirement for symptom in self.failures}
         must_reach = exploration.must_reach or None
         search = LibraryExploration(self.adapter, exploration.bounds, known, must_reach, self.max_steps, self.deadline)
         try:
             return search.explore(exploration.name, **self.search_options)
         finally:
             for run in search.runs:
-                self._collect_faults(run, f'exploration "{exploration.name}"')
+                self._collect_failures(run, f'exploration "{exploration.name}"')
 
-    def _collect_faults(self, run: FinishedRun, found_by: str) -> None:
+    def _collect_failures(self, run: FinishedRun, found_by: str) -> None:
         deviations = run.cluster.validator.deviations
         unsafe = {guard for guard, deviation in deviations.items() if deviation.is_unsafe} - self.allowed
         symptoms = [symptom for symptom, _ in deviation_symptoms(run.cluster) if symptom.requirement in unsafe]
@@ -191,7 +191,7 @@ class LibraryCheck:
             if symptom.kind == "adapter":
                 error = NoResponseError if symptom.requirement == TIMELY_RESPONSES else AdapterError
                 raise error(found.violation.reason)
-            self.faults.setdefault(symptom, found)
+            self.failures.setdefault(symptom, found)
 
     def _is_late(self) -> bool:
         return self.deadline is not None and time.time() > self.deadline

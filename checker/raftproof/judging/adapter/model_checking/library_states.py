@@ -242,11 +242,11 @@ class Library:
             if response.error is not None:
                 raise AdapterError(f"{self._adapter.name} cannot hash its state: {response.error}")
             results = response.results
-            fault = fault_of(results, len(inputs))
+            problem = problem_of(results, len(inputs))
         except (msgspec.ValidationError, RecursionError) as error:
-            fault = str(error)
-        if fault:
-            raise AdapterError(f"{self._adapter.name}: invalid response {shown(said)} to {shown(request)}: {fault}")
+            problem = str(error)
+        if problem:
+            raise AdapterError(f"{self._adapter.name}: invalid response {shown(said)} to {shown(request)}: {problem}")
         return results
 
     def _report(self, said: list[Any]) -> ReportedSteps:
@@ -267,7 +267,7 @@ class Library:
         return self._reports[text]
 
 
-def fault_of(results: Sequence[RunResult], inputs: int) -> str:
+def problem_of(results: Sequence[RunResult], inputs: int) -> str:
     """Validate the results of a "run" request with `inputs` inputs. Return the problem, or "" if there is none."""
     for result in results:
         if [result.steps, result.error, result.unsupported].count(None) != 2:

@@ -427,13 +427,13 @@ def require_matching(server: str, library_input: LibraryInput, report: ReportedS
         library_input.event, number=library_input.event.number or 1, server=server
     )  # the number 0 would mean "begin"
     start = len(steps)
-    fault = ""
+    problem = ""
     if len(library_input.requests) > 1:
         start = next((position for position, step in enumerate(steps) if step.event == "start"), start)
-        fault = mismatch(ClusterEvent(1, "restart", server), steps[start:], None)
-    fault = fault or mismatch(asked, steps[:start], library_input.message)
-    if fault:
-        raise MalformedStepError(f"invalid steps of server {server}, which {library_input}: {fault}")
+        problem = mismatch(ClusterEvent(1, "restart", server), steps[start:], None)
+    problem = problem or mismatch(asked, steps[:start], library_input.message)
+    if problem:
+        raise MalformedStepError(f"invalid steps of server {server}, which {library_input}: {problem}")
 
 
 def label_of(

@@ -14,7 +14,7 @@ from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER, Stall
 from raftproof.judging.adapter.protocol import Adapter, StackFrame
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
-from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern, deviation_kind, pattern_of
+from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern, deviation_kind, pattern_of
 from raftproof.judging.adapter.reproductions.ingredients import ingredients_of, without_ingredient
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
@@ -36,16 +36,16 @@ TURNING_POINT = Mark("This step triggers the stall", "if the faults end before t
 
 @dataclass(frozen=True)
 class Reproduction:
-    """A schedule that shows a fault. All step numbers are positions in `saved.steps`, counted from 1.
+    """A schedule that shows a failure. All step numbers are positions in `saved.steps`, counted from 1.
 
     Attributes:
         violation: The violated property; for a deviation, the false guard.
         causes: The deviations that a safety violation depends on, or the neglected duty that explains a stall.
-            Unless the fault is a safety violation, this also includes earlier deviations that may be unrelated.
+            Unless the failure is a safety violation, this also includes earlier deviations that may be unrelated.
         needs: The unusual events and settings of the schedule, such as "a restart".
         saved: The schedule and its steps. For a stall, the steps include the liveness test.
-        pattern: What identifies the fault.
-        found_by: The part of the suite that found the fault.
+        pattern: What identifies the failure.
+        found_by: The part of the suite that found the failure.
         original_length: The number of events before shrinking; None if it was not shrunk.
         unmet_goal: For a liveness violation, what failed to happen, such as "server 2 does not catch up".
         turning_point: For a liveness violation, the step after which the cluster no longer recovers, if it is known.
@@ -61,7 +61,7 @@ class Reproduction:
     causes: tuple[DeviatingStep, ...]
     needs: tuple[str, ...]
     saved: SavedSchedule
-    pattern: FaultPattern
+    pattern: FailurePattern
     found_by: str
     original_length: int | None = None
     unmet_goal: str = ""
@@ -100,19 +100,19 @@ class Reproduction:
         return frozenset(cause.deviation.guard for cause in self.causes)
 
 
-class ObservedFault(NamedTuple):
-    """A fault that a run shows after `length` events, before the costly work of making it a `Reproduction`."""
+class ObservedFailure(NamedTuple):
+    """A failure that a run shows after `length` events, before the costly work of making it a `Reproduction`."""
 
     run: FinishedRun
     symptom: Symptom
     length: int
-    pattern: FaultPattern
+    pattern: FailurePattern
 
     def reproduction(self, found_by: str) -> Reproduction:
         return reproduction_of(self.run, self.symptom, found_by)
 
     def schedules_without(self, ingredients: Collection[str]) -> list[Schedule]:
-        """Return copies of the schedule that each omit one of `ingredients`, to test whether the fault needs it."""
+        """Return copies of the schedule that each omit one of `ingredients`, to test whether the failure needs it."""
         cluster, schedule = self.run.cluster, self.run.schedule
         if self.symptom.deviation:  # a later step of the same kind may deviate for another reason
             end = max(end for symptom, end in deviation_symptoms(cluster) if symptom == self.symptom)
@@ -121,13 +121,13 @@ class ObservedFault(NamedTuple):
         return list(dict.fromkeys(filter(None, plainer)))
 
 
-def faults_in(run: FinishedRun) -> Iterator[ObservedFault]:
-    """Yield the faults of a run: the violation that ended it, if any, and the first deviation of each kind."""
+def failures_in(run: FinishedRun) -> Iterator[ObservedFailure]:
+    """Yield the failures of a run: the violation that ended it, if any, and the first deviation of each kind."""
     lengths = {ending: len(run.schedule.events)} if (ending := violation_symptom(run)) else {}
     for symptom, length in deviation_symptoms(run.cluster):
         lengths.setdefault(symptom, length)
     for symptom, length in lengths.items():
-        yield ObservedFault(run, symptom, length, pattern_of(run, symptom, length))
+        yield ObservedFailure(run, symptom, length, pattern_of(run, symptom, length))
 
 
 def violation_symptom(run: FinishedRun) -> Symptom | None:
@@ -169,7 +169,7 @@ def shrunk_reproduction(
     found: Reproduction,
     max_requests: int,
     must_stop: Callable[[], bool],
-    known: Collection[FaultPattern] = (),
+    known: Collection[FailurePattern] = (),
     keeps_pattern: bool = False,
 ) -> Reproduction:
     """Shrink the schedule of a reproduction, and confirm the result by replaying it with all checks.
@@ -193,7 +193,7 @@ def shrunk_reproduction(
         # The attempts used short liveness tests, which a slow library may fail, so confirm the result with a full one.
         for schedule in attempts.fallbacks(original):
             repeated = replay(adapter, schedule)
-            if attempts.schedule_with_fault(repeated):
+            if attempts.schedule_with_failure(repeated):
                 is_minimal = not attempts.is_spent()
                 turning_point = find_turning_point(repeated) if is_minimal else None
                 result = reproduction_of(repeated, found.symptom, found.found_by, turning_point)
@@ -203,21 +203,21 @@ def shrunk_reproduction(
 
 @dataclass
 class ShrinkAttempts:
-    """The shrinker's test function: replays a candidate schedule to see whether it still shows the fault.
+    """The shrinker's test function: replays a candidate schedule to see whether it still shows the failure.
 
-    To save time, steps are checked against the specification only if that is needed to recognize the fault.
+    To save time, steps are checked against the specification only if that is needed to recognize the failure.
     """
 
     adapter: Adapter
     found: Reproduction
     max_requests: int
     must_stop: Callable[[], bool]
-    avoided: Collection[FaultPattern]
+    avoided: Collection[FailurePattern]
     keeps_pattern: bool
     requests: int = 0
     successes: list[Schedule] = field(default_factory=list)
     executed: Sequence[Executed] = ()
-    """The events of the last schedule that has shown the fault, with their results."""
+    """The events of the last schedule that has shown the failure, with their results."""
 
     def __call__(self, schedule: Schedule) -> Schedule | None:
         if self.is_spent():
@@ -234,7 +234,7 @@ class ShrinkAttempts:
         self.requests += len(run.cluster.requests)
         if run.cluster.violation is not None and run.cluster.violation.requirement == TIMELY_RESPONSES:
             raise LimitReachedError
-        if showing := self.schedule_with_fault(run):
+        if showing := self.schedule_with_failure(run):
             self.successes.append(showing)
             self.executed = run.cluster.executed
         return showing
@@ -242,8 +242,8 @@ class ShrinkAttempts:
     def is_spent(self) -> bool:
         return self.requests >= self.max_requests or self.must_stop()
 
-    def schedule_with_fault(self, run: FinishedRun) -> Schedule | None:
-        """Return the run's schedule up to the fault being shrunk, or None if the run does not show the same bug."""
+    def schedule_with_failure(self, run: FinishedRun) -> Schedule | None:
+        """Return the run's schedule up to the failure being shrunk, or None if the run does not show the same bug."""
         showing = schedule_showing(run, self.found.symptom)
         if showing and (self.avoided or self.keeps_pattern):
             pattern = pattern_of(run, self.found.symptom, len(showing.events))
@@ -375,8 +375,8 @@ def suspects_in(steps: Sequence[NumberedStep], symptom: Symptom, stall: Stall | 
 def marks_in(steps: Sequence[NumberedStep], symptom: Symptom, causes: Sequence[DeviatingStep]) -> dict[int, list[Mark]]:
     """Return the annotations that a report shows beside faulty steps, by step number.
 
-    The causes of the fault are annotated, and so is every false guard in a step that violates safety. Any other unsafe
-    deviation is annotated only where it first occurs.
+    The causes of the failure are annotated, and so is every false guard in a step that violates safety. Any other
+    unsafe deviation is annotated only where it first occurs.
     """
     marks: dict[int, list[Mark]] = defaultdict(list)
     caused_by = {cause.deviation.guard for cause in causes}

@@ -98,7 +98,7 @@ class SavedSchedule(StoredSchedule, frozen=True):
     requests: tuple[dict[str, Any], ...] = ()
     """The raw requests that the adapter received, to repeat the run without raftproof. A replay uses `events`."""
     is_repeated: bool = True
-    """False if the same requests did not show the fault again."""
+    """False if the same requests did not show the failure again."""
     numbered_steps: tuple[SavedStep, ...] | None = msgspec.field(default=None, name="story")
     failed: SavedStep | None = None
     """Only in old files without `numbered_steps`: the last request, if the adapter reported no step for it."""
@@ -224,12 +224,12 @@ def write_schedule(saved: msgspec.Struct, path: Path) -> None:
 def read_schedule(path: Path) -> SavedSchedule:
     """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
     saved = read_saved(path, FileKind.ADAPTER_SCHEDULE, SavedSchedule)
-    if fault := fault_of_schedule(saved.schedule) or fault_of_steps(saved):
-        raise FormatError(str(path), 0, fault)
+    if problem := problem_of_schedule(saved.schedule) or problem_of_steps(saved):
+        raise FormatError(str(path), 0, problem)
     return saved
 
 
-def fault_of_schedule(schedule: Schedule) -> str:
+def problem_of_schedule(schedule: Schedule) -> str:
     """Return why a schedule from a file cannot be replayed; "" if it can."""
     servers = schedule.setup.servers
     if not schedule.setup.members:
@@ -241,10 +241,10 @@ def fault_of_schedule(schedule: Schedule) -> str:
             return f"invalid server name {server!r}: expected printable characters"
     if strangers := set(schedule.down or ()).difference(servers):
         return f"`down` names server {min(strangers)!r}, which is not in `servers`"
-    return fault_of_events(schedule.events, servers)
+    return problem_of_events(schedule.events, servers)
 
 
-def fault_of_events(events: Sequence[ClusterEvent], servers: Sequence[str]) -> str:
+def problem_of_events(events: Sequence[ClusterEvent], servers: Sequence[str]) -> str:
     for event in events:
         for name in (event.server, event.sender, event.member, *event.add, *event.remove):
             if name not in (*servers, None):
@@ -255,7 +255,7 @@ def fault_of_events(events: Sequence[ClusterEvent], servers: Sequence[str]) -> s
     return ""
 
 
-def fault_of_steps(saved: SavedSchedule) -> str:
+def problem_of_steps(saved: SavedSchedule) -> str:
     """Check that a file's steps agree with its servers and its trace. Return the problem, or "" if there is none."""
     if unknown := {*(step.server for step in saved.trace), *(step.server for step in saved.steps)} - {*saved.servers}:
         return f"a step names server {min(unknown)!r}, which is not in `servers`"

@@ -4,7 +4,7 @@ Read `scheduler` first: it divides the budget into batches, each a few seconds o
 
 - `batch_kinds` lists what a batch can do, `batches` executes one, and `results` defines its input and output.
 - `tape_search` executes a batch of random runs.
-- `run_collector` keeps the faults of one batch, and `triage` chooses among the faults of all batches.
+- `run_collector` keeps the failures of one batch, and `triage` chooses among the failures of all batches.
 - `stall_confirmation` tells a stalled cluster from a slow one.
 - `escalation` tries to turn deviations into violations.
 - `saved_findings` replays the findings of earlier runs.

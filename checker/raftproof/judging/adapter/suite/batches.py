@@ -34,7 +34,7 @@ from raftproof.judging.adapter.suite.batch_kinds import (
 from raftproof.judging.adapter.suite.capability_checks import run_capability_checks
 from raftproof.judging.adapter.suite.escalation import (
     check_liveness_after_deviations,
-    recheck_known_faults,
+    recheck_known_failures,
     search_after_unsafe_deviations,
 )
 from raftproof.judging.adapter.suite.results import BatchResult, SuiteBatch
@@ -55,12 +55,12 @@ class BatchRunner:
         self._batch = batch
 
     def run(self) -> BatchResult:
-        """Execute the batch, and return its result. If it is interrupted, `self.result` has the faults found so far."""
+        """Execute the batch, and return its result. If it is interrupted, `self.result` has the failures so far."""
         result, part = self.result, self._batch.part
         try:
             self._run_part()
             if not isinstance(part, ConfirmingPart | ShrinkingPart):
-                recheck_known_faults(self._runs)
+                recheck_known_failures(self._runs)
                 check_liveness_after_deviations(self._runs)
                 search_after_unsafe_deviations(self._runs)
         except UnsupportedSetupError as error:
@@ -69,7 +69,7 @@ class BatchRunner:
             result.error = str(error)
             result.is_silent = isinstance(error, NoResponseError)
         finally:
-            self._runs.describe_faults()
+            self._runs.describe_failures()
         return result
 
     def _run_part(self) -> None:

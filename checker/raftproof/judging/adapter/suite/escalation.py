@@ -1,4 +1,4 @@
-"""Investigate the faults of a batch further, mainly by trying to extend a deviation to a real violation.
+"""Investigate the failures of a batch further, mainly by trying to extend a deviation to a real violation.
 
 A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
 """
@@ -39,7 +39,7 @@ MAX_SEARCH_STARTS = 6
 MOVES_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 
 
-def recheck_known_faults(runs: RunCollector) -> None:
+def recheck_known_failures(runs: RunCollector) -> None:
     """Look for new bugs among the runs that resemble a known finding.
 
     Each run is replayed without something that the known finding needs, such as restarts. If it still fails, the

@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation
 from raftproof.judging.adapter.coverage.inputs import InputCounts
 from raftproof.judging.adapter.duties.monitor import DutyCounts
-from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern
+from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.suite.batch_kinds import SuitePart
 from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall
@@ -32,9 +32,9 @@ class Knowledge(NamedTuple):
     """The reduced tapes whose suspicions the oracle has confirmed."""
     guards: frozenset[str]
     """The guards that were false."""
-    known: tuple[FaultPattern, ...]
+    known: tuple[FailurePattern, ...]
     """The patterns of the baseline's findings that still occur."""
-    shrunk: tuple[FaultPattern, ...]
+    shrunk: tuple[FailurePattern, ...]
     """The patterns of the new findings that have been shrunk."""
     is_rejected: bool
     """Whether one of the new findings is a violation."""
@@ -72,7 +72,7 @@ class BatchResult:
         new_deviations: The guards and duties of the deviations that the baseline does not accept.
         matches: For each known finding, the number of runs that have matched it.
         shortened_runs: The runs that a known safety violation or panic has ended early.
-        faults: The shortest runs for each new symptom and cause.
+        failures: The shortest runs for each new symptom and cause.
         shrunk: The input and the result of a `ShrinkingPart`.
         corpus: What the batch has added to its corpus.
         refused_sizes: The numbers of members and spares with which the adapter cannot begin a run, and its reasons.
@@ -101,9 +101,9 @@ class BatchResult:
     duties: DutyCounts = field(default_factory=Counter)
     promises: set[str] = field(default_factory=set)
     new_deviations: set[str] = field(default_factory=set)
-    matches: Counter[FaultPattern] = field(default_factory=Counter)
+    matches: Counter[FailurePattern] = field(default_factory=Counter)
     shortened_runs: int = 0
-    faults: list[Reproduction] = field(default_factory=list)
+    failures: list[Reproduction] = field(default_factory=list)
     suspected_stalls: list[SuspectedStall] = field(default_factory=list)
     shrunk: tuple[Reproduction, Reproduction] | None = None
     corpus: Corpus | None = None

@@ -1,4 +1,4 @@
-"""Count the runs of a batch, and keep the shortest run for each fault."""
+"""Count the runs of a batch, and keep the shortest run for each failure."""
 
 import time
 from collections import Counter, defaultdict
@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any
 
 from raftproof.common.randomness import Rng
-from raftproof.judging.adapter.baseline.comparison import new_faults_in
+from raftproof.judging.adapter.baseline.comparison import new_failures_in
 from raftproof.judging.adapter.baseline.file_format import is_accepted
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.coverage.inputs import count_inputs
@@ -14,12 +14,12 @@ from raftproof.judging.adapter.liveness import live_sets
 from raftproof.judging.adapter.liveness.neglected_duties import LIVENESS_DUTIES
 from raftproof.judging.adapter.protocol import Adapter
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
-from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern, Signature
+from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern, Signature
 from raftproof.judging.adapter.reproductions.ingredients import ingredients_of
 from raftproof.judging.adapter.reproductions.reproduction import (
-    ObservedFault,
+    ObservedFailure,
     deviation_symptoms,
-    faults_in,
+    failures_in,
     violation_symptom,
 )
 from raftproof.judging.adapter.suite.activity import statistics_of
@@ -33,7 +33,7 @@ MAX_LIVENESS_TESTS_PER_DEVIATION = 3
 """How many deviations of each kind in a batch get liveness tests. Even a safe deviation may block progress."""
 
 RECHECKS = 4
-"""For each earlier finding, the number of similar runs that a batch keeps for `recheck_known_faults`."""
+"""For each earlier finding, the number of similar runs that a batch keeps for `recheck_known_failures`."""
 
 REQUESTS_PER_PROGRESS = 500
 
@@ -55,10 +55,10 @@ class CountingAdapter:
 
 
 class RunCollector:
-    """Collects the statistics and faults of all runs in a batch, and the schedules that are worth following up.
+    """Collects the statistics and failures of all runs in a batch, and the schedules that are worth following up.
 
     Attributes:
-        found_by: The part of the suite that gets the credit for the faults.
+        found_by: The part of the suite that gets the credit for the failures.
         has_violation: Whether a run has shown a violation that the baseline does not list.
         rechecks: For each earlier finding, simplified versions of some runs that resemble it.
         after_deviations: The liveness tests that test whether the deviations so far can stop the cluster.
@@ -74,14 +74,14 @@ class RunCollector:
         self.adapter = CountingAdapter(adapter, self.result, while_busy)
         self.rng = Rng(batch.seed)
         self.found_by = str(batch.part)
-        self.rechecks: dict[FaultPattern, list[list[Schedule]]] = defaultdict(list)
+        self.rechecks: dict[FailurePattern, list[list[Schedule]]] = defaultdict(list)
         self.after_deviations: list[Schedule] = []
         self.unsafe_starts: dict[tuple[str, str, Hashable], tuple[tuple[int, int], Schedule]] = {}
         self.harmful_guards: set[str] = set()
         self.after_notes: dict[str, list[Schedule]] = {}
         self.has_violation = False
         self._escalated: Counter[Symptom] = Counter()
-        self._faults: dict[Signature, list[ObservedFault]] = defaultdict(list)
+        self._failures: dict[Signature, list[ObservedFailure]] = defaultdict(list)
 
     def is_late(self) -> bool:
         return self.batch.deadline is not None and time.time() > self.batch.deadline
@@ -91,18 +91,20 @@ class RunCollector:
         is_done = self.result.is_silent or (self.batch.fail_fast and self.has_violation)
         return self.result.cost < cost and not is_done and not self.is_late()
 
-    def describe_faults(self) -> None:
-        self.result.faults = [fault.reproduction(self.found_by) for alike in self._faults.values() for fault in alike]
+    def describe_failures(self) -> None:
+        self.result.failures = [
+            failure.reproduction(self.found_by) for alike in self._failures.values() for failure in alike
+        ]
 
-    def is_new(self, fault: ObservedFault) -> bool:
-        """Return whether a fault must be reported, because the user's baseline does not cover it."""
-        kind = fault.symptom.deviation
+    def is_new(self, failure: ObservedFailure) -> bool:
+        """Return whether a failure must be reported, because the user's baseline does not cover it."""
+        kind = failure.symptom.deviation
         return not (
-            fault.pattern.find_match(self.batch.knowledge.known) or (kind and is_accepted(kind, self.batch.accepted))
+            failure.pattern.find_match(self.batch.knowledge.known) or (kind and is_accepted(kind, self.batch.accepted))
         )
 
     def add_run(self, run: FinishedRun) -> None:
-        """Collect the faults of a fully checked run, and include the run in the batch's statistics."""
+        """Collect the failures of a fully checked run, and include the run in the batch's statistics."""
         self.result.runs += 1
         self.result.abandoned_runs += bool(run.cluster.abandoned_because)
         self.result.statistics += statistics_of(run.cluster)
@@ -138,36 +140,36 @@ class RunCollector:
                 self.result.open_conditions.setdefault("stall", open_condition)
 
     def add(self, run: FinishedRun, is_confirmed: bool = True) -> None:
-        """Count the steps of a run, and keep its new faults.
+        """Count the steps of a run, and keep its new failures.
 
         Pass `is_confirmed=False` if the run's liveness test was a short one. A stall is then kept only as a suspect.
         """
         self._add_steps(run)
         unsafe: set[str] = set()
-        for fault in faults_in(run):
-            symptom = fault.symptom
-            if known := fault.pattern.find_match(self.batch.knowledge.known):
+        for failure in failures_in(run):
+            symptom = failure.symptom
+            if known := failure.pattern.find_match(self.batch.knowledge.known):
                 self.result.matches[known] += 1
                 self.result.shortened_runs += symptom.kind in ("safety", "panic")
-                self._keep_for_recheck(fault, known)
+                self._keep_for_recheck(failure, known)
                 continue
             if symptom.deviation:
-                self._prepare_escalation(fault, unsafe)
+                self._prepare_escalation(failure, unsafe)
                 if is_accepted(symptom.deviation, self.batch.accepted):
                     continue
-            self._add_new(fault, is_confirmed or symptom.kind != "stall")
+            self._add_new(failure, is_confirmed or symptom.kind != "stall")
 
     def add_with_rechecks(self, run: FinishedRun) -> None:
-        """Collect the new faults of a replayed finding, including those that appear in simplified versions of it.
+        """Collect the new failures of a replayed finding, including those that appear in simplified versions of it.
 
         Unlike `add`, this method does not count the run as another occurrence of a known finding.
         """
         self._add_steps(run)
-        for fault in new_faults_in(run, self.batch.accepted, self.batch.knowledge.known):
-            self._add_new(fault, is_confirmed=True)
+        for failure in new_failures_in(run, self.batch.accepted, self.batch.knowledge.known):
+            self._add_new(failure, is_confirmed=True)
 
-    def _add_new(self, fault: ObservedFault, is_confirmed: bool) -> None:
-        symptom, pattern = fault.symptom, fault.pattern
+    def _add_new(self, failure: ObservedFailure, is_confirmed: bool) -> None:
+        symptom, pattern = failure.symptom, failure.pattern
         self.has_violation |= is_confirmed and symptom.kind in VIOLATIONS
         self.result.is_silent |= symptom.requirement == TIMELY_RESPONSES
         if symptom.deviation:
@@ -175,33 +177,33 @@ class RunCollector:
         if symptom.kind == "safety":
             self.harmful_guards |= pattern.cause
         if shrunk := pattern.find_match(self.batch.knowledge.shrunk):
-            self._keep_for_recheck(fault, shrunk)
+            self._keep_for_recheck(failure, shrunk)
         elif not is_confirmed:
-            self.result.suspected_stalls.append(SuspectedStall(pattern, fault.run.schedule, self.found_by))
+            self.result.suspected_stalls.append(SuspectedStall(pattern, failure.run.schedule, self.found_by))
         else:
-            kept: list[ObservedFault] = []
-            for candidate in sorted([*self._faults[pattern.signature], fault], key=lambda other: other.length):
+            kept: list[ObservedFailure] = []
+            for candidate in sorted([*self._failures[pattern.signature], failure], key=lambda other: other.length):
                 if not candidate.pattern.find_match(shorter.pattern for shorter in kept):
                     kept.append(candidate)
-            self._faults[pattern.signature] = kept[: 1 if symptom.deviation else MAX_VARIANTS]
+            self._failures[pattern.signature] = kept[: 1 if symptom.deviation else MAX_VARIANTS]
 
-    def _keep_for_recheck(self, fault: ObservedFault, match: FaultPattern) -> None:
+    def _keep_for_recheck(self, failure: ObservedFailure, match: FailurePattern) -> None:
         if len(self.rechecks[match]) < RECHECKS:
-            self.rechecks[match].append(fault.schedules_without(match.needs))
+            self.rechecks[match].append(failure.schedules_without(match.needs))
 
-    def _prepare_escalation(self, fault: ObservedFault, unsafe: set[str]) -> None:
+    def _prepare_escalation(self, failure: ObservedFailure, unsafe: set[str]) -> None:
         """Remember the run up to a deviation, so that the batch can later try to extend it to a violation.
 
         If the deviation is unsafe, its guard is added to `unsafe`, the set of such guards in this run.
         """
-        cluster, requirement = fault.run.cluster, fault.symptom.requirement
-        self._escalated[fault.symptom] += 1
-        if self._escalated[fault.symptom] <= MAX_LIVENESS_TESTS_PER_DEVIATION:
-            self.after_deviations += liveness_tests_after(cluster, fault.length, requirement)
+        cluster, requirement = failure.run.cluster, failure.symptom.requirement
+        self._escalated[failure.symptom] += 1
+        if self._escalated[failure.symptom] <= MAX_LIVENESS_TESTS_PER_DEVIATION:
+            self.after_deviations += liveness_tests_after(cluster, failure.length, requirement)
         if self.result.examples[requirement].is_unsafe:
             unsafe.add(requirement)
             for symptom, length in deviation_symptoms(cluster):
-                if symptom == fault.symptom:
+                if symptom == failure.symptom:
                     self.add_unsafe_start(requirement, unsafe, cluster, length)
 
     def _add_steps(self, run: FinishedRun) -> None:

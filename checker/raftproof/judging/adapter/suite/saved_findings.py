@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from raftproof.judging.adapter.protocol import UnsupportedSetupError
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, impossible_events, problem_of_replay, replay
-from raftproof.judging.adapter.reproductions.reproduction import Reproduction, faults_in
+from raftproof.judging.adapter.reproductions.reproduction import Reproduction, failures_in
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 
@@ -47,14 +47,14 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
         saved.requirement,
         *(deviation.guard for deviation in deviations if deviation.first.requirement == saved.requirement),
     }
-    same = [fault for fault in faults_in(run) if fault.symptom.requirement in requirements]
+    same = [failure for failure in failures_in(run) if failure.symptom.requirement in requirements]
     is_neglected = any(
         neglect.duty.name == saved.requirement for neglect in run.cluster.duties.neglects
     )  # even unpromised
     if is_cut_short(runs, schedule, run):
         return EarlierFinding(path, saved, problem="a known finding ends its schedule early")
     if same or is_neglected or run.cluster.violation:
-        new = (fault.reproduction(EARLIER_RUN) for fault in reversed(same) if runs.is_new(fault))
+        new = (failure.reproduction(EARLIER_RUN) for failure in reversed(same) if runs.is_new(failure))
         return EarlierFinding(path, saved, fails=True, reproduction=next(new, None))
     if not saved.is_repeated:
         return EarlierFinding(path, saved, problem="it occurred only once, so a replay cannot show that it is fixed")
@@ -64,6 +64,6 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
 
 def is_cut_short(runs: RunCollector, schedule: Schedule, run: FinishedRun) -> bool:
     """Return whether a violation that the baseline lists has ended the replay before its schedule was finished."""
-    if run.cluster.violation is None or run.stall or runs.is_new(next(faults_in(run))):
+    if run.cluster.violation is None or run.stall or runs.is_new(next(failures_in(run))):
         return False
     return schedule.down is not None or any(event.number >= run.cluster.next_number for event in schedule.events)

@@ -49,7 +49,7 @@ from raftproof.judging.adapter.suite.capability_checks import needed_checks
 from raftproof.judging.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.suite.saved_findings import EarlierFinding, replay_earlier_finding
-from raftproof.judging.adapter.suite.triage import FaultTriage
+from raftproof.judging.adapter.suite.triage import FailureTriage
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus, to_saved
 from raftproof.judging.findings.budget import OUT_OF_TIME, SuiteProgress
 from raftproof.judging.findings.merging import Finding, merge_findings
@@ -159,7 +159,7 @@ class AdapterSuite:
         self.restored_features = sum(len(corpus.tapes) for corpus in self._corpora.values())
         self.entries: list[CheckedEntry] = []
         self.earlier: list[EarlierFinding] = []
-        self.triage = FaultTriage()
+        self.triage = FailureTriage()
         self._granted_to_tapes = 0.0
 
     @property
@@ -191,7 +191,7 @@ class AdapterSuite:
             if "self-check" in self.plan.methods and not self.early_end:
                 self._check_adapter()
             self._search(tasks, checkpoint)
-            self._shrink_last_faults(tasks)
+            self._shrink_last_failures(tasks)
         except NoResponseError as error:
             self.early_end = str(error)
         except KeyboardInterrupt:
@@ -205,7 +205,7 @@ class AdapterSuite:
             self._progress(SuiteProgress("confirming the last stalls; Ctrl-C skips this"))
             batch = self._batch(ConfirmingPart(part.stalls[:1]), seed=0, requests=0)._replace(deadline=None)
             self.results.append(BatchRunner(self._adapter, batch).run())
-            self.triage.take_faults(self.results[-1])
+            self.triage.take_failures(self.results[-1])
 
     def _replay_findings(self) -> None:
         """Find out which known findings still occur, and whether those of earlier runs are fixed."""
@@ -223,9 +223,9 @@ class AdapterSuite:
         finally:
             self.triage.shrunk += filter(None, (earlier.reproduction for earlier in self.earlier))
             runs.result.hangs += runs.result.is_silent  # a saved hang must not end the search for other bugs
-            runs.describe_faults()
+            runs.describe_failures()
             self._report(runs.result)
-            self.triage.take_faults(runs.result)
+            self.triage.take_failures(runs.result)
 
     def _check_adapter(self) -> None:
         self._progress(SuiteProgress("testing the adapter"))
@@ -251,19 +251,19 @@ class AdapterSuite:
                 self._run_batches(tasks, [(part, 0) for part in self.triage.stalls_to_confirm()])
             if not self.early_end:
                 self.triage.suspected_stalls.clear()
-            self._shrink_waiting_faults(tasks, self._left_for_shrinking // 3)  # later iterations find the rare bugs
+            self._shrink_waiting_failures(tasks, self._left_for_shrinking // 3)  # later iterations find the rare bugs
 
     # Shrinking
 
-    def _shrink_waiting_faults(self, tasks: Tasks, requests: int) -> bool:
-        """Shrink as many faults as a budget of `requests` allows, and return whether any fault was chosen."""
+    def _shrink_waiting_failures(self, tasks: Tasks, requests: int) -> bool:
+        """Shrink as many failures as a budget of `requests` allows, and return whether any failure was chosen."""
         chosen = [] if self.early_end else self.triage.choose_for_shrinking(requests // MIN_SHRINK_REQUESTS)
         self._shrink(tasks, chosen, requests)
         return bool(chosen)
 
-    def _shrink_last_faults(self, tasks: Tasks) -> None:
-        """Use up the shrinking budget: first on unshrunk faults, and then on shortening each finding further."""
-        while self._shrink_waiting_faults(tasks, self._left_for_shrinking // 2):
+    def _shrink_last_failures(self, tasks: Tasks) -> None:
+        """Use up the shrinking budget: first on unshrunk failures, and then on shortening each finding further."""
+        while self._shrink_waiting_failures(tasks, self._left_for_shrinking // 2):
             pass
         if self.early_end == FAIL_FAST:
             self._shrink(tasks, self.triage.choose_for_shrinking(1, only_violations=True), MAX_SHRINK_REQUESTS)
@@ -278,8 +278,8 @@ class AdapterSuite:
             tried += chosen
             self._shrink(tasks, chosen, left)
 
-    def _shrink(self, tasks: Tasks, faults: Sequence[Reproduction], requests: int) -> None:
-        parts = [(ShrinkingPart(found), min(MAX_SHRINK_REQUESTS, requests // len(faults))) for found in faults]
+    def _shrink(self, tasks: Tasks, failures: Sequence[Reproduction], requests: int) -> None:
+        parts = [(ShrinkingPart(found), min(MAX_SHRINK_REQUESTS, requests // len(failures))) for found in failures]
         self._run_batches(tasks, parts)
 
     # The plan
@@ -312,7 +312,7 @@ class AdapterSuite:
         if left < budget / 20 and tape_results:
             return
         usual = max(ITERATION_REQUESTS[-1], min(MAX_ITERATION_REQUESTS, budget / MAX_ITERATIONS))
-        # With a faulty library, a batch spends more than it was granted, because it follows up its faults.
+        # With a faulty library, a batch spends more than it was granted, because it follows up its failures.
         overspending = max(1, sum(result.cost for result in tape_results) / max(1, self._granted_to_tapes))
         requests = min(
             left / overspending, ITERATION_REQUESTS[iteration] if iteration < len(ITERATION_REQUESTS) else usual
@@ -356,10 +356,10 @@ class AdapterSuite:
             self._add_up(len(earlier))
 
     def _add_up(self, first: int) -> None:
-        """Merge the newest batch results, `self.results[first:]`, into the suite's faults, corpora and totals."""
+        """Merge the newest batch results, `self.results[first:]`, into the suite's failures, corpora and totals."""
         kept = self.results[:first]
         for result in self.results[first:]:
-            self.triage.take_faults(result)
+            self.triage.take_failures(result)
             if result.corpus is not None:
                 self._corpora[str(result.part)].merge(result.corpus)
                 result.corpus = None
@@ -405,7 +405,7 @@ class AdapterSuite:
 
     def _report(self, result: BatchResult) -> None:
         """Announce new findings, and decide whether the suite must end."""
-        findings = merge_findings([*self.triage.reproductions, *result.faults]) if result.faults else []
+        findings = merge_findings([*self.triage.reproductions, *result.failures]) if result.failures else []
         for finding in findings:
             if finding.main.symptom.broad not in self._announced:
                 self._announced.add(finding.main.symptom.broad)

@@ -10,13 +10,13 @@ from typing import NamedTuple
 from raftproof.judging.adapter.liveness import FULL_PATIENCE
 from raftproof.judging.adapter.protocol import Adapter
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
-from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern
+from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
 
 
 class SuspectedStall(NamedTuple):
     """A run that has failed a short liveness test. The library may only be slow."""
 
-    pattern: FaultPattern
+    pattern: FailurePattern
     schedule: Schedule
     found_by: str
 

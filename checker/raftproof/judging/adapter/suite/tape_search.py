@@ -14,7 +14,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness import FULL_PATIENCE, LEADER_TEST_CHANCE, run_liveness_test
 from raftproof.judging.adapter.protocol import UnsupportedSetupError
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, impossible_events, replay
-from raftproof.judging.adapter.reproductions.reproduction import ObservedFault, faults_in
+from raftproof.judging.adapter.reproductions.reproduction import ObservedFailure, failures_in
 from raftproof.judging.adapter.suite.batch_kinds import TapePart
 from raftproof.judging.adapter.suite.escalation import SEARCH_SHARE
 from raftproof.judging.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
@@ -100,7 +100,7 @@ class TapeSearch:
         self._result.played_steps += steps
 
     def _judge(self, tape: Tape) -> tuple[FinishedRun | None, list[Sighting]]:
-        """Play a tape with all checks, and collect its faults.
+        """Play a tape with all checks, and collect its failures.
 
         Returns `(run, [])` if the run has a violation, and otherwise `(None, features)` with the coverage features
         reached.
@@ -235,10 +235,10 @@ class TapeSearch:
             self._result.suspicions["only slow"] += 1
             self._slow_tape = self._slow_tape or tape
         if repeated.suspicion and not repeated.has_no_response:  # otherwise, `kit.failures` has it
-            fault = self._confirm(tape, repeated)
-            self._result.suspicions["confirmed" if fault else "dismissed"] += 1
-            if fault:
-                self._reduce(kit, tape, played.suspicion, fault)
+            failure = self._confirm(tape, repeated)
+            self._result.suspicions["confirmed" if failure else "dismissed"] += 1
+            if failure:
+                self._reduce(kit, tape, played.suspicion, failure)
 
     def _exaggerate(self, kit: KitPlayer, tape: Tape) -> None:
         budget = self._result.cost + EXAGGERATION_SHARE * self._runs.batch.requests
@@ -246,15 +246,15 @@ class TapeSearch:
             if self._runs.may_go_on(budget):
                 self._play(kit, [self._generator.exaggerate(tape)])
 
-    def _reduce(self, kit: KitPlayer, tape: Tape, suspicion: str, fault: ObservedFault) -> None:
+    def _reduce(self, kit: KitPlayer, tape: Tape, suspicion: str, failure: ObservedFailure) -> None:
         """Find out which operations and options a failing tape needs, so that similar tapes can be recognised.
 
-        If the fault is new, the tape is also shrunk as far as possible.
+        If the failure is new, the tape is also shrunk as far as possible.
         """
         knowledge = self._runs.batch.knowledge
         reducer = TapeReducer(kit, tape, suspicion)
         reduced = reducer.reduce_ingredients()
-        is_new = not fault.pattern.find_match([*knowledge.known, *knowledge.shrunk])
+        is_new = not failure.pattern.find_match([*knowledge.known, *knowledge.shrunk])
         if is_new:
             reduced = reducer.reduce_fully()
         self._note_suspicious(result for other, result in reducer.by_products.items() if other not in self._raised)
@@ -264,31 +264,31 @@ class TapeSearch:
             is_confirmed = played.suspicion and not played.has_no_response and self._confirm(reduced, played)
             self._note_suspect(suspect_of(reduced if is_confirmed else tape, suspicion))
 
-    def _confirm(self, tape: Tape, played: PlayedTape) -> ObservedFault | None:
+    def _confirm(self, tape: Tape, played: PlayedTape) -> ObservedFailure | None:
         """Replay a suspicious tape's events with all checks. Return the violation that ends the run, or None."""
         schedule = played.schedule(tape)
         run = replay(self._runs.adapter, schedule, patience=1, tests_leader=False)
         self._result.liveness_tests += played.down is not None
         self._runs.add_run(run)
-        fault = next(faults_in(run)) if run.cluster.violation else None
+        found = next(failures_in(run)) if run.cluster.violation else None
         if played.is_panic:  # a monitor may be wrong, but a panic has happened
-            is_explained = self._explains_failure(fault)
+            is_explained = self._explains_failure(found)
         else:
-            is_explained = fault is not None or not (impossible_events(schedule, run) or run.cluster.abandoned_because)
+            is_explained = found is not None or not (impossible_events(schedule, run) or run.cluster.abandoned_because)
         if not is_explained:
             self._add_open_condition(
                 played.suspicion, f'"{played.suspicion}" in {described(tape)}, but not with single requests'
             )
-        return fault
+        return found
 
-    def _explains_failure(self, fault: ObservedFault | None, is_hang: bool = False) -> bool:
-        """Return whether the `fault` found in a replay accounts for a panic, crash or hang in the original run.
+    def _explains_failure(self, found: ObservedFailure | None, is_hang: bool = False) -> bool:
+        """Return whether the failure `found` in a replay accounts for a panic, crash or hang in the original run.
 
         A known violation of another kind does not, because it may have ended the replay before the failure could recur.
         """
-        if fault is None or fault.symptom.kind == "stall":
+        if found is None or found.symptom.kind == "stall":
             return False
-        return (fault.symptom.kind == "panic" and not is_hang) or self._runs.is_new(fault)
+        return (found.symptom.kind == "panic" and not is_hang) or self._runs.is_new(found)
 
     def _trace_failure(self, failure: PlayFailure) -> None:
         """Investigate a tape that has crashed or hung the adapter, by playing it again one request at a time."""
@@ -299,8 +299,8 @@ class TapeSearch:
             )
         elif suspicion == HANG or self._is_worth_judging(tape, suspicion):
             run, _ = self._judge(tape)
-            fault = next(faults_in(run)) if run else None
-            has_failed = self._explains_failure(fault, is_hang=suspicion == HANG)
+            found = next(failures_in(run)) if run else None
+            has_failed = self._explains_failure(found, is_hang=suspicion == HANG)
             self._result.suspicions["confirmed" if has_failed else "dismissed"] += 1
             if has_failed:
                 self._note_suspect(suspect_of(tape, suspicion))

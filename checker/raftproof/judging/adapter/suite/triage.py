@@ -1,15 +1,15 @@
-"""Keep the new faults of the whole suite, and choose those that are worth the time to confirm and to shrink."""
+"""Keep the new failures of the whole suite, and choose those that are worth the time to confirm and to shrink."""
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable
 from typing import get_args
 
-from raftproof.judging.adapter.reproductions.fault_patterns import FaultPattern, Signature
+from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern, Signature
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.suite.batch_kinds import ConfirmingPart
 from raftproof.judging.adapter.suite.results import BatchResult
 from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall
-from raftproof.judging.findings.symptoms import VIOLATIONS, FaultClass
+from raftproof.judging.findings.symptoms import VIOLATIONS, FailureClass
 
 MAX_VARIANTS = 4
 """The maximum number of runs to shrink for one symptom and cause. It also limits the runs that wait their turn."""
@@ -20,8 +20,8 @@ def group_of(found: Reproduction) -> Hashable:
     return found.symptom.broad if found.symptom.kind == "deviation" else found.pattern.signature
 
 
-class FaultTriage:
-    """Keeps the faults that the baseline does not cover, and decides which of them to confirm and shrink.
+class FailureTriage:
+    """Keeps the failures that the baseline does not cover, and decides which of them to confirm and shrink.
 
     Attributes:
         shrunk: The runs that have been shrunk, as far as their budgets allowed.
@@ -51,17 +51,17 @@ class FaultTriage:
         return [*self.shrunk, *unshrunk]
 
     @property
-    def shrunk_patterns(self) -> tuple[FaultPattern, ...]:
+    def shrunk_patterns(self) -> tuple[FailurePattern, ...]:
         return tuple(found.pattern for found in self.shrunk if found.is_repeated)
 
-    def take_faults(self, result: BatchResult) -> None:
-        """Take over the faults of a finished batch, and drop duplicates. They are removed from `result`."""
+    def take_failures(self, result: BatchResult) -> None:
+        """Take over the failures of a finished batch, and drop duplicates. They are removed from `result`."""
         if result.shrunk:
             original, shrunk = result.shrunk
             self.shrunk = [*(found for found in self.shrunk if found != original), shrunk]
             self.waiting = [found for found in self.waiting if found != original]
         patterns = list(self.shrunk_patterns)
-        candidates = sorted([*self.waiting, *result.faults], key=lambda found: found.length)
+        candidates = sorted([*self.waiting, *result.failures], key=lambda found: found.length)
         self.waiting = []
         for found in candidates:
             alike = sum(other.pattern.signature == found.pattern.signature for other in self.waiting)
@@ -69,7 +69,7 @@ class FaultTriage:
                 self.waiting.append(found)
                 patterns.append(found.pattern)
         self.suspected_stalls += result.suspected_stalls
-        result.faults, result.suspected_stalls, result.shrunk = [], [], None
+        result.failures, result.suspected_stalls, result.shrunk = [], [], None
 
     def stalls_to_confirm(self) -> list[ConfirmingPart]:
         """Return the suspected stalls that are worth a long liveness test, grouped by symptom and cause.
@@ -91,7 +91,7 @@ class FaultTriage:
         """
 
         def rank(found: Reproduction) -> tuple[int, int, bool, int]:
-            severity = get_args(FaultClass).index(found.symptom.kind)
+            severity = get_args(FailureClass).index(found.symptom.kind)
             is_seen = self._chosen[found.symptom.requirement, found.symptom.detail] > 0
             return self._chosen[group_of(found)], severity, is_seen, found.length
 

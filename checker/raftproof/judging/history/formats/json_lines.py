@@ -84,9 +84,9 @@ def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
             result = None if read.result is msgspec.UNSET else to_hashable(read.result)
         except (msgspec.DecodeError, RecursionError, ValueError) as problem:
             raise lines.error(f"invalid event of a JSON history: {problem}") from problem
-        fault = fault_of(read)
-        if fault:
-            raise lines.error(fault)
+        reason = problem_of(read)
+        if reason:
+            raise lines.error(reason)
         ignored = {f"`{name}`": fields[name] for name in fields if name not in JsonEvent.__struct_fields__}
         if ignored and read.type == "invoke":  # a misspelled "key" or "serializable" would change the request
             raise lines.error(f"unknown field {min(ignored)} in an invocation: only a completion may have annotations")
@@ -112,7 +112,7 @@ def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
     unknown.report_to(history)
 
 
-def fault_of(read: JsonEvent) -> str:
+def problem_of(read: JsonEvent) -> str:
     """Return an error message if an event has a missing or misplaced field, and otherwise ""."""
     if read.type != "ok" and (read.result not in (None, msgspec.UNSET) or read.revision is not None):
         return f"unexpected result or revision in {read.type}: only ok has them"

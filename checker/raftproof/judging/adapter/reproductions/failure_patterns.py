@@ -28,7 +28,7 @@ ANY_CAUSE = frozenset(["any"])
 Signature = tuple[Symptom, frozenset[str]]
 
 
-class FaultPattern(NamedTuple):
+class FailurePattern(NamedTuple):
     """The features by which the same bug is recognized in different runs.
 
     Attributes:
@@ -47,8 +47,8 @@ class FaultPattern(NamedTuple):
     def signature(self) -> Signature:
         return self.symptom, self.cause
 
-    def find_match(self, known: Iterable["FaultPattern"]) -> "FaultPattern | None":
-        """Return the first `known` pattern that describes this fault, or None.
+    def find_match(self, known: Iterable["FailurePattern"]) -> "FailurePattern | None":
+        """Return the first `known` pattern that describes this failure, or None.
 
         A known pattern matches if it has the same symptom and cause, and this run contains everything that it `needs`.
         """
@@ -56,8 +56,8 @@ class FaultPattern(NamedTuple):
         return next((other for other in alike if other.needs <= self.needs), None)
 
 
-def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FaultPattern:
-    """Return the `FaultPattern` that identifies a fault, which the run shows after its first `length` events."""
+def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePattern:
+    """Return the `FailurePattern` that identifies a failure, which the run shows after its first `length` events."""
     executed = run.cluster.executed[:length]
     down = run.stall.down if run.stall and not symptom.deviation else None
     needs = ingredients_of(run.cluster.setup, executed, down) - {MODES["ticks"].title}  # only how time has passed
@@ -66,7 +66,7 @@ def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FaultPattern:
         needs |= {
             f"the deviation {deviation.guard}" for deviation in unsafe if may_affect(deviation, symptom.requirement)
         }
-    return FaultPattern(symptom.broad, frozenset(cause_of(run, symptom)), needs)
+    return FailurePattern(symptom.broad, frozenset(cause_of(run, symptom)), needs)
 
 
 def cause_of(run: FinishedRun, symptom: Symptom) -> list[str]:
