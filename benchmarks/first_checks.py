@@ -15,8 +15,8 @@ from benchmarks.terms import measure_check
 
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.mutants import MUTANTS
+from raftproof.checking.raft.stages.default_bounds import estimate_seconds
 from raftproof.checking.raft.stages.pipeline import new_check
-from raftproof.checking.raft.stages.quick_bounds import estimate_seconds
 
 SHORT_COMMANDS = (
     "--servers 3",

@@ -24,11 +24,11 @@ from raftimpl.node.limits import Timing
 from raftimpl.timers import Timers, TimerState
 from raftproof.checking.raft.mutants.timing import TimersForgettingSilences, TimersRestartedByPause
 from raftproof.cli.options import parse_directed_cut
-from raftproof.serving.torture.simulated import server as simulated
-from raftproof.serving.torture.simulated.disk import SimulatedDataDir
+from raftproof.serving.torture.simulated import etcd_host as simulated
+from raftproof.serving.torture.simulated.etcd_host import NAMES, VirtualServer, initial_member_options
 from raftproof.serving.torture.simulated.faults import pause_for
 from raftproof.serving.torture.simulated.network import VirtualListener, VirtualNetwork
-from raftproof.serving.torture.simulated.server import NAMES, VirtualServer, initial_member_options
+from raftproof.serving.torture.simulated.slow_failing_disk import SimulatedDataDir
 from raftproof.serving.torture.simulated.virtual_time import run
 from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
 

@@ -15,7 +15,7 @@ from unittest.mock import patch
 from mkdocs.structure.files import File
 
 from raftproof.cli.catalogue import COMMANDS
-from raftproof.cli.exits import VIOLATED
+from raftproof.cli.exit_codes import VIOLATED
 from raftproof.cli.help import program_help
 from raftproof.cli.main import main, parser_of
 from raftproof.common.report.wrapping import DEFAULT_COLUMNS

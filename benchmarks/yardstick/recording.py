@@ -17,7 +17,7 @@ from benchmarks.yardstick.schemata import Mutant, Schemata
 
 from raftproof.common.errors import UsageError
 from raftproof.judging.adapter import judge_adapter
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import BEGIN, Adapter, ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.findings.symptoms import VIOLATIONS, DeviationKind

@@ -19,7 +19,7 @@ from benchmarks.yardstick.results import Budget, FindingKind, MutantFinding, Out
 from benchmarks.yardstick.schemata import Mutant, Schemata
 
 from raftproof.judging.adapter import judge_adapter
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.replay import END_OF_RUN, Schedule, replay
 from raftproof.judging.adapter.reproductions.reproduction import deviation_symptoms, violation_symptom
 from raftproof.judging.adapter.suite.scheduler import METHODS

@@ -45,7 +45,7 @@ from typing import TYPE_CHECKING
 
 import raftspec
 from raftproof.common.errors import FormatError, ModelError, RaftproofError, UsageError
-from raftproof.common.imports import lazy_exports
+from raftproof.common.safe_imports import lazy_exports
 from raftproof.common.verdict import Conclusion, Verdict, VerificationError
 from raftproof.common.version import __version__
 

@@ -2,7 +2,7 @@
 
 import sys
 
-from raftproof.common.imports import drop_current_folder
+from raftproof.common.safe_imports import drop_current_folder
 
 drop_current_folder()
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from raftproof import AdapterJudgement, CourseJudgement, ThreadsJudgement
-    from raftproof.common.lines import Record
+    from raftproof.common.line_reader import Record
     from raftproof.judging.adapter.startup import AdapterOrCommand
     from raftproof.judging.history import ClientEvent
     from raftproof.judging.judgement import Judgement

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from examples.libraries import faulty
 from examples.libraries.catalogue import build, describe, directory_of, library_names
-from raftproof.cli.exits import USAGE_ERROR
+from raftproof.cli.exit_codes import USAGE_ERROR
 from raftproof.cli.main import main as raftproof
 from raftproof.common.errors import RaftproofError, UsageError
 

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from raftproof.common.imports import interpreter_command
+from raftproof.common.safe_imports import interpreter_command
 
 Json = dict[str, Any]
 

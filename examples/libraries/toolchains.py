@@ -20,7 +20,7 @@ from functools import cache
 from pathlib import Path
 
 from raftproof.common.errors import RaftproofError
-from raftproof.common.imports import interpreter_command
+from raftproof.common.safe_imports import interpreter_command
 from raftproof.kit.projects import KITS
 
 ROOT = Path(__file__).parents[2]

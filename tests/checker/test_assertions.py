@@ -28,7 +28,7 @@ from raftproof import (
 from raftproof.checking.engine import PropertyResult, SimulatedProperty
 from raftproof.checking.engine.simulation.walks import SimulatedVerdict
 from raftproof.checking.raft import Bounds, raft_properties, raft_system
-from raftproof.cli.exits import DEVIATES, SUCCESS, VIOLATED, exit_code
+from raftproof.cli.exit_codes import DEVIATES, SUCCESS, VIOLATED, exit_code
 from raftproof.common.verdict import MAX_REPR_LENGTH, BaseResult, Conclusion, HasVerdict, Verdict
 from raftproof.judging.history import ClientEvent
 from raftproof.judging.judgement import Deviation, Judgement, Violation
@@ -36,7 +36,7 @@ from raftproof.model import PropertyKind
 from raftproof.proving import CodeProof, SafetyProof, TheoremResult
 from raftproof.proving.code.theorems import CodeOutcome
 from raftproof.proving.liveness.theorems import CLAIM as LIVENESS_CLAIM
-from raftproof.proving.quorum.smallest import Placement
+from raftproof.proving.quorum.smallest_cluster import Placement
 from raftproof.proving.results import ProofResult
 from raftspec.proof import RAFT
 from tests.checker.common.test_verdict import EXAMPLES, INHERIT_THEIR_CONCLUSION, PROVED

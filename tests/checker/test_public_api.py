@@ -12,7 +12,7 @@ import pytest
 import raftimpl
 import raftproof
 import raftspec
-from raftproof.checking.raft.rules import variant_named
+from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.cli.catalogue import commands_in
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.pytest_plugin import Judge

@@ -37,7 +37,7 @@ def test_check_and_judge_history(tmp_path: Path) -> None:
 from pathlib import Path
 import raftproof
 from examples.two_phase_commit import PROPERTIES, two_phase_commit
-from raftproof.common.budget import default_memory
+from raftproof.common.resource_limits import default_memory
 from raftproof.checking.engine.jit.cache import locked
 from raftproof.checking.engine.jit.kernel import interpreting
 from raftproof.common.files import read_file
@@ -57,7 +57,7 @@ with locked("test"):
 def test_a_memory_limit_that_cannot_be_measured_is_refused(tmp_path: Path) -> None:
     code = """
 from unittest.mock import patch
-from raftproof.common.budget import SearchLimits
+from raftproof.common.resource_limits import SearchLimits
 from raftproof.common.errors import UsageError
 
 with patch("builtins.open", side_effect=FileNotFoundError):  # no /proc

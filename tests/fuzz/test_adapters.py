@@ -13,7 +13,7 @@ from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterSet
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.page import report_page
+from raftproof.judging.report.html_page import report_page
 from raftproof.judging.report.text import report_text
 from tests.checker.judging.adapter.adapters import replayed, responding, sampled, two_leaders
 from tests.support.fuzzing import fuzz

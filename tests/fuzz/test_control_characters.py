@@ -15,14 +15,14 @@ import pytest
 import structlog
 import typer
 
-from raftimpl.common import logs
+from raftimpl.common import json_logging
 from raftimpl.node.configuration import Url, initial_members
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.storage.files import Files
 from raftproof.cli import main
-from raftproof.cli.exits import INTERNAL_ERROR
+from raftproof.cli.control_characters import escaping_output
+from raftproof.cli.exit_codes import INTERNAL_ERROR
 from raftproof.cli.progress import ERASE_LINE, status_on_stderr
-from raftproof.cli.terminal import escaping_output
 from raftproof.common.report.tables import plain_table, table_text
 from raftproof.judging.adapter import replay_schedule
 from tests.conftest import ROOT
@@ -201,8 +201,8 @@ def test_data_directories(run: Run, tmp_path: Path) -> None:
 def test_logs(is_configured: bool, capsys: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture) -> None:
     try:
         if is_configured:
-            logs.configure("info")
-        logs.logger.warning("refused", name=f"é{HOSTILE}")
+            json_logging.configure("info")
+        json_logging.logger.warning("refused", name=f"é{HOSTILE}")
     finally:
         structlog.reset_defaults()
     line = capsys.readouterr().err.removesuffix("\n") if is_configured else caplog.messages[-1]

@@ -7,7 +7,7 @@ from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.storage.files import Files
 from raftimpl.node.storage.snapshots import Snapshots
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
 from tests.impl.node.storage import directories
 from tests.support.fuzzing import fuzz
 

@@ -2,15 +2,15 @@
 
 import asyncio
 
-from raftimpl.etcd.api import ApiServer
+from raftimpl.etcd.api_methods import ApiMethod, CallKind
+from raftimpl.etcd.api_server import ApiServer
 from raftimpl.etcd.http2 import budgets
 from raftimpl.etcd.http2 import frames as h2
 from raftimpl.etcd.http2.budgets import BudgetExceededError
 from raftimpl.etcd.http2.frames import Setting, frame, settings, window_update
-from raftimpl.etcd.http2.headers import HeaderDecoder, HeaderError
+from raftimpl.etcd.http2.hpack import HeaderDecoder, HeaderError
 from raftimpl.etcd.http2.transport import Http2Connection
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.service import ApiMethod, CallKind
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.wire.grpc_calls import MessageReader
 from tests.impl.etcd.local_backend import LocalBackend

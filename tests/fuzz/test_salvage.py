@@ -8,7 +8,7 @@ import pytest
 from raftimpl.node.errors import DiskError
 from raftimpl.node.salvage import salvage
 from raftimpl.node.storage.inspection import inspected
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
 from tests.impl.node.storage.directories import opened
 from tests.impl.node.storage.histories import COPY, PATH, Life, commands_in, contents
 from tests.support.marks import thorough

@@ -14,7 +14,7 @@ from raftimpl.node.storage.wal import (
     encode_record,
     record_at,
 )
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
 from tests.impl.node.storage.test_wal import DIRECTORY, IDENTITY, SYNCED, empty_log
 from tests.impl.node.storage.writes import some_writes
 from tests.support.extreme_numbers import with_extreme_numbers

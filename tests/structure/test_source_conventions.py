@@ -36,7 +36,7 @@ STANDARD_LIBRARY_OF_THE_SPECIFICATION = {
 PURE = ["raftspec", "raftimpl"]
 """Packages without clock, randomness, I/O, logging and globals."""
 
-AROUND_THE_CORE = [f"raftimpl.{name}" for name in ("node", "etcd", "common.net", "common.logs")]
+AROUND_THE_CORE = [f"raftimpl.{name}" for name in ("node", "etcd", "common.net", "common.json_logging")]
 """What makes a server of the core; the core knows nothing of them."""
 
 DETERMINISTIC = "raftimpl.etcd.store"
@@ -188,8 +188,8 @@ def dotted_names(tree: ast.Module) -> Iterator[str]:
 
 
 def test_only_one_module_starts_python_or_changes_the_import_path() -> None:
-    """Use `raftproof.common.imports`, which keeps the files of the current folder from being executed."""
-    files = [path for module, path, _ in sources(*PACKAGES) if module != "raftproof.common.imports"]
+    """Use `raftproof.common.safe_imports`, which keeps the files of the current folder from being executed."""
+    files = [path for module, path, _ in sources(*PACKAGES) if module != "raftproof.common.safe_imports"]
     for path in [*files, *(ROOT / "examples/libraries").glob("*.py")]:
         assert not list(filter(WAYS_TO_IMPORT_FROM_THE_CURRENT_FOLDER.fullmatch, dotted_names(parsed(path)))), path
 

@@ -9,7 +9,7 @@ from tests.structure.test_source_conventions import PACKAGES, parsed, paths
 
 SOURCES = [path for package in PACKAGES for _, path in paths(package)]
 
-MESSAGE = {"raftimpl/core/types.py", "raftproof/oracle/steps.py"}
+MESSAGE = {"raftimpl/core/types.py", "raftproof/oracle/trace_format.py"}
 STEP = {"raftimpl/core/types.py", "raftproof/model/process.py"}
 ONE_MEANING = {
     "AppendEntries": MESSAGE,

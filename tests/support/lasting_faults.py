@@ -14,15 +14,15 @@ from structlog.testing import capture_logs
 from raftimpl.etcd.server.process import Build
 from raftimpl.etcd.store.requests import Put
 from raftimpl.node.limits import Timing
-from raftproof.checking.raft.liveness.faults import RegularPause
 from raftproof.checking.raft.liveness.forecast import HORIZON_TIMEOUTS, FaultScenario
+from raftproof.checking.raft.liveness.lasting_faults import RegularPause
 from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS
 from raftproof.cli.check.fault_tolerance.scenario import parse_scenario
-from raftproof.serving.torture.simulated import server as simulated
-from raftproof.serving.torture.simulated.disk import SimulatedDataDir
+from raftproof.serving.torture.simulated import etcd_host as simulated
+from raftproof.serving.torture.simulated.etcd_host import VirtualServer, initial_member_options
 from raftproof.serving.torture.simulated.faults import pause_for
 from raftproof.serving.torture.simulated.network import BROKEN_AFTER_S, VirtualListener, VirtualNetwork
-from raftproof.serving.torture.simulated.server import VirtualServer, initial_member_options
+from raftproof.serving.torture.simulated.slow_failing_disk import SimulatedDataDir
 from raftproof.serving.torture.simulated.virtual_time import run
 from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
 

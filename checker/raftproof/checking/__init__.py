@@ -5,7 +5,7 @@
 - `report`: the results as text, JSON and graphs.
 - `explorer`: a web page on which the user steps through behaviours.
 
-Read `raft.stages.pipeline` first to follow a check of Raft, or `engine.reference` to see the simplest search.
+Read `raft.stages.pipeline` first to follow a check of Raft, or `engine.reference_search` to see the simplest search.
 """
 
 from typing import Any

@@ -6,7 +6,8 @@ only what it needs.
 
 To add a command, write a function, and add a row to `catalogue.USES`. The function's docstring is the help, and it
 returns the exit code. Its parameters declare the options; a command with many options takes one record instead (see
-`records`). `-h` shows only the docstring's first paragraph, its first examples, and `catalogue.EVERYDAY_OPTIONS`.
+`option_records`). `-h` shows only the docstring's first paragraph, its first examples, and
+`catalogue.EVERYDAY_OPTIONS`.
 """
 
 from raftproof.cli.main import main

@@ -52,7 +52,7 @@ USES = {
         Command("judge history", "judge.history.history", "Check a client history, such as Jepsen's, for anomalies"),
         Command("judge trace", "judge.trace.trace", "Check a log of servers' steps against the specification"),
         Command("judge adapter", "judge.adapter.adapter", "Drive a Raft library through faults, and list its bugs"),
-        Command("new adapter", "judge.new.adapter", "Create an adapter project for your Raft library"),
+        Command("new adapter", "judge.new_adapter.adapter", "Create an adapter project for your Raft library"),
         Command("judge lab", "judge.threads.lab", "Find bugs in a solution to the MIT 6.824 / 6.5840 lab"),
         Command("judge threads", "judge.threads.threads", "Find races in a Go Raft that uses goroutines and locks"),
     ),

@@ -10,16 +10,16 @@ import typer
 from raftproof.checking.engine import PropertyResult
 from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.rules import variant_named
+from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.checking.raft.stages.pipeline import LevelResult, new_check
 from raftproof.checking.report.commands.levels import level_words
 from raftproof.checking.report.coverage import features_outside
 from raftproof.cli import options as o
-from raftproof.cli.exits import INCONCLUSIVE, SUCCESS, VIOLATED, exit_code
+from raftproof.cli.exit_codes import INCONCLUSIVE, SUCCESS, VIOLATED, exit_code
 from raftproof.cli.progress import status_on_stderr
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.common.report.wrapping import abridged, wrapped
-from raftproof.common.tasks import tasks_on
+from raftproof.common.worker_pool import tasks_on
 from raftproof.judging.adapter.api import judge_adapter
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.judgement import deviation_text

@@ -7,7 +7,7 @@ from pathlib import Path
 import typer
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import SUCCESS
+from raftproof.cli.exit_codes import SUCCESS
 from raftproof.common.errors import UsageError, known_name
 from raftproof.common.report.markdown_text import reflow_markdown
 from raftproof.common.report.wrapping import wrapped

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from typer.core import TyperArgument, TyperOption
 
 from raftproof.cli.catalogue import COMMANDS, EVERYDAY_COMMANDS, EVERYDAY_OPTIONS, GROUPS, USES, Command, commands_in
-from raftproof.cli.exits import MEANINGS
+from raftproof.cli.exit_codes import MEANINGS
 from raftproof.common.report.wrapping import SCREEN_LINES, text_columns, wrapped, wrapped_list
 
 MAX_TERM_SHARE = 0.3

@@ -14,10 +14,10 @@ import typer
 from typer.core import TyperCommand
 
 from raftproof.cli.catalogue import COMMANDS, GROUPS, OTHER_WORDS, Command, commands_in
-from raftproof.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
+from raftproof.cli.control_characters import escaping_output
+from raftproof.cli.exit_codes import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
 from raftproof.cli.help import command_help, group_help, program_help, short_command_help, short_program_help
-from raftproof.cli.records import expand_record
-from raftproof.cli.terminal import escaping_output
+from raftproof.cli.option_records import expand_record
 from raftproof.common.errors import RaftproofError, UsageError, unexpected_exit, unknown_name
 from raftproof.common.version import __version__
 
@@ -200,7 +200,7 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
 
 
 def is_exploration_option(option: str) -> bool:
-    from raftproof.cli.check.bounds import BOUND_NAMES  # it loads the model, which most commands do not need
+    from raftproof.cli.check.cluster_options import BOUND_NAMES  # it loads the model, which most commands do not need
 
     name = option.removeprefix("--").removeprefix("no-").replace("-", "_")
     return name in (*BOUND_NAMES, "candidates", "cut", "exploration", "max_states")

@@ -11,8 +11,8 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from raftproof.cli.terminal import unescaped
-from raftproof.common.budget import SearchProgress
+from raftproof.cli.control_characters import unescaped
+from raftproof.common.resource_limits import SearchProgress
 from raftproof.common.wording import counted_states, depth_text, printable
 
 PLAIN_INTERVAL_SECONDS = 10.0

@@ -16,7 +16,7 @@ import msgspec
 
 from raftproof.common.errors import FormatError, RaftproofError, UsageError
 from raftproof.common.files import read_file
-from raftproof.common.lines import open_lines
+from raftproof.common.line_reader import open_lines
 
 T = TypeVar("T")
 

@@ -5,7 +5,7 @@ Read `process` first, which defines the state machine of one process. `system` c
 
 - `actions`: models in the style of TLA+, which have shared variables instead of processes.
 - `clock`: declares a protocol's epochs (terms or ballots), so that a search can explore one at a time.
-- `files`: loads a model from a Python file.
+- `model_loader`: loads a model from a Python file.
 - `equality`, `discarded_steps`: detect mistakes in a model that would hide states.
 """
 

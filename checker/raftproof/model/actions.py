@@ -17,7 +17,7 @@ from pathlib import Path
 from types import GeneratorType
 from typing import Any, Literal, NamedTuple, get_args
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import ModelError, UsageError, unknown_name
 from raftproof.model.equality import KnownValues
 from raftproof.model.process import DEFER, ActionChoice, Step, Value

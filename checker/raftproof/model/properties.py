@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import ModelError, RaftproofError, UsageError
 from raftproof.model.process import as_named
 from raftproof.model.system import is_hashable

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, fields
 from typing import Any, Final, NamedTuple, NoReturn, Protocol
 
-from raftproof.common.arguments import require_type
+from raftproof.common.argument_checks import require_type
 from raftproof.common.errors import ModelError
 from raftproof.model.clock import Clock
 from raftproof.model.discarded_steps import refuse_discarded_steps

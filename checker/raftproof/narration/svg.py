@@ -6,8 +6,8 @@ from html import escape
 
 from raftproof.common.report.wrapping import wrapped
 from raftproof.common.wording import printable
-from raftproof.narration.drawing import PALETTE, Diagram, Theme, definitions, term_class
 from raftproof.narration.records import NarratedStep, Narration, Place, ShownState
+from raftproof.narration.sequence_diagram import PALETTE, Diagram, Theme, definitions, term_class
 
 # Sizes in pixels
 LANE_WIDTH = 56

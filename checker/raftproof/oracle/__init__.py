@@ -1,11 +1,11 @@
 """Explain a server's step as a sequence of actions from the specification.
 
 The model checker uses this package for every step of our implementation, and the trace validators use it for other
-implementations. Read `inference` first.
+implementations. Read `action_inference` first.
 
-- `steps`: the record of a step, as it appears in a trace.
-- `log`, `server`: the known state of a server, in the specification's terms.
-- `compiler`, `actions`: the actions of `raftspec.raft` as functions on that state.
-- `sequence`: the actions of one step, taken one after another.
-- `inference`: guesses which actions a step consists of, and compares their result with the reported state.
+- `trace_format`: the record of a step, as it appears in a trace.
+- `log`, `server_state`: the known state of a server, in the specification's terms.
+- `action_compiler`, `actions`: the actions of `raftspec.raft` as functions on that state.
+- `action_sequence`: the actions of one step, taken one after another.
+- `action_inference`: guesses which actions a step consists of, and compares their result with the reported state.
 """

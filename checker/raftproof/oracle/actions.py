@@ -4,7 +4,7 @@ The guards and updates are those of `raftspec.raft` itself, not a copy, so a ste
 the proof. One server and the message that it receives are enough, because an action reads no other state: see
 `raftproof.checking.raft.properties.refinement`.
 
-`raftproof.oracle.compiler` translates each action into a Python function, once for each process.
+`raftproof.oracle.action_compiler` translates each action into a Python function, once for each process.
 """
 
 from collections.abc import Callable, Mapping
@@ -14,10 +14,10 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from raftproof.oracle.compiler import source_of
+from raftproof.oracle.action_compiler import source_of
 from raftproof.oracle.log import LogEntry, SpecLog
-from raftproof.oracle.server import SpecServer
-from raftproof.oracle.steps import TraceConfiguration
+from raftproof.oracle.server_state import SpecServer
+from raftproof.oracle.trace_format import TraceConfiguration
 from raftspec import raft
 from raftspec.logic import Action, FunctionKind
 from raftspec.proof import RAFT

@@ -15,20 +15,20 @@ Each exported name is imported on first use, so that a question about quorums do
 
 from typing import TYPE_CHECKING, Any
 
-from raftproof.common.imports import lazy_exports
 from raftproof.common.report import hooks
+from raftproof.common.safe_imports import lazy_exports
 
 if TYPE_CHECKING:
     from raftproof.proving.code.theorems import CodeOptions, CodeProof, prove_code
     from raftproof.proving.liveness.theorems import prove_liveness
     from raftproof.proving.quorum.change_plans import PlanResult, plan_change
     from raftproof.proving.quorum.deployments import Deployment, read_zones
-    from raftproof.proving.quorum.failure_domains import Loss
-    from raftproof.proving.quorum.rules import DisjointQuorums, RuleResult, check_quorum_rule
-    from raftproof.proving.quorum.smallest import SmallestResult, smallest_deployment
-    from raftproof.proving.quorum.survival import DeploymentResult, check_deployment
+    from raftproof.proving.quorum.domain_hierarchy import Loss
+    from raftproof.proving.quorum.size_rule_safety import DisjointQuorums, RuleResult, check_quorum_rule
+    from raftproof.proving.quorum.smallest_cluster import SmallestResult, smallest_deployment
     from raftproof.proving.quorum.systems import QuorumSystem, all_of, any_of, at_least, majority_of
     from raftproof.proving.quorum.theorems import QuorumProof, prove_quorums
+    from raftproof.proving.quorum.zone_survival import DeploymentResult, check_deployment
     from raftproof.proving.results import TheoremResult, conclusion_of
     from raftproof.proving.safety.induction import SafetyProof, prove_raft
     from raftproof.proving.smtlib import CollectedQueries, collect_queries
@@ -69,13 +69,13 @@ _MODULES = (
     "results",
     "smtlib",
     "quorum.systems",
-    "quorum.failure_domains",
+    "quorum.domain_hierarchy",
     "quorum.deployments",
-    "quorum.survival",
+    "quorum.zone_survival",
     "quorum.change_plans",
-    "quorum.smallest",
+    "quorum.smallest_cluster",
     "quorum.theorems",
-    "quorum.rules",
+    "quorum.size_rule_safety",
     "safety.induction",
     "code.theorems",
     "liveness.theorems",

@@ -15,7 +15,7 @@ QuorumTest = Callable[[frozenset[int], frozenset[int]], bool]
 def quorum_test(rule: str | None, servers: int) -> QuorumTest:
     """Return the test of a formula in n, or of an expression over s0, s1, ... Raises UsageError."""
     # These load Z3, which would delay every exploration.
-    from raftproof.proving.quorum.rule_sizes import executed, function_of
+    from raftproof.proving.quorum.size_rule_forms import executed, function_of
     from raftproof.proving.quorum.system_text import is_expression, read_system
 
     if rule is None or not is_expression(rule):

@@ -12,7 +12,7 @@ from raftproof.proving.export.notation import formula_text
 from raftproof.proving.liveness import theorems as liveness
 from raftproof.proving.liveness.logic import Lemma, RunFact
 from raftproof.proving.quorum import theorems as quorum
-from raftproof.proving.quorum.rules import RuleResult
+from raftproof.proving.quorum.size_rule_safety import RuleResult
 from raftproof.proving.safety.dependencies import dependencies_of, propositions_of, restrict
 from raftproof.proving.safety.portfolio import Certificate, load_certificate
 from raftproof.proving.stages import (

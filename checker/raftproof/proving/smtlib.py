@@ -1,6 +1,6 @@
 """Exports the queries behind each theorem in SMT-LIB 2.6, so that another solver can check them.
 
-A caller wraps any proof in `collect_queries`. The provers wrap each theorem in `recording`, and `queries.answer_of`
+A caller wraps any proof in `collect_queries`. The provers wrap each theorem in `recording`, and `z3_queries.answer_of`
 passes the answers to `record`. Without `collect_queries`, nothing is recorded.
 """
 
@@ -16,7 +16,7 @@ from typing import Any, Literal, NamedTuple, TypeVar
 import z3
 
 from raftproof.common.files import write_file
-from raftproof.common.tasks import Tasks
+from raftproof.common.worker_pool import Tasks
 
 T = TypeVar("T")
 R = TypeVar("R")

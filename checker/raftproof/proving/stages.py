@@ -11,19 +11,19 @@ from typing import Literal, Protocol
 
 from raftimpl.core.raft import Raft
 from raftproof.common.files import write_file
-from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.common.wording import counted, listed
+from raftproof.common.worker_pool import Tasks
 from raftproof.proving.code import theorems as code
 from raftproof.proving.code.theorems import CodeOptions
 from raftproof.proving.liveness import theorems as liveness
-from raftproof.proving.queries import Theorem
 from raftproof.proving.quorum import theorems as quorum
-from raftproof.proving.quorum.rules import RuleResult
+from raftproof.proving.quorum.size_rule_safety import RuleResult
 from raftproof.proving.results import TheoremResult, conclusion_of, describe_unattempted
 from raftproof.proving.safety import induction
 from raftproof.proving.safety.induction import prove_raft
 from raftproof.proving.safety.portfolio import Certificate, certificate_text
+from raftproof.proving.z3_queries import Theorem
 from raftspec.logic import Specification
 
 Subject = Literal["quorum", "raft", "code", "liveness"]

@@ -25,7 +25,7 @@ from raftimpl.node.storage.data_dir import IDENTITY, REMOVED, Owner
 from raftimpl.node.storage.files import Files, open_for_owner
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_directory, temporary_directory
-from raftproof.common.imports import interpreter_command
+from raftproof.common.safe_imports import interpreter_command
 
 LEADER_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 10.0

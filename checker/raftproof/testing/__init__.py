@@ -18,7 +18,7 @@ from raftproof.common.errors import missing_extra
 if find_spec("hypothesis") is None:
     raise missing_extra("raftproof.testing", "testing")
 
-from raftproof.oracle.steps import AppendEntries, AppendEntriesResponse, RequestVote, RequestVoteResponse
+from raftproof.oracle.trace_format import AppendEntries, AppendEntriesResponse, RequestVote, RequestVoteResponse
 from raftproof.testing.cluster_schedules import RandomSchedule, schedules, script
 from raftproof.testing.clusters import assert_follows_raft
 from raftproof.testing.delivery_strategy import deliveries

@@ -11,7 +11,7 @@ import msgspec
 from hypothesis import strategies as st
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.capabilities import capabilities_of
@@ -23,7 +23,7 @@ from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, 
 from raftproof.judging.adapter.reproductions.saved_schedules import NEEDED_FIELDS
 from raftproof.judging.adapter.tapes.generator import TapeGenerator
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
-from raftproof.oracle.steps import Message
+from raftproof.oracle.trace_format import Message
 from raftproof.testing.integration import register_strategy
 
 TICKS_CHANCE = 0.15

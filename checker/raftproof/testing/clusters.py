@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from raftimpl.core.raft import Raft
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.wording import listed_briefly
 from raftproof.judging.adapter.api import judgement_of_replay
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, entries_for, is_accepted
@@ -27,7 +27,7 @@ from raftproof.judging.findings.symptoms import REPLAY, Symptom
 from raftproof.judging.report.adapters import shown_reproduction
 from raftproof.judging.report.text import narration_block
 from raftproof.kit import Cluster, Host, Server
-from raftproof.narration.steps_text import SEE_THE_PAGE
+from raftproof.narration.terminal_layout import SEE_THE_PAGE
 from raftproof.testing.cluster_schedules import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
 from raftproof.testing.integration import GAPS, is_reported
 from raftproof.testing.reports import advice_row, example_lines, report_columns

@@ -25,7 +25,7 @@ from raftproof.judging.adapter.tapes.generator import TapeGenerator
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.judging.findings.budget import LimitReachedError
 from raftproof.model import Network
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 from raftproof.testing.integration import register_strategy
 from raftproof.testing.records import Delivery, Entry, Figure2Message, Figure2Role, State
 

@@ -10,7 +10,7 @@ Each function returns whether a step meets its duty. It returns True if the duty
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 from raftproof.testing.records import Figure2Message, State
 
 

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple, cast
 
 import msgspec
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.report.model import ReportRow
 from raftproof.common.report.wrapping import wrapped
@@ -14,8 +14,8 @@ from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.reproductions.reproduction import explanation_of
 from raftproof.judging.report.text import INDENT, row_lines
 from raftproof.judging.trace.guards import allowed_guards
-from raftproof.judging.trace.validator import TraceValidator
-from raftproof.oracle import steps as msg
+from raftproof.judging.trace.spec_validator import TraceValidator
+from raftproof.oracle import trace_format as msg
 from raftproof.oracle.errors import MalformedStepError
 from raftproof.testing.handler_duties import STEP_DUTIES, HandledMessage
 from raftproof.testing.records import Delivery, Entry, Figure2Message, State, source_of

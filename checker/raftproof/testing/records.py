@@ -11,7 +11,7 @@ from typing import Any, Literal, NamedTuple, NoReturn, Self
 import msgspec
 
 from raftproof.common.errors import UsageError
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 Entry = msg.TracedEntry
 

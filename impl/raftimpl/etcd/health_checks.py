@@ -7,8 +7,8 @@ from urllib.parse import parse_qs
 
 from google.protobuf.wrappers_pb2 import Int32Value, StringValue
 
-from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.service import ApiMethod, CallKind
+from raftimpl.etcd.api_methods import ApiMethod, CallKind
+from raftimpl.etcd.backend_interface import Backend
 from raftimpl.etcd.store.errors import Code, RequestError
 from raftimpl.etcd.wire.http_server import HttpRequest, HttpResponse, plain
 from raftimpl.etcd.wire.json_codec import written

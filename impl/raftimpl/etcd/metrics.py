@@ -3,8 +3,8 @@
 A Raft statistic passes through four files on its way to Prometheus. To add a statistic, add a line to each file:
 
 1. `node/driver/driver.py` counts it, and `Node.status` returns it.
-2. `server/backend.py` copies it, in `measurements`.
-3. `etcd/backend.py` declares it, as a field of `Measurements`.
+2. `server/node_backend.py` copies it, in `measurements`.
+3. `etcd/backend_interface.py` declares it, as a field of `Measurements`.
 4. This file gives it a name and a help text.
 """
 
@@ -17,9 +17,9 @@ from prometheus_client.registry import Collector
 from raftimpl.common.net.certificate_expiry import ExpiryMonitor
 from raftimpl.common.net.log_queue import count_lost_lines
 from raftimpl.common.net.metrics import expiry_metric
-from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.service import ApiMethod, CallKind
-from raftimpl.etcd.services.maintenance import ETCD_VERSION
+from raftimpl.etcd.api_methods import ApiMethod, CallKind
+from raftimpl.etcd.backend_interface import Backend
+from raftimpl.etcd.services.cluster_and_maintenance import ETCD_VERSION
 from raftimpl.etcd.watch.service import WatchService
 from raftimpl.etcd.wire.connections import Connections
 

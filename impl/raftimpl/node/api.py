@@ -9,7 +9,7 @@ from typing import Any, Generic, NamedTuple, Self, TypeVar, overload
 
 from msgspec.structs import replace
 
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.common.net.listener import Listener
 from raftimpl.common.net.tls import TlsFiles
 from raftimpl.core.raft import MAX_APPEND_BYTES, Raft

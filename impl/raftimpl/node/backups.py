@@ -11,9 +11,9 @@ from contextlib import closing, suppress
 from itertools import chain
 from pathlib import Path
 
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.common.net.threads import to_thread
-from raftimpl.common.steps import Steps, split
+from raftimpl.common.time_slicing import Steps, split
 from raftimpl.core.types import MalformedInputError
 from raftimpl.node.bootstrap import peer_urls
 from raftimpl.node.configuration import initial_members

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.common.net.tls import TlsFiles
 from raftimpl.core.types import Configuration, Log, Persist, Snapshot
 from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name

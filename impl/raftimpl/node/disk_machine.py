@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
-from raftimpl.common.steps import Steps, split
+from raftimpl.common.time_slicing import Steps, split
 from raftimpl.node.errors import AlreadyAppliedError, ConfigurationError, DiskError, Reason, StateMachineError
 from raftimpl.node.machine import command_type_of, failure, name_of, require_methods
 

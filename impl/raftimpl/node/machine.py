@@ -12,7 +12,7 @@ import msgspec
 from msgspec import inspect as schema
 
 from raftimpl.common.codec import ENCODER
-from raftimpl.common.steps import Steps
+from raftimpl.common.time_slicing import Steps
 from raftimpl.node.errors import ConfigurationError, Reason, RequestRefusedError, StateMachineError
 
 T = TypeVar("T")

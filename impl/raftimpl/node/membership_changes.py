@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import TypeVar
 
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.core.types import Change, JointChange, Membership
 from raftimpl.node import membership
 from raftimpl.node.configuration import NodeConfiguration, parse_url

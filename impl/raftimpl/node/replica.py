@@ -18,7 +18,7 @@ from msgspec import inspect as schema
 from msgspec.structs import replace
 
 from raftimpl.common.codec import ENCODER, decoder
-from raftimpl.common.steps import Steps, result_of, split
+from raftimpl.common.time_slicing import Steps, result_of, split
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
 from raftimpl.node.checksums import ResultChecksum
 from raftimpl.node.disk_machine import OnDisk

@@ -7,7 +7,7 @@ import pytest
 from examples import lost_disks
 from raftproof import always_step, check, sometimes
 from raftproof.checking.explorer.system_explorer import Explorer
-from raftproof.checking.report.raft_narrator import narrator_for
+from raftproof.checking.report.raft_model_narrator import narrator_for
 from raftproof.cli.main import main
 from tests.conftest import ROOT
 

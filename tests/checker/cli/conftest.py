@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.common.imports import USER_MODULES
+from raftproof.common.safe_imports import USER_MODULES
 
 
 @pytest.fixture(autouse=True)

@@ -512,7 +512,7 @@ def test_a_simulation_without_a_seed_tells_which_it_took(capsys: pytest.CaptureF
 
 def test_progress_of_a_simulation(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr("raftproof.cli.progress.PLAIN_INTERVAL_SECONDS", 0.0)
-    monkeypatch.setattr(sys.modules["raftproof.common.budget"], "PROGRESS_SECONDS", 0.0)
+    monkeypatch.setattr(sys.modules["raftproof.common.resource_limits"], "PROGRESS_SECONDS", 0.0)
     code, _, err = run(["simulate", "--seed", "1", "--steps", "200", "--walks", "2"], capsys)
     assert code == 0
     line = r"^simulate: [\d,]+ steps so far \([\d,]+/s\), 1 walk to come, \d+ s$"

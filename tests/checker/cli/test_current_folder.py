@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.checking.raft.rules import import_rules
-from raftproof.model.files import load_model
+from raftproof.checking.raft.rules_loader import import_rules
+from raftproof.model.model_loader import load_model
 from raftproof.serving.launcher import launch
 from tests.conftest import ROOT
 

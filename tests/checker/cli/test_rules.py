@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.checking.raft.rules import code_of
+from raftproof.checking.raft.rules_loader import code_of
 from tests.checker.cli.test_cli import run
 from tests.support.marks import thorough
 

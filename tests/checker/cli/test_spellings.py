@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from raftproof.checking.raft.mutants import MUTANTS, mutant_named
-from raftproof.checking.raft.rules import variant_name, variant_named, variant_options
+from raftproof.checking.raft.rules_loader import variant_name, variant_named, variant_options
 from raftproof.checking.raft.suite.selection import select_explorations, suite_property_names
 from raftproof.cli.main import main
 from raftproof.cli.prove.names import resolve_name
 from raftproof.common.errors import UsageError, known_name
-from raftproof.common.imports import USER_MODULES
+from raftproof.common.safe_imports import USER_MODULES
 from raftproof.common.wording import find_name, slug_of
 from raftproof.judging.adapter.baseline.file_format import entries_for
 from raftproof.judging.adapter.duties.catalogue import DUTIES

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from raftproof.checking.raft.suite import SUITE, runner
-from raftproof.common.budget import LimitKind, SearchLimits
-from raftproof.common.imports import interpreter_command
-from raftproof.common.tasks import ANSWERED_STATUS, LocalTasks
+from raftproof.common.resource_limits import LimitKind, SearchLimits
+from raftproof.common.safe_imports import interpreter_command
+from raftproof.common.worker_pool import ANSWERED_STATUS, LocalTasks
 from raftproof.proving.code.theorems import prove_theorem
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="workers fork only on Linux")
@@ -23,8 +23,8 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="workers fork on
 # The tasks are source text, because a fork that imported this module would also have to import pytest.
 PRELUDE = """
 import os, pathlib, signal, sys, threading
-from raftproof.common.budget import peak_memory, used_memory
-from raftproof.common.tasks import BEFORE_WORKER_EXITS
+from raftproof.common.resource_limits import peak_memory, used_memory
+from raftproof.common.worker_pool import BEFORE_WORKER_EXITS
 """
 
 
@@ -128,7 +128,7 @@ def test_forks_and_servers_end_with_the_main_process(signal_number: int, tmp_pat
     )
     program = f"""
 import contextlib, signal
-from raftproof.common.tasks import tasks_on
+from raftproof.common.worker_pool import tasks_on
 signal.signal(signal.SIGINT, signal.default_int_handler)
 with contextlib.suppress(KeyboardInterrupt), tasks_on(2) as tasks:
     list(tasks.completed(abs, [1, 2], 2))  # one of these servers stays idle
@@ -146,7 +146,7 @@ with contextlib.suppress(KeyboardInterrupt), tasks_on(2) as tasks:
 @pytest.mark.parametrize(
     "start_up",
     [
-        pytest.param("import sys, raftproof.common.tasks; sys.platform = 'darwin'", id="macOS"),
+        pytest.param("import sys, raftproof.common.worker_pool; sys.platform = 'darwin'", id="macOS"),
         pytest.param("import _thread, signal; _thread.start_new_thread(signal.pause, ())", id="another thread"),
     ],
 )
@@ -155,6 +155,6 @@ def test_each_task_starts_python_where_forking_is_unsafe(
 ) -> None:
     (tmp_path / "sitecustomize.py").write_text(start_up)
     monkeypatch.syspath_prepend(tmp_path)
-    monkeypatch.setattr("raftproof.common.tasks.MAX_RETRIES", 0)
+    monkeypatch.setattr("raftproof.common.worker_pool.MAX_RETRIES", 0)
     program = "result = (os.getppid(), hasattr(sys, 'is_changed')); sys.is_changed = True"
     assert run_isolated(program, program) == [(os.getpid(), False)] * 2

@@ -14,17 +14,17 @@ from raftproof.checking.engine import Result, Simulation, simulate
 from raftproof.checking.engine.result import Narrowing, blank_result
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.fault_tolerance import FailureTable, explore_failures
-from raftproof.checking.raft.liveness.faults import LastingFault
 from raftproof.checking.raft.liveness.forecast import FaultScenario
+from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.checking.raft.mutant_checks import MutantsResult
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.report import result_document
 from raftproof.checking.report.fault_tolerance.failure_table import document_of as table_document
 from raftproof.checking.report.fault_tolerance.lasting_fault import FaultAnswer, answer_document
 from raftproof.cli.catalogue import COMMANDS
-from raftproof.cli.exits import exit_code
-from raftproof.common.budget import INTERRUPTED
+from raftproof.cli.exit_codes import exit_code
 from raftproof.common.report.junit import junit_outcome
+from raftproof.common.resource_limits import INTERRUPTED
 from raftproof.common.verdict import NEGATIVE, POSITIVE, BaseResult, Conclusion, Verdict
 from raftproof.judging.adapter import AdapterResult
 from raftproof.judging.adapter.reference import ReferenceAdapter
@@ -52,8 +52,8 @@ from raftproof.proving import (
     read_zones,
 )
 from raftproof.proving.code.theorems import CodeOutcome
-from raftproof.proving.quorum.failure_domains import Loss
-from raftproof.proving.quorum.smallest import Placement
+from raftproof.proving.quorum.domain_hierarchy import Loss
+from raftproof.proving.quorum.smallest_cluster import Placement
 from raftproof.proving.report.quorums import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.proving.report.stages import Reporter
 from raftproof.proving.results import ClusterCondition

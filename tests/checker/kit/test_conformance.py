@@ -15,7 +15,7 @@ import pytest
 
 from examples.libraries import toolchains
 from raftproof.common.version import __version__
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import (
     AdapterResponse,
     Capability,
@@ -25,7 +25,7 @@ from raftproof.judging.adapter.protocol import (
     ask_adapter,
 )
 from raftproof.kit.projects import LANGUAGES
-from raftproof.oracle.steps import LogChange, TracedEntry, TraceDisk, TraceStep
+from raftproof.oracle.trace_format import LogChange, TracedEntry, TraceDisk, TraceStep
 from tests.conftest import ROOT
 from tests.support.toolchains import building
 

@@ -13,7 +13,7 @@ import pytest
 
 from examples.libraries import catalogue
 from raftproof.judging.adapter import judge_adapter
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster

@@ -12,7 +12,7 @@ from contextlib import closing
 import pytest
 
 from examples.libraries import toolchains
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from tests.conftest import ROOT
 from tests.support.toolchains import building
 

@@ -10,8 +10,8 @@ from hypothesis import given, settings
 
 from raftproof.judging.adapter import judge_adapter
 from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import EventKind
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.judging.adapter.tapes.kit_player import KitPlayer

@@ -9,8 +9,8 @@ import pytest
 
 from raftproof.checking.raft import Bounds
 from raftproof.judging.adapter import check_adapter, judge_adapter
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.duties.catalogue import COMMON_DUTIES
-from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import ask_adapter
 from raftproof.kit.projects import LANGUAGES, TEMPLATES
 from tests.support import toolchains

@@ -229,6 +229,6 @@ def test_nested_sets_are_shown_as_people_write_them() -> None:
 
 def test_the_time_limit_ends_the_determinism_audit(monkeypatch: pytest.MonkeyPatch) -> None:
     # The search reads this clock only a few times, but the audit repeats a thousand calls.
-    monkeypatch.setattr("raftproof.common.budget.SEARCH_CLOCK.now", count().__next__)
+    monkeypatch.setattr("raftproof.common.resource_limits.SEARCH_CLOCK.now", count().__next__)
     result = check(shared_variables(0, {"flip": lambda bit: 1 - bit}), [], max_seconds=100)
     assert (result.verdict, str(result.limit), result.states) == ("inconclusive", "max_seconds=100", 2)

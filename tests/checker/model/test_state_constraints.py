@@ -1,4 +1,4 @@
-"""State constraints of `shared_variables`. `engine/test_fairness.py` compares their liveness with its definition."""
+"""State constraints of `shared_variables`. `engine/test_fair_cycles.py` compares their liveness with its definition."""
 
 import random
 from dataclasses import replace
@@ -27,7 +27,7 @@ from raftproof import (
     state_graph,
 )
 from raftproof.checking.engine import MODES
-from raftproof.checking.explorer.goals import find
+from raftproof.checking.explorer.goal_search import find
 from raftproof.checking.explorer.system_explorer import Explorer
 from tests.conftest import cases
 

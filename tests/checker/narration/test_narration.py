@@ -15,11 +15,11 @@ from raftproof.checking.raft.suite import SUITE
 from raftproof.checking.report.commands.suite import exploration_line
 from raftproof.checking.report.counterexample_file import narrated, recorded
 from raftproof.checking.report.counterexample_text import counterexample_text
-from raftproof.checking.report.raft_narrator import RaftNarrator
+from raftproof.checking.report.raft_model_narrator import RaftNarrator
 from raftproof.cli.main import main
-from raftproof.narration.page import Page, to_json
-from raftproof.narration.sentences import message_text
-from raftproof.oracle.steps import Message
+from raftproof.narration.english_sentences import message_text
+from raftproof.narration.html_page import Page, to_json
+from raftproof.oracle.trace_format import Message
 from tests.checker.narration.counterexamples import BOUNDS, WRONG_VOTE, lost_entry
 
 LOST = (

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
+from raftproof.narration.english_sentences import add_sentence
 from raftproof.narration.records import NarratedStep, ShownEntry, ShownState
-from raftproof.narration.sentences import add_sentence
-from raftproof.oracle import steps as trace
+from raftproof.oracle import trace_format as trace
 
 LINK: dict[str, Any] = {"sender": "2", "to": "1", "term": 1}
 FOLLOWER = ShownState("follower", 1)

@@ -16,17 +16,17 @@ import z3
 
 from raftimpl.core.raft import Raft
 from raftproof.cli.main import main
-from raftproof.common.tasks import tasks_on
+from raftproof.common.worker_pool import tasks_on
 from raftproof.proving import CodeOptions, collect_queries, prove_raft
 from raftproof.proving.code import theorems as code
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.liveness import theorems as liveness
-from raftproof.proving.queries import Theorem
 from raftproof.proving.quorum import theorems as quorums
 from raftproof.proving.quorum.search import QuorumSearch
 from raftproof.proving.safety import induction
 from raftproof.proving.safety.portfolio import load_certificate
 from raftproof.proving.smtlib import map_proofs, record, recording
+from raftproof.proving.z3_queries import Theorem
 from raftspec import quorum
 from raftspec.logic import TRUE, Proposition
 from raftspec.proof import RAFT
@@ -242,4 +242,4 @@ def test_theorem_names_are_unique() -> None:
 
 def test_only_one_function_calls_the_solver() -> None:
     sources = (ROOT / "checker/raftproof/proving").rglob("*.py")
-    assert [file.name for file in sources for _ in re.findall(r"\.check\(", file.read_text())] == ["queries.py"]
+    assert [file.name for file in sources for _ in re.findall(r"\.check\(", file.read_text())] == ["z3_queries.py"]

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import Phase, given, seed, settings
 
 import raftproof.testing
-from raftimpl.common import trace
+from raftimpl.common import trace_encoding
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof import UsageError
@@ -100,11 +100,15 @@ def reference_handler(before: State, message):
         acked_round=(0,) * len(names) * leads,
     )
     after, outputs = Raft(len(names)).step(state, core.Receive(peer, core_message(before, message)))
-    record = trace.state_record(names, after)
+    record = trace_encoding.state_record(names, after)
     del record["last"]
-    record["log"] = [trace.entry_record(names, entry) for entry in after.log.entries]
+    record["log"] = [trace_encoding.entry_record(names, entry) for entry in after.log.entries]
     record["next"] = dict(zip(names, after.next_index, strict=False))
-    sent = [trace.message_record(names, own, each.to, each.message) for each in outputs if isinstance(each, core.Send)]
+    sent = [
+        trace_encoding.message_record(names, own, each.to, each.message)
+        for each in outputs
+        if isinstance(each, core.Send)
+    ]
     return before.replace(**record), sent
 
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from raftimpl.common.trace import header, start_record, step_record
+from raftimpl.common.trace_encoding import header, start_record, step_record
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads, require_invariants
 from raftimpl.core.raft import Raft

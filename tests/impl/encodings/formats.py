@@ -12,7 +12,7 @@ from msgspec.inspect import type_info
 
 from raftimpl.common.codec import ENCODER
 from raftimpl.core.types import Configuration, Entry, InstallSnapshot, Persist, Snapshot
-from raftimpl.etcd.services.maintenance import snapshot_of
+from raftimpl.etcd.services.cluster_and_maintenance import snapshot_of
 from raftimpl.etcd.store import snapshots
 from raftimpl.etcd.store.machine import StoreMachine
 from raftimpl.etcd.store.requests import Write

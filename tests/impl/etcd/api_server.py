@@ -12,9 +12,9 @@ import grpc
 from google.protobuf.message import Message
 
 from raftimpl.common.net.tls import TlsFiles
-from raftimpl.etcd.api import ApiServer
+from raftimpl.etcd.api_server import ApiServer
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.wire.browsers import ALLOW_ALL, BrowserPolicy
+from raftimpl.etcd.wire.browser_protection import ALLOW_ALL, BrowserPolicy
 from tests.impl.etcd.local_backend import LocalBackend
 
 RESPONSES = {

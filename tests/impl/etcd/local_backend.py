@@ -11,8 +11,8 @@ from typing import Any
 
 from prometheus_client import Histogram
 
-from raftimpl.etcd.api import ApiServer
-from raftimpl.etcd.backend import Measurements
+from raftimpl.etcd.api_server import ApiServer
+from raftimpl.etcd.backend_interface import Measurements
 from raftimpl.etcd.store.errors import Code, RequestError, member_not_found, no_leader
 from raftimpl.etcd.store.requests import LeaseGrant, LeaseKeepAlive, LeaseRevoke, Response, Write
 from raftimpl.etcd.store.store import Store

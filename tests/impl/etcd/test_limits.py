@@ -11,8 +11,8 @@ import grpc
 import pytest
 
 from raftimpl.etcd import fairness
+from raftimpl.etcd.api_methods import DEFAULTS, ENVELOPE_BYTES, MAX_NESTED_TXNS
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.service import DEFAULTS, ENVELOPE_BYTES, MAX_NESTED_TXNS
 from raftimpl.etcd.services.kv import KVService
 from raftimpl.etcd.store.requests import Put
 from raftimpl.etcd.wire.gateway import body_of

@@ -12,10 +12,10 @@ from typing import Any
 from raftimpl.node import Limits, Node, NodeStatus, RequestFailedError
 from raftimpl.node.api import Parts
 from raftimpl.node.bootstrap import configuration_for
-from raftproof.serving.torture.simulated.disk import ProcessSystem
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
+from raftproof.serving.torture.simulated.etcd_host import VirtualHost
 from raftproof.serving.torture.simulated.network import VirtualListener, VirtualNetwork
-from raftproof.serving.torture.simulated.server import VirtualHost
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
+from raftproof.serving.torture.simulated.slow_failing_disk import ProcessSystem
 from raftproof.serving.torture.simulated.virtual_time import run
 from tests.impl.etcd.server.machines import until
 

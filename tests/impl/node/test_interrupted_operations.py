@@ -17,7 +17,7 @@ from raftimpl.node.salvage import salvage
 from raftimpl.node.storage.data_dir import RESTORED_INDEX, DataDir, recorded_members
 from raftimpl.node.storage.inspection import inspected
 from raftimpl.node.storage.new_directory import restore_directory
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash, error
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem, SimulatedCrash, error
 from tests.impl.node.simulated import Host, Hosts, StoredItems, on_hosts
 from tests.impl.node.storage.histories import COPY, PATH, Journal, commands_in
 from tests.impl.node.test_salvage import life_with

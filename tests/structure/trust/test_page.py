@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 import typer
 
-from raftproof.checking.report.document import counterexample_document
+from raftproof.checking.report.json_and_itf import counterexample_document
 from raftproof.cli.catalogue import COMMANDS
-from raftproof.cli.exits import INTERNAL_ERROR
+from raftproof.cli.exit_codes import INTERNAL_ERROR
 from raftproof.cli.main import main
 from tests.checker.common.test_verdict import WITHOUT_VERDICT
 from tests.conftest import ROOT
@@ -68,7 +68,7 @@ def test_forked_workers_are_traced(tmp_path: Path) -> None:
 
 
 def test_a_function_uses_the_files_of_its_constants() -> None:
-    call = Call(str(file_of("raftproof.cli.exits")), "exit_code", ["NEGATIVE"])
+    call = Call(str(file_of("raftproof.cli.exit_codes")), "exit_code", ["NEGATIVE"])
     assert file_of("raftproof.common.verdict") in files_used_by([call])
 
 

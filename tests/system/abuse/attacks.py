@@ -15,7 +15,7 @@ from hpack import Encoder
 
 from raftimpl.etcd.http2 import frames as h2
 from raftimpl.etcd.http2.frames import Setting
-from raftimpl.etcd.http2.headers import encode
+from raftimpl.etcd.http2.hpack import encode
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.proto.lock_pb2 import LockRequest
 from tests.system.abuse.connections import (

@@ -11,7 +11,7 @@ from google.protobuf.message import Message
 from hpack import Decoder
 
 from raftimpl.etcd.http2 import frames as h2
-from raftimpl.etcd.http2.headers import encode
+from raftimpl.etcd.http2.hpack import encode
 
 TIMEOUT_S = 60.0
 """Timeout of the polite client for an answer, and of an attacker for sending."""

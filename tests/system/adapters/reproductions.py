@@ -14,9 +14,9 @@ import pytest
 
 from examples.libraries.catalogue import CASE_STUDIES, describe
 from raftproof.judging.adapter import ScriptedCluster
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import NO_OPTIONS, ClusterOptions
-from raftproof.oracle.steps import TraceState, TraceStep
+from raftproof.oracle.trace_format import TraceState, TraceStep
 from tests.support.toolchains import adapter
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from examples.libraries.faulty import with_fault
 from raftproof.checking.raft import Bounds
 from raftproof.judging.adapter import AdapterJudgement, AdapterResult, ScriptedCluster, judge_adapter, scripted
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import Adapter
 from tests.support.seeds import discover
 

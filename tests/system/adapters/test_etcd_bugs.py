@@ -6,8 +6,8 @@ import pytest
 
 from examples.libraries.catalogue import describe
 from raftproof.judging.adapter import judge_adapter
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.schedules.macro_steps import complete, deliver_until_quiet
 from tests.support.seeds import discover

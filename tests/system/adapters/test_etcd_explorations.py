@@ -14,7 +14,7 @@ from examples.libraries.toolchains import go_program
 from raftproof import check_adapter
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.suite import SUITE
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from tests.system.adapters.support import (
     ETCD_FAULTS,
     REMOVED_LEADER,

@@ -8,9 +8,9 @@ import pytest
 from examples.libraries.catalogue import describe
 from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness import run_liveness_test
-from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import assert_demotion_and_return, conforms

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from raftproof.oracle.steps import TraceHeader, TraceStep
+from raftproof.oracle.trace_format import TraceHeader, TraceStep
 from tests.system.adapters.support import (
     ETCD_FAULTS,
     KNOWN_NEGLECTS,

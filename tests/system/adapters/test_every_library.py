@@ -9,8 +9,8 @@ from examples.libraries.catalogue import describe, library_names
 from examples.libraries.cli import main
 from raftproof.judging.adapter import ScriptedCluster, scripted
 from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.liveness import run_liveness_test
-from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import single_entries
 from raftproof.judging.adapter.schedules.figure_8 import SERVERS, figure_8
 from raftproof.oracle.errors import InconclusiveError

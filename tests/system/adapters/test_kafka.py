@@ -6,7 +6,7 @@ from examples.libraries.catalogue import CASE_STUDIES
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter
 from raftproof.judging.adapter.protocol import StoppedError
 from raftproof.judging.adapter.reproductions import reproduction
-from raftproof.oracle.steps import PreVote
+from raftproof.oracle.trace_format import PreVote
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import ask_among, self_check_answers, violated

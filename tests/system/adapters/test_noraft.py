@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from examples.libraries.faulty import with_fault
 from raftproof.judging.adapter import AdapterJudgement, scripted
-from raftproof.oracle.steps import RequestVoteResponse
+from raftproof.oracle.trace_format import RequestVoteResponse
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

@@ -10,7 +10,7 @@ import pytest
 
 from examples.libraries.faulty import FAULTS, with_fault
 from raftproof.judging.adapter import ScriptedCluster, scripted
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import ClusterOptions
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (

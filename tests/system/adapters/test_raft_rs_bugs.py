@@ -5,7 +5,7 @@ from contextlib import nullcontext
 import pytest
 
 from raftproof.judging.adapter.protocol import ClusterOptions, StoppedError
-from raftproof.oracle.steps import InstallSnapshot
+from raftproof.oracle.trace_format import InstallSnapshot
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import ask_among
 

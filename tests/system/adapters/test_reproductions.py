@@ -11,7 +11,7 @@ import pytest
 
 from examples.libraries.catalogue import CASE_STUDIES
 from examples.libraries.toolchains import BUILD
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from tests.support.toolchains import adapter
 
 SCRIPT = CASE_STUDIES / "reproduce.sh"

@@ -20,7 +20,7 @@ from raftimpl.node.transport.dialer import valid_urls
 from raftproof.serving.launcher import launch
 from raftproof.serving.torture.mutants import AppendsStaleChanges
 from raftproof.serving.torture.processes.ports import free_ports
-from raftproof.serving.torture.simulated.server import moved
+from raftproof.serving.torture.simulated.etcd_host import moved
 from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
 from tests.impl.etcd.server.machines import Machines, on_machines, until
 from tests.impl.node.driver.cluster import in_virtual_time, nodes

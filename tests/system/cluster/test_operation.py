@@ -16,7 +16,7 @@ import pytest
 
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.server import process
-from raftimpl.etcd.server.compactor import Retention, compact_regularly
+from raftimpl.etcd.server.auto_compaction import Retention, compact_regularly
 from raftimpl.etcd.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, lookup
 from raftimpl.etcd.server.config.options import ServerConfiguration, ServerOptions
 from raftimpl.etcd.store import errors
@@ -197,7 +197,7 @@ def test_an_alarm_survives_a_snapshot(write: Any) -> None:
 def test_automatic_compaction_keeps_the_retained_history_and_little_more(
     retention: Retention, most: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("raftimpl.etcd.server.compactor.MAX_INTERVAL_S", 30)
+    monkeypatch.setattr("raftimpl.etcd.server.auto_compaction.MAX_INTERVAL_S", 30)
 
     @in_virtual_time
     async def scenario() -> None:

@@ -4,7 +4,7 @@ import argparse
 import asyncio
 from collections.abc import Sequence
 
-from raftimpl.etcd.api import ApiServer
+from raftimpl.etcd.api_server import ApiServer
 from raftimpl.etcd.store.errors import Code, RequestError
 from raftimpl.node.records import Member
 from tests.impl.etcd.local_backend import LocalBackend

@@ -1,12 +1,12 @@
 """Engines that explore every behaviour of a system. No engine knows Raft.
 
-Read `semantics` first, which computes the successors of a state. Continue with `reference` (the simplest search),
-`interface` (what all searches provide), `modes` (the order in which they are tried), and `runner` (the function
-`check`, which runs them).
+Read `semantics` first, which computes the successors of a state. Continue with `reference_search` (the simplest
+search), `interface` (what all searches provide), `modes` (the order in which they are tried), and `runner` (the
+function `check`, which runs them).
 
 - Faster searches: `abstraction`, `subsumption`, and `bfs` with its `tables` and `jit`. They use `symmetry`.
-- Properties: `monitor` for safety, `liveness` and `fairness` for liveness and deadlock.
-- Models of `shared_variables`: `variables`.
+- Properties: `property_monitor` for safety, `liveness` and `fair_cycles` for liveness and deadlock.
+- Models of `shared_variables`: `shared_variable_search`.
 - After a search: `counterexamples` and `shrinking` replay events with `execution`, `audit` looks for mistakes in the
   model, and `result` defines what a check returns.
 - Other ways to explore: `simulation` (random walks), `tour` (along one scripted run), `case_split` (in several
@@ -15,8 +15,8 @@ Read `semantics` first, which computes the successors of a state. Continue with 
 
 from typing import TYPE_CHECKING
 
-from raftproof.common.budget import Limit, LimitKind, SearchProgress
-from raftproof.common.imports import lazy_exports
+from raftproof.common.resource_limits import Limit, LimitKind, SearchProgress
+from raftproof.common.safe_imports import lazy_exports
 
 if TYPE_CHECKING:
     from raftproof.checking.engine.graph import TooManyStatesError

@@ -20,10 +20,10 @@ import msgspec
 
 from raftproof.checking.engine.result import Counterexample, Narrowing, PropertyResult, Result
 from raftproof.checking.engine.runner import NO_TRANSITION
-from raftproof.common.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits
 from raftproof.common.files import MIB
-from raftproof.common.tasks import Tasks, WorkerLostError
+from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits
 from raftproof.common.wording import counted_states
+from raftproof.common.worker_pool import Tasks, WorkerLostError
 
 Case = tuple[int, ...]
 """A case, given by the choices that it fixes. The model defines what the numbers mean."""
@@ -65,7 +65,7 @@ class CaseTask(NamedTuple):
 
 
 def prepare_fork_server() -> None:
-    """Import the usual engine once for all cases of a worker; see `raftproof.common.tasks.preload`."""
+    """Import the usual engine once for all cases of a worker; see `raftproof.common.worker_pool.preload`."""
     import_module("raftproof.checking.engine.abstraction.search")
 
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from raftproof.checking.engine.execution import Execution
-from raftproof.checking.engine.monitor import ARGUMENTS, Monitor
+from raftproof.checking.engine.property_monitor import ARGUMENTS, Monitor
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, Successor, describe, location_of
 from raftproof.model import START, Property, PropertyKind

@@ -8,12 +8,12 @@ from collections.abc import Callable, Sequence
 from functools import cache
 from typing import NamedTuple
 
-from raftproof.checking.engine.monitor import StateEvaluator
+from raftproof.checking.engine.property_monitor import StateEvaluator
 from raftproof.checking.engine.result import Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.symmetry import Permutation, Symmetry
-from raftproof.common.budget import Budget, SearchLimits, SearchProgress
 from raftproof.common.errors import UsageError
+from raftproof.common.resource_limits import Budget, SearchLimits, SearchProgress
 from raftproof.model import Property, PropertyKind, System
 from raftproof.model.properties import RAISED
 

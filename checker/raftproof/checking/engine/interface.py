@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from raftproof.checking.engine.audit.determinism import Answers
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import Counterexample
 from raftproof.checking.engine.semantics import Semantics
-from raftproof.common.budget import Budget, Limit, SearchLimits, SearchProgress
+from raftproof.common.resource_limits import Budget, Limit, SearchLimits, SearchProgress
 from raftproof.model import System, Value
 
 

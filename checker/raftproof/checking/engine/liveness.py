@@ -9,7 +9,7 @@ graph also records which messages are still pending, because they have not been 
 A state that a state constraint has cut off has no edges, although its actions may be enabled. It is therefore neither a
 deadlock nor a state in which a behaviour may end.
 
-The module `fairness` searches this graph. Fairness distinguishes the processes, so the graph does not use symmetry.
+The module `fair_cycles` searches this graph. Fairness distinguishes the processes, so the graph does not use symmetry.
 """
 
 from abc import ABC, abstractmethod
@@ -19,11 +19,11 @@ from functools import cache, cached_property
 from typing import Generic, NamedTuple
 
 from raftproof.checking.engine.counterexamples import counterexample
-from raftproof.checking.engine.fairness import Action, FairSearch, Label, Lasso, shortest_path
-from raftproof.checking.engine.monitor import StateEvaluator
+from raftproof.checking.engine.fair_cycles import Action, FairSearch, Label, Lasso, shortest_path
+from raftproof.checking.engine.property_monitor import StateEvaluator
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, Successor
-from raftproof.common.budget import Budget
+from raftproof.common.resource_limits import Budget
 from raftproof.model import Deliver, Envelope, Network, Property, PropertyKind
 from raftproof.model.actions import variables_of
 from raftproof.model.process import as_named

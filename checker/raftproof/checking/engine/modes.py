@@ -27,8 +27,8 @@ from dataclasses import replace
 from typing import Literal, NamedTuple, get_args
 
 from raftproof.checking.engine.interface import Engine, SearchOptions
-from raftproof.checking.engine.reference import ReferenceSearch
-from raftproof.checking.engine.variables import VariablesSearch, is_plain_variables
+from raftproof.checking.engine.reference_search import ReferenceSearch
+from raftproof.checking.engine.shared_variable_search import VariablesSearch, is_plain_variables
 from raftproof.common.errors import UsageError
 from raftproof.model import Network, Property, System
 from raftproof.model.actions import has_several_starts

@@ -3,8 +3,8 @@
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal, NamedTuple
 
-from raftproof.common.budget import Limit, LimitKind
 from raftproof.common.report import hooks
+from raftproof.common.resource_limits import Limit, LimitKind
 from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict
 from raftproof.common.wording import counted
 from raftproof.model import Deliver, Envelope, PropertyKind, Step, Value

@@ -13,17 +13,18 @@ from typing import Any
 
 from raftproof.checking.engine.audit.determinism import verify_deterministic
 from raftproof.checking.engine.audit.hidden_state import Variables
-from raftproof.checking.engine.audit.unused import Usage
+from raftproof.checking.engine.audit.unused_inputs import Usage
 from raftproof.checking.engine.counterexamples import counterexample, explained
 from raftproof.checking.engine.interface import Engine, SearchAborted, SearchOptions
 from raftproof.checking.engine.liveness import Behaviours, EventGraph
 from raftproof.checking.engine.modes import ENGINES, MODES, Mode, SearchAttempt, attempts_for
-from raftproof.checking.engine.monitor import require_distinct_names
+from raftproof.checking.engine.property_monitor import require_distinct_names
 from raftproof.checking.engine.result import TOO_LARGE, Covered, Result, Unused, may_be_unreachable
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.tour import Tour, TourSearch
-from raftproof.common.arguments import checks_arguments
-from raftproof.common.budget import (
+from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.errors import UsageError, known_name
+from raftproof.common.resource_limits import (
     INTERRUPTED,
     OUT_OF_MEMORY,
     Limit,
@@ -33,7 +34,6 @@ from raftproof.common.budget import (
     SearchProgress,
     peak_memory,
 )
-from raftproof.common.errors import UsageError, known_name
 from raftproof.model import Network, Property, PropertyKind, System, Value
 from raftproof.model.actions import fairness_text, state_constraint_name, variables_of
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from raftproof.checking.engine.execution import MAX_CACHED, Execution, InputKinds, TakenEvent, kind_of
-from raftproof.checking.engine.monitor import Monitor, StateEvaluator
+from raftproof.checking.engine.property_monitor import Monitor, StateEvaluator
 from raftproof.checking.engine.result import Event
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.delta_debugging import shrink

@@ -10,12 +10,12 @@ from typing import NamedTuple
 
 from raftproof.checking.engine.counterexamples import counterexample
 from raftproof.checking.engine.interface import SearchOptions
-from raftproof.checking.engine.reference import ReferenceSearch
+from raftproof.checking.engine.reference_search import ReferenceSearch
 from raftproof.checking.engine.result import Event, GlobalState
 from raftproof.checking.engine.semantics import LocalMove, Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
-from raftproof.common.budget import Limit, LimitError, LimitKind
 from raftproof.common.errors import UsageError
+from raftproof.common.resource_limits import Limit, LimitError, LimitKind
 from raftproof.model import Deliver, Network, Property, System, Value
 from raftproof.model.properties import RAISED
 

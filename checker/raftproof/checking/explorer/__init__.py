@@ -3,10 +3,10 @@
 Read `system_explorer` first, which builds the page for a behaviour of any system. `cluster_explorer` extends it for
 all Raft implementations, and `raft_explorer` for our own.
 
-- `addresses`: encodes a behaviour in the page's URL. `behaviour_cache` avoids executing the same steps again.
-- `goals`: searches for a path to a state that the user describes.
+- `url_replay`: encodes a behaviour in the page's URL. `behaviour_cache` avoids executing the same steps again.
+- `goal_search`: searches for a path to a state that the user describes.
 - `limits`: the bounds that apply while the user steps through a cluster.
-- `application`, `server`: answer the browser's requests.
+- `application`, `http_server`: answer the browser's requests.
 
 `raftproof.narration` writes all sentences and draws the diagram. The page's scripts only lay them out, and let the
 reader move through the steps.
@@ -15,13 +15,13 @@ reader move through the steps.
 from collections.abc import Sequence
 
 from raftproof.checking.engine import Counterexample
-from raftproof.checking.explorer.server import serve
+from raftproof.checking.explorer.http_server import serve
 from raftproof.checking.explorer.system_explorer import Explorer, first_steps_of
 from raftproof.checking.report.labels import labels_for
-from raftproof.checking.report.narrator import Draw, Narrator
-from raftproof.common.arguments import checks_arguments
+from raftproof.checking.report.model_narrator import Draw, Narrator
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.model import Property, System
-from raftproof.narration.page import Page, html
+from raftproof.narration.html_page import Page, html
 
 __all__ = ["explorer", "html_report"]
 

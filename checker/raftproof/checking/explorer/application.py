@@ -16,12 +16,12 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
 
-from raftproof.checking.explorer.goals import find
+from raftproof.checking.explorer.goal_search import find
 from raftproof.checking.explorer.system_explorer import Explorer
-from raftproof.common.budget import Limit, LimitError, LimitKind, SearchProgress
 from raftproof.common.errors import RaftproofError
+from raftproof.common.resource_limits import Limit, LimitError, LimitKind, SearchProgress
 from raftproof.common.wording import counted_states, depth_text
-from raftproof.narration.page import Page, html, to_json
+from raftproof.narration.html_page import Page, html, to_json
 
 MAX_REQUEST_BYTES = 2_000_000
 """The longest URL that browsers allow. It is enough for a behaviour of about 300,000 steps."""

@@ -10,9 +10,9 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
-from raftproof.checking.explorer.addresses import Cursor
+from raftproof.checking.explorer.url_replay import Cursor
 from raftproof.checking.report.behaviour import ExecutedEvent
-from raftproof.checking.report.narrator import Narrator
+from raftproof.checking.report.model_narrator import Narrator
 from raftproof.narration.outages import Outage, OutageChange
 from raftproof.narration.records import DOWN, NarratedStep, Narration, ShownMessage, ShownState
 

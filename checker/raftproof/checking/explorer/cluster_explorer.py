@@ -10,14 +10,14 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine import GlobalState
 from raftproof.checking.engine.semantics import LocalMove
-from raftproof.checking.explorer.addresses import Cursor, SteppingSemantics
 from raftproof.checking.explorer.limits import ExplorerLimits
 from raftproof.checking.explorer.system_explorer import Explorer
+from raftproof.checking.explorer.url_replay import Cursor, SteppingSemantics
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.property_views import leadership
 from raftproof.checking.raft.system import HistoryVariables
 from raftproof.checking.report.behaviour import ExecutedEvent
-from raftproof.checking.report.narrator import Narrator
+from raftproof.checking.report.model_narrator import Narrator
 from raftproof.common.errors import UsageError
 from raftproof.model import Network, Property, System, Value, always
 from raftproof.narration.records import NarratedStep

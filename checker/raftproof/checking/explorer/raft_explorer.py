@@ -11,9 +11,9 @@ from raftproof.checking.raft import Bounds, raft_properties, raft_system
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.checking.raft.process import Crash, CrashWithin, ModelNode, command
 from raftproof.checking.raft.properties import property_named
-from raftproof.checking.raft.rules import variant_named
+from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.checking.raft.system import BoundsConstraint, HistoryVariables
-from raftproof.checking.report.raft_narrator import RaftNarrator
+from raftproof.checking.report.raft_model_narrator import RaftNarrator
 from raftproof.model import Property, System, Value
 from raftproof.model.properties import RAISED
 

@@ -9,16 +9,16 @@ from msgspec import structs
 
 from raftproof.checking.engine import Counterexample, Event
 from raftproof.checking.engine.semantics import Semantics
-from raftproof.checking.explorer.addresses import Cursor, SteppingSemantics
 from raftproof.checking.explorer.behaviour_cache import MAX_SHOWN_STEPS, BehaviourCache, Excerpt
+from raftproof.checking.explorer.url_replay import Cursor, SteppingSemantics
 from raftproof.checking.report.behaviour import ExecutedEvent
 from raftproof.checking.report.labels import labels_for
-from raftproof.checking.report.narrator import Narrator
+from raftproof.checking.report.model_narrator import Narrator
 from raftproof.common.errors import UsageError
 from raftproof.common.wording import counted
 from raftproof.model import Property, PropertyKind, Step, System
 from raftproof.model.actions import starting_in, state_constraint_name, variables_of
-from raftproof.narration.page import Page
+from raftproof.narration.html_page import Page
 from raftproof.narration.records import NarratedStep, Narration
 
 PLAY_WEIGHTS = {"receive": 12.0, "input": 1.0, "loss": 0.3}

@@ -7,16 +7,16 @@ Read `process` first, which runs one server, and then `system`, which joins the 
 - `properties`: the invariants, the refinement of the specification, and reachability. They read states through
   `property_views`. `liveness` has the properties that start their own runs, and `property_selection` finds properties
   by name.
-- Variants of the core's rules: `mutants` contains known bugs, and `rules` loads your own.
+- Variants of the core's rules: `mutants` contains known bugs, and `rules_loader` loads your own.
 - `stages` takes a check from its bounds to its verdict. Its callers are the `suite` of small explorations with its
   `coverage`, `mutant_checks`, and the table of `fault_tolerance`.
-- Single runs: `walks` takes random events at the rates in `simulation`, and `macro_steps` takes whole elections and
-  writes.
+- Single runs: `walk_runner` takes random events at the rates in `walk_setup`, and `macro_steps` takes whole elections
+  and writes.
 """
 
 from typing import TYPE_CHECKING
 
-from raftproof.common.imports import lazy_exports
+from raftproof.common.safe_imports import lazy_exports
 
 if TYPE_CHECKING:
     from raftimpl.core.raft import Raft

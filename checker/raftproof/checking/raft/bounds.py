@@ -6,13 +6,13 @@ To add a bound:
    older counterexample files get the default.
 2. If it is a number, add it to RANGES. Add any restriction on combinations to `choice_faults`.
 3. Show it in `Bounds.in_words`.
-4. Add its option to `BoundOptions` in `raftproof.cli.check.bounds`.
+4. Add its option to `BoundOptions` in `raftproof.cli.check.cluster_options`.
 5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
    `term_by_term.py` must limit the same events, or exclude the bound in `suits_terms`.
 6. If it turns on a part of the protocol, add that to `raftproof.checking.raft.coverage.features`. The suite then
    explores it.
 7. List its values in `raftproof.checking.raft.suite.sampling`, for the sampled runs.
-8. If it multiplies the time of a check, give it a factor in `raftproof.checking.raft.stages.quick_bounds`.
+8. If it multiplies the time of a check, give it a factor in `raftproof.checking.raft.stages.default_bounds`.
 """
 
 import shlex
@@ -23,7 +23,7 @@ from typing import Any
 import msgspec
 
 from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.wording import counted
 from raftproof.model import Network

@@ -15,7 +15,7 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftproof.checking.engine import Event
 from raftproof.checking.engine.execution import Execution, TakenEvent
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.process import command

@@ -15,12 +15,12 @@ from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.mutants.catalogue import Mutant, mutant_named
 from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.refinement import NAME, violated_action
-from raftproof.checking.raft.rules import code_of, split_name, variant_named
+from raftproof.checking.raft.rules_loader import code_of, split_name, variant_named
 from raftproof.checking.raft.stages.pipeline import RaftCheck
-from raftproof.common.budget import INTERRUPTED
-from raftproof.common.tasks import Tasks
+from raftproof.common.resource_limits import INTERRUPTED
 from raftproof.common.verdict import BaseResult, Conclusion, Verdict
 from raftproof.common.wording import listed, listed_briefly
+from raftproof.common.worker_pool import Tasks
 
 
 class CheckedMutant(NamedTuple):

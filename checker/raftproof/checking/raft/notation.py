@@ -2,7 +2,8 @@
 
 A log is `[1:no-op 2:w1]`: the term and the command of each entry. The entries of a snapshot come before a `|`.
 Properties use this notation in their explanations, so it cannot live in `raftproof.checking.report`. A narrated step
-starts with its text from INPUT_TEXTS; `raftproof.narration.sentences` replaces that for messages and election timeouts.
+starts with its text from INPUT_TEXTS; `raftproof.narration.english_sentences` replaces that for messages and election
+timeouts.
 """
 
 import enum

@@ -29,7 +29,7 @@ from raftproof.checking.raft.symmetry import (
     permute_node,
     permute_outputs,
 )
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.model import FORBID, Deliver, LabelledConstraint, Network, Prohibition, Step, System
 
 

@@ -3,9 +3,9 @@
 from raftproof.checking.engine import Counterexample, Result, Simulation
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.labels import ActionLabels, Labels
-from raftproof.checking.report.narrator import Narrator
+from raftproof.checking.report.model_narrator import Narrator
 from raftproof.checking.report.text import result_text, verdict_paragraph
-from raftproof.common.arguments import require_type
+from raftproof.common.argument_checks import require_type
 from raftproof.common.errors import UsageError
 from raftproof.common.report.model import render
 from raftproof.common.report.wrapping import SCREEN_LINES
@@ -117,7 +117,7 @@ def narration_of(
 
     from raftproof.checking.raft import Bounds
     from raftproof.checking.raft.system import HistoryVariables
-    from raftproof.checking.report.raft_narrator import LABELS, RaftNarrator, narrator_without_bounds
+    from raftproof.checking.report.raft_model_narrator import LABELS, RaftNarrator, narrator_without_bounds
 
     if not isinstance(start.ghost, HistoryVariables):  # Raft's servers in a custom constraint
         return Narrator(labels=labels or LABELS, ghost=ghost).counterexample(found, source)

@@ -13,7 +13,7 @@ import msgspec
 from raftimpl.core.types import Receive
 from raftproof.checking.engine import Counterexample, Event
 from raftproof.checking.engine.counterexamples import counterexample, execute, explained, first_violation
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.continuations import lifted_restrictions
@@ -23,10 +23,10 @@ from raftproof.checking.raft.mutants import mutant_named
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import ModelInput, without_custom_fields
 from raftproof.checking.raft.properties import property_named
-from raftproof.checking.raft.rules import split_name, variant_name, variant_named
+from raftproof.checking.raft.rules_loader import split_name, variant_name, variant_named
 from raftproof.checking.raft.system import raft_system
-from raftproof.checking.report.document import SCHEMA, counterexample_document
-from raftproof.checking.report.raft_narrator import RaftNarrator
+from raftproof.checking.report.json_and_itf import SCHEMA, counterexample_document
+from raftproof.checking.report.raft_model_narrator import RaftNarrator
 from raftproof.common.errors import FormatError, UsageError
 from raftproof.common.former_names import current_name
 from raftproof.common.saved_files import FileKind, read_saved

@@ -6,7 +6,7 @@ from raftproof.checking.engine import Counterexample
 from raftproof.common.report.wrapping import MAX_COLUMNS, wrapped, wrapped_list
 from raftproof.common.wording import counted
 from raftproof.narration.records import Narration
-from raftproof.narration.steps_text import server_lines, step_lines
+from raftproof.narration.terminal_layout import server_lines, step_lines
 
 
 def counterexample_text(found: Counterexample, narration: Narration, details: bool = False) -> str:

@@ -5,8 +5,8 @@ from typing import Any
 
 from raftproof.checking.engine import Result
 from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.coverage.core_branches import DIFFERS, Coverage
 from raftproof.checking.raft.coverage.situations import REASONS, SituationCount
-from raftproof.checking.raft.coverage.source import DIFFERS, Coverage
 from raftproof.common.report.model import Block, InlineList, Paragraph, ReportRow
 from raftproof.common.wording import counted, listed
 

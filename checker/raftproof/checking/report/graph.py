@@ -10,8 +10,8 @@ from raftproof.checking.engine.graph import GraphSearch
 from raftproof.checking.raft import Bounds, RaftLabels, raft_system
 from raftproof.checking.raft.process import RaftProcess
 from raftproof.checking.report.labels import Labels, PlainLabels, event_text, labels_for, messages_in_flight
-from raftproof.common.arguments import checks_arguments
-from raftproof.common.budget import SearchProgress
+from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.resource_limits import SearchProgress
 from raftproof.common.wording import printable
 from raftproof.model import Property, System
 from raftproof.model.actions import variables_of

@@ -1,6 +1,6 @@
 """The exact notation of a model's values: processes, states, inputs and messages. A model may provide its own labels.
 
-Labels show one value at a time. `narrator` builds the account of a whole behaviour from them.
+Labels show one value at a time. `model_narrator` builds the account of a whole behaviour from them.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

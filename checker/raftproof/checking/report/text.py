@@ -4,9 +4,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from raftproof.checking.engine import Counterexample, PropertyResult, Result, SimulatedProperty, Simulation, Unused
-from raftproof.common.budget import INTERRUPTED
 from raftproof.common.report.model import LABEL_WIDTH, Block, InlineList, Paragraph, ReportRow, render, row_prefix
 from raftproof.common.report.wrapping import abridged, wrapped
+from raftproof.common.resource_limits import INTERRUPTED
 from raftproof.common.verdict import EXPLANATIONS
 from raftproof.common.wording import counted, counted_states, depth_text
 from raftproof.model import PropertyKind

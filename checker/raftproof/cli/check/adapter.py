@@ -10,21 +10,25 @@ import typer
 
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.cli.check.options import CheckOptions
-from raftproof.cli.exits import SUCCESS, exit_code
+from raftproof.cli.exit_codes import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.common.errors import UsageError
 from raftproof.common.files import write_file
 from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.child_process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.model_checking.api import check_adapter
-from raftproof.judging.adapter.model_checking.bounds import DEFAULT_EXPLORATIONS, OF_OUR_CORE, explorations_for
 from raftproof.judging.adapter.model_checking.result import AdapterResult
 from raftproof.judging.adapter.model_checking.search import ExplorationSummary
-from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
+from raftproof.judging.adapter.model_checking.supported_features import (
+    DEFAULT_EXPLORATIONS,
+    OF_OUR_CORE,
+    explorations_for,
+)
 from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
 from raftproof.judging.adapter.startup import running
 from raftproof.judging.report import explorations as report
-from raftproof.narration.page import Page, html
+from raftproof.narration.html_page import Page, html
 from raftproof.oracle.errors import InconclusiveError
 
 NOT_FOR_ADAPTERS = {

@@ -18,7 +18,8 @@ from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.properties import on_request, raft_properties
 from raftproof.checking.raft.property_selection import select_properties
-from raftproof.checking.raft.rules import variant_named
+from raftproof.checking.raft.rules_loader import variant_named
+from raftproof.checking.raft.stages.default_bounds import choose_quick_bounds, next_larger_bounds
 from raftproof.checking.raft.stages.pipeline import (
     LevelResult,
     RaftCheck,
@@ -27,7 +28,6 @@ from raftproof.checking.raft.stages.pipeline import (
     plan_levels,
     run_levels,
 )
-from raftproof.checking.raft.stages.quick_bounds import choose_quick_bounds, next_larger_bounds
 from raftproof.checking.raft.suite import Exploration
 from raftproof.checking.raft.suite.results import SuiteResults, collect_results
 from raftproof.checking.raft.suite.runner import run_suite
@@ -44,7 +44,7 @@ from raftproof.checking.report.commands.suite import (
 )
 from raftproof.checking.report.labels import Labels, labels_for
 from raftproof.cli import options as o
-from raftproof.cli.check.bounds import restrict_bounds
+from raftproof.cli.check.cluster_options import restrict_bounds
 from raftproof.cli.check.levels_report import (
     CheckWithProgress,
     LevelPrinter,
@@ -55,16 +55,16 @@ from raftproof.cli.check.levels_report import (
 from raftproof.cli.check.model_report import arcs_in, model_report
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.check.suite_progress import SuitePrinter
-from raftproof.cli.exits import SUCCESS, exit_code
+from raftproof.cli.exit_codes import SUCCESS, exit_code
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr, pulsing
-from raftproof.common.budget import SearchLimits, default_memory
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_directory, require_writable, write_file
-from raftproof.common.tasks import Tasks, tasks_on
+from raftproof.common.resource_limits import SearchLimits, default_memory
 from raftproof.common.wording import counted
+from raftproof.common.worker_pool import Tasks, tasks_on
 from raftproof.model import Property, System
-from raftproof.model.files import blaming, load_model
+from raftproof.model.model_loader import blaming, load_model
 
 MAX_CASES = 1_000
 

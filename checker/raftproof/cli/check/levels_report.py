@@ -11,7 +11,7 @@ import typer
 from raftproof.checking.engine import Mode, Result
 from raftproof.checking.engine.case_split import Case
 from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
-from raftproof.checking.raft.rules import variant_options
+from raftproof.checking.raft.rules_loader import variant_options
 from raftproof.checking.raft.stages.pipeline import CheckObserver, LevelResult, RaftCheck, ShowProgress, plan_levels
 from raftproof.checking.raft.term_by_term import UNCOUNTED
 from raftproof.checking.report.commands.levels import (
@@ -22,10 +22,10 @@ from raftproof.checking.report.commands.levels import (
 from raftproof.checking.report.commands.raft_check import ReportOptions, result_report
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.progress import progress_on_stderr
-from raftproof.common.budget import LimitKind
 from raftproof.common.errors import UsageError
 from raftproof.common.report.model import Paragraph, Report
 from raftproof.common.report.wrapping import wrapped
+from raftproof.common.resource_limits import LimitKind
 
 EXACT_MODE: Mode = "abstraction"
 """A check with a chosen mode never goes term by term, so it announces exactly the counts that it checks."""

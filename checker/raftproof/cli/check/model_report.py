@@ -10,18 +10,18 @@ from raftproof.checking.engine import Counterexample, Result, Simulation
 from raftproof.checking.engine.result import Arc
 from raftproof.checking.engine.semantics import execute_inputs, execute_start, execute_step
 from raftproof.checking.explorer.system_explorer import Explorer, first_steps_of
-from raftproof.checking.raft.coverage.source import new_measurement, reports_of_functions
+from raftproof.checking.raft.coverage.core_branches import new_measurement, reports_of_functions
 from raftproof.checking.report import result_document
 from raftproof.checking.report.commands.raft_check import file_stem, not_covered_lines, save_pictures
 from raftproof.checking.report.counterexample_text import counterexample_text
-from raftproof.checking.report.document import counterexample_document
-from raftproof.checking.report.raft_narrator import narrator_for
+from raftproof.checking.report.json_and_itf import counterexample_document
+from raftproof.checking.report.raft_model_narrator import narrator_for
 from raftproof.checking.report.text import result_rows, verdict_paragraph
 from raftproof.common.report.model import Report, ReportRow
 from raftproof.common.wording import counted
 from raftproof.model import PropertyKind, System, Value
 from raftproof.model.actions import variables_of
-from raftproof.model.files import MODULE, ModelFile
+from raftproof.model.model_loader import MODULE, ModelFile
 
 NO_STEP = r"^\s*return( None| DEFER)?\s*(#.*)?$"
 """Lines that coverage ignores: a search need not record an input that has no effect."""

@@ -9,15 +9,15 @@ import typer
 
 from raftproof.checking.raft.mutant_checks import CheckedMutant, MutantsResult, check_mutants, mutant_of_variant
 from raftproof.checking.raft.mutants import MUTANTS, Mutant, mutant_named
-from raftproof.checking.raft.rules import code_of, variant_name
+from raftproof.checking.raft.rules_loader import code_of, variant_name
 from raftproof.checking.report.commands.mutants import mutant_document, mutant_list, mutants_text, result_summary
 from raftproof.checking.report.commands.raft_check import recorded_and_saved
 from raftproof.cli import options as o
-from raftproof.cli.exits import SUCCESS, exit_code
+from raftproof.cli.exit_codes import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.common.files import require_directory, require_writable
-from raftproof.common.tasks import Tasks, tasks_on
+from raftproof.common.worker_pool import Tasks, tasks_on
 
 
 def mutants(

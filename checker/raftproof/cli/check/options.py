@@ -6,13 +6,13 @@ from functools import cached_property
 from pathlib import Path
 
 from raftproof.checking.engine import MODES, Mode
-from raftproof.checking.raft.rules import variant_name, variant_named
+from raftproof.checking.raft.rules_loader import variant_name, variant_named
 from raftproof.cli import options as o
-from raftproof.cli.check.bounds import BoundOptions, bound_defaults
-from raftproof.common.budget import SearchLimits
+from raftproof.cli.check.cluster_options import BoundOptions, bound_defaults
 from raftproof.common.errors import known_name
 from raftproof.common.files import require_directory, require_writable
-from raftproof.common.tasks import require_valid_workers
+from raftproof.common.resource_limits import SearchLimits
+from raftproof.common.worker_pool import require_valid_workers
 
 SEARCH = o.OptionGroup("Search")
 LIBRARY = o.OptionGroup("Another Raft library")

@@ -8,7 +8,7 @@ from raftproof.checking.raft.stages.deviations import is_deviation
 from raftproof.checking.report import counterexample_file
 from raftproof.checking.report.commands.replay import replay_text
 from raftproof.cli import options as o
-from raftproof.cli.exits import exit_code
+from raftproof.cli.exit_codes import exit_code
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import printable
 

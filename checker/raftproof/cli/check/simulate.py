@@ -11,24 +11,24 @@ import typer
 
 from raftproof.checking import engine
 from raftproof.checking.raft.property_selection import select_properties
-from raftproof.checking.raft.rules import code_of, variant_name, variant_named, variant_text
-from raftproof.checking.raft.simulation import SHARES, WalkRecorder, budgets
-from raftproof.checking.raft.walks import RaftWalks
+from raftproof.checking.raft.rules_loader import code_of, variant_name, variant_named, variant_text
+from raftproof.checking.raft.walk_runner import RaftWalks
+from raftproof.checking.raft.walk_setup import SHARES, WalkRecorder, budgets
 from raftproof.checking.report.commands.raft_check import ReportOptions, result_report
 from raftproof.cli import options as o
-from raftproof.cli.check.bounds import BoundOptions, bound_defaults
+from raftproof.cli.check.cluster_options import BoundOptions, bound_defaults
 from raftproof.cli.check.model_report import model_report
-from raftproof.cli.exits import exit_code
+from raftproof.cli.exit_codes import exit_code
 from raftproof.cli.output import print_report
 from raftproof.cli.progress import progress_on_stderr, rate
-from raftproof.common.budget import SearchProgress
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_directory, require_writable, write_file
 from raftproof.common.report.json_text import json_lines
-from raftproof.common.tasks import tasks_on
+from raftproof.common.resource_limits import SearchProgress
 from raftproof.common.version import __version__
 from raftproof.common.wording import counted
-from raftproof.model.files import ModelFile, blaming, load_model
+from raftproof.common.worker_pool import tasks_on
+from raftproof.model.model_loader import ModelFile, blaming, load_model
 
 DEFAULT_TOTAL_STEPS = 50_000
 """Steps of all walks together, unless --walks is given."""

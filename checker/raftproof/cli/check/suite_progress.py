@@ -9,8 +9,8 @@ from raftproof.checking.engine import Result
 from raftproof.checking.raft.suite import Exploration
 from raftproof.checking.raft.suite.results import without_difference_property
 from raftproof.checking.report.commands.suite import exploration_line
+from raftproof.cli.control_characters import unescaped
 from raftproof.cli.progress import PLAIN_INTERVAL_SECONDS
-from raftproof.cli.terminal import unescaped
 from raftproof.common.report.wrapping import text_columns, wrapped
 from raftproof.common.wording import counted, listed
 

@@ -1,4 +1,5 @@
 """The commands that judge another implementation: `history`, `trace`, `adapter`, and `threads` (with `judge lab`).
 
-Read `trace` first, which is the smallest. `new` is `raftproof new adapter`, and the other modules hold shared code.
+Read `trace` first, which is the smallest. `new_adapter` is `raftproof new adapter`, and the other modules hold shared
+code.
 """

@@ -5,27 +5,27 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from raftproof.checking.raft.rules import variant_name, variant_options
+from raftproof.checking.raft.rules_loader import variant_name, variant_options
 from raftproof.cli import options as o
-from raftproof.cli.check.bounds import parse_network
-from raftproof.cli.exits import USAGE_ERROR, exit_code
+from raftproof.cli.check.cluster_options import parse_network
+from raftproof.cli.exit_codes import USAGE_ERROR, exit_code
 from raftproof.cli.judge import findings as f
 from raftproof.cli.judge.findings import SUITE
 from raftproof.cli.judge.options import ALLOW, JUDGING, NETWORK
+from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.output import print_text
 from raftproof.cli.progress import status_on_stderr
-from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
-from raftproof.common.imports import interpreter_command
+from raftproof.common.safe_imports import interpreter_command
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.api import judge_adapter, replay_schedule, write_baseline
 from raftproof.judging.adapter.baseline.file_format import read_baseline
-from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
+from raftproof.judging.adapter.child_process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.suite.scheduler import METHODS
 from raftproof.judging.adapter.tapes.corpus import CORPUS_NAME, read_corpus, write_corpus
 from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.duties import promises_text
+from raftproof.judging.report.duties_section import promises_text
 
 REFERENCE_ADAPTER = "raftproof.judging.adapter.reference"
 

@@ -6,15 +6,15 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from raftproof.cli import options as o
+from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
-from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
 from raftproof.judging.findings.budget import SuiteProgress
 from raftproof.judging.report.content import PAGE_NAME, FindingsReport
+from raftproof.judging.report.html_page import save_report
 from raftproof.judging.report.json_and_junit import junit_report, report_document
-from raftproof.judging.report.page import save_report
 from raftproof.judging.report.text import report_text
 
 SUITE = o.OptionGroup("The suite")

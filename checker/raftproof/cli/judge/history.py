@@ -9,16 +9,16 @@ from pathlib import Path
 from typing import Any, cast
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import USAGE_ERROR, exit_code
+from raftproof.cli.exit_codes import USAGE_ERROR, exit_code
 from raftproof.cli.judge.output import print_judgement
+from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import progress_on_stderr
-from raftproof.cli.records import OptionsRecord
-from raftproof.common.budget import SearchProgress, default_memory
 from raftproof.common.errors import FormatError, UsageError
 from raftproof.common.files import require_writable, write_file
 from raftproof.common.report.wrapping import wrapped
-from raftproof.common.tasks import Tasks, tasks_on
+from raftproof.common.resource_limits import SearchProgress, default_memory
+from raftproof.common.worker_pool import Tasks, tasks_on
 from raftproof.judging.history import UNKNOWN, HistoryJudgement
 from raftproof.judging.history.catalogue import FORMATS, MODELS
 from raftproof.judging.history.caveats import CONDITION_NAMES

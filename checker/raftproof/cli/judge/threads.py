@@ -6,11 +6,11 @@ from functools import partial
 from pathlib import Path
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import exit_code
+from raftproof.cli.exit_codes import exit_code
 from raftproof.cli.judge import findings as f
 from raftproof.cli.judge.findings import SUITE
+from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.output import print_text
-from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.judging.report.course_tests import course_report
 from raftproof.judging.report.narrators.threads import log_lines

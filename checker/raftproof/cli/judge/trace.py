@@ -1,8 +1,8 @@
 """`raftproof judge trace`: check the recorded steps of a cluster against the specification."""
 
 from raftproof.cli import options as o
-from raftproof.cli.check.bounds import parse_network
-from raftproof.cli.exits import exit_code
+from raftproof.cli.check.cluster_options import parse_network
+from raftproof.cli.exit_codes import exit_code
 from raftproof.cli.judge.options import ALLOW, JUDGING, NETWORK
 from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.progress import counter_on_stderr

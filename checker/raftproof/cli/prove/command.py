@@ -11,21 +11,21 @@ from typing import NamedTuple
 import typer
 
 from raftimpl.core.raft import Raft
-from raftproof.checking.raft.rules import code_of, variant_name, variant_named, variant_options
+from raftproof.checking.raft.rules_loader import code_of, variant_name, variant_named, variant_options
 from raftproof.checking.raft.suite import SUITE
 from raftproof.cli import options as o
-from raftproof.cli.exits import SUCCESS, exit_code
+from raftproof.cli.exit_codes import SUCCESS, exit_code
+from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.names import name_list, resolve_name
 from raftproof.cli.prove.smtlib import SMTLIB, prove_and_export
 from raftproof.cli.prove.theorem_order import find_suspects
-from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable
 from raftproof.common.report.model import Report
-from raftproof.common.tasks import Tasks, tasks_on
+from raftproof.common.worker_pool import Tasks, tasks_on
 from raftproof.proving import CodeOptions, RuleResult, TheoremResult, check_quorum_rule
 from raftproof.proving.code.quorums import with_quorum_rules
 from raftproof.proving.custom_quorums import names_servers

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import SUCCESS
+from raftproof.cli.exit_codes import SUCCESS
 from raftproof.cli.output import write_or_print
 from raftproof.common.errors import known_name
 from raftproof.common.report.markdown_text import reflow_markdown

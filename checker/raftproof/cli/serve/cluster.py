@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.cli import options as o
-from raftproof.cli.exits import INTERNAL_ERROR, SUCCESS, USAGE_ERROR
+from raftproof.cli.exit_codes import INTERNAL_ERROR, SUCCESS, USAGE_ERROR
 from raftproof.cli.progress import status_on_stderr
 from raftproof.common.errors import UsageError
 from raftproof.common.wording import printable

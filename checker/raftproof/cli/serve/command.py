@@ -13,8 +13,8 @@ from pathlib import Path
 import typer
 
 from raftimpl.etcd.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, from_environment, lookup
+from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.options import OptionGroup, importing_server
-from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import read_file
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import SUCCESS, exit_code
+from raftproof.cli.exit_codes import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.serve.command import SERVER
 from raftproof.common.files import require_writable

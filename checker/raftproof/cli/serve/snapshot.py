@@ -9,7 +9,7 @@ from typing import BinaryIO
 import typer
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import SUCCESS
+from raftproof.cli.exit_codes import SUCCESS
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.serve.command import SERVER, ServeOptions
 from raftproof.common.errors import UsageError

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING
 import typer
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.checking.raft.rules import code_of, variant_name
+from raftproof.checking.raft.rules_loader import code_of, variant_name
 from raftproof.cli import options as o
-from raftproof.cli.exits import SUCCESS, exit_code
+from raftproof.cli.exit_codes import SUCCESS, exit_code
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_directory, require_writable
-from raftproof.common.tasks import tasks_on
+from raftproof.common.worker_pool import tasks_on
 
 if TYPE_CHECKING:
     from raftproof.serving.report.torture import TortureSeries

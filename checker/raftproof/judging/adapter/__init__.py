@@ -12,13 +12,14 @@ Choosing what happens:
 Judging what has happened:
 
 - `duties` checks that each server does what it must, and `liveness` checks that the cluster makes progress.
-- `reproductions` explains failed runs, with the help of `replay`, `shrinking`, `step_descriptions` and `tracebacks`.
+- `reproductions` explains failed runs, with the help of `replay`, `shrinking`, `schedule_labels` and
+  `assertion_helpers`.
 - `baseline` recognises known findings, `coverage` lists what went untested, and `verdict` sums everything up.
 
 Talking to an adapter:
 
 - `protocol` defines the requests and responses, and `capabilities` asks which of them an adapter supports.
-- `startup` starts an adapter, and `process` manages its child process.
+- `startup` starts an adapter, and `child_process` manages its child process.
 
 Two packages are not part of the judge. `reference` contains the adapters for our own Raft, and `model_checking`
 searches small clusters exhaustively, for `raftproof check --adapter`.
@@ -26,7 +27,7 @@ searches small clusters exhaustively, for `raftproof check --adapter`.
 
 from typing import TYPE_CHECKING
 
-from raftproof.common.imports import lazy_exports
+from raftproof.common.safe_imports import lazy_exports
 
 if TYPE_CHECKING:
     from raftproof.judging.adapter.api import judge_adapter, replay_schedule, write_baseline

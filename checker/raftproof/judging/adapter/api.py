@@ -9,9 +9,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError, known_name
-from raftproof.common.tasks import tasks_on
+from raftproof.common.worker_pool import tasks_on
 from raftproof.judging.adapter.baseline.comparison import (
     CheckedEntry,
     check_entries,
@@ -27,10 +27,10 @@ from raftproof.judging.adapter.baseline.file_format import (
     read_baseline,
 )
 from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.child_process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.coverage.measurement import measure_coverage
 from raftproof.judging.adapter.coverage.recording import CoverageRecording
 from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
-from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.replay import FinishedRun, impossible_events, replay
 from raftproof.judging.adapter.reproductions.reproduction import (
@@ -45,10 +45,10 @@ from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, Sui
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
 from raftproof.judging.adapter.verdict import AdapterJudgement, deviations_of, judgement_of, lacking_requests
 from raftproof.judging.findings.budget import SuiteProgress, require_valid_budget
-from raftproof.judging.findings.merging import merge_findings
+from raftproof.judging.findings.deduplication import merge_findings
 from raftproof.judging.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.judging.trace.network import network_named
-from raftproof.judging.trace.validator import TraceValidator
+from raftproof.judging.trace.spec_validator import TraceValidator
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, Capability, ClusterSetup, DeclaredOptions
-from raftproof.judging.trace.safety_validator import DURABILITY
+from raftproof.judging.trace.safety_only_validator import DURABILITY
 from raftproof.model import Network
 
 

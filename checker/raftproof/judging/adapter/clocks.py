@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import Literal
 
 from raftproof.judging.adapter.protocol import DeclaredClock, EventKind
-from raftproof.oracle.steps import PreVote, RequestVote, TraceState, TraceStep
+from raftproof.oracle.trace_format import PreVote, RequestVote, TraceState, TraceStep
 
 TimerKind = Literal["timeout", "heartbeat", "check_quorum"]
 

@@ -35,14 +35,14 @@ from raftproof.judging.adapter.protocol import (
     begin_run,
     without_helpers,
 )
-from raftproof.judging.adapter.step_descriptions import describe_difference, describe_event
+from raftproof.judging.adapter.schedule_labels import describe_difference, describe_event
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.trace.read_quorums import ReadConfirmations
-from raftproof.judging.trace.safety_validator import SafetyValidator
-from raftproof.judging.trace.validator import TraceValidator
+from raftproof.judging.trace.safety_only_validator import SafetyValidator
+from raftproof.judging.trace.spec_validator import TraceValidator
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError, NoResponseError
-from raftproof.oracle.steps import (
+from raftproof.oracle.trace_format import (
     InstallSnapshot,
     Message,
     TraceConfiguration,

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from raftproof.judging.adapter.protocol import ClusterEvent
 from raftproof.model import Network
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.steps import Message
+from raftproof.oracle.trace_format import Message
 
 MessageId = str | int | None
 Link = tuple[str, str]

@@ -8,9 +8,9 @@ import msgspec
 
 from raftproof.common.errors import RaftproofError
 from raftproof.common.wording import counted
-from raftproof.judging.adapter.tracebacks import is_failure_helper
+from raftproof.judging.adapter.assertion_helpers import is_failure_helper
 from raftproof.model import Network
-from raftproof.oracle.steps import FORMAT, TraceHeader, TraceStep, WriteEvent
+from raftproof.oracle.trace_format import FORMAT, TraceHeader, TraceStep, WriteEvent
 
 OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters", "apply", "tick", "unreachable"]
 """The requests that an adapter gets only if it has declared them."""

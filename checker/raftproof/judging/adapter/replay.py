@@ -10,7 +10,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster, Checks
 from raftproof.judging.adapter.liveness import FULL_PATIENCE, Stall, run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterEvent, ClusterSetup
 from raftproof.oracle.errors import InconclusiveError
-from raftproof.oracle.steps import Message
+from raftproof.oracle.trace_format import Message
 
 END_OF_RUN = (AdapterError, InconclusiveError)
 """The errors that end a run. The cluster then has a `violation`, or its state can no longer be checked."""

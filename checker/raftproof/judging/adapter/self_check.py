@@ -25,12 +25,12 @@ from raftproof.judging.adapter.protocol import (
 )
 from raftproof.judging.adapter.replay import FinishedRun, Schedule
 from raftproof.judging.adapter.reproductions.saved_schedules import describe_run
+from raftproof.judging.adapter.schedule_labels import describe_event, describe_result
 from raftproof.judging.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet
-from raftproof.judging.adapter.step_descriptions import describe_event, describe_result
 from raftproof.judging.adapter.tapes.interpreter import CRASH_POINTS
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError, UnknownStateError
-from raftproof.oracle.steps import AppendEntries, Message, PreVote, RequestVote, TraceStep
+from raftproof.oracle.trace_format import AppendEntries, Message, PreVote, RequestVote, TraceStep
 
 ELECTION_ATTEMPTS = 5
 HEARTBEAT_ROUNDS = 3

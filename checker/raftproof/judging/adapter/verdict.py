@@ -19,16 +19,16 @@ from raftproof.judging.adapter.duties.monitor import DutyCounts
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.self_check import QuestionResult
-from raftproof.judging.adapter.suite.activity import NEEDED_REQUESTS, WRITES_FAILED
 from raftproof.judging.adapter.suite.batch_kinds import ScriptPart, ShortScriptsPart, SuitePart, TapePart
 from raftproof.judging.adapter.suite.results import BatchResult, SuspicionStage
-from raftproof.judging.adapter.suite.saved_findings import EarlierFinding
+from raftproof.judging.adapter.suite.run_statistics import NEEDED_REQUESTS, WRITES_FAILED
+from raftproof.judging.adapter.suite.save_folder_replay import EarlierFinding
 from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, Method
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
 from raftproof.judging.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judging.judgement import Deviation
-from raftproof.judging.trace.validator import TraceValidator
+from raftproof.judging.trace.spec_validator import TraceValidator
 
 ENOUGH_STEPS = 30_000
 """Random runs with at least three servers show every activity many times within this number of steps."""

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Generic, NamedTuple
 
 from raftproof.common.wording import counted, listed, printable
-from raftproof.judging.findings.merging import Finding, R
+from raftproof.judging.findings.deduplication import Finding, R
 from raftproof.judging.findings.symptoms import FailureClass
 from raftproof.judging.judgement import Judgement, with_gaps
 

@@ -4,7 +4,7 @@ import re
 from typing import Literal, NamedTuple
 
 from raftproof.common.wording import printable
-from raftproof.oracle.steps import Role
+from raftproof.oracle.trace_format import Role
 
 FailureClass = Literal["safety", "panic", "stall", "adapter", "deviation"]
 """The kinds of failure, in the order in which reports list them. The first three reject an implementation."""

@@ -5,17 +5,17 @@ Read `judge` first. A file goes through these modules:
 - `loading` parses the file into `events`, using one of the `formats`, and chooses one of the `models` from the
   `catalogue`.
 - `key_groups` splits the history by key, and `linearizability` searches each group; `unique_values` is a fast path.
-  `sequential` checks sequential consistency, and `watches` checks etcd's watches.
+  `sequential_consistency` checks sequential consistency, and `watches` checks etcd's watches.
 - `explanation` finds the first impossible event, and `shrinking` finds the few operations that cause it.
 - `gaps` finds what an accepted history did not cover, and `report_text` describes the `result`.
 """
 
 from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation
+from raftproof.judging.history.failure_reasons import Refusal
 from raftproof.judging.history.judge import judge_history
 from raftproof.judging.history.models.base import Model
 from raftproof.judging.history.models.registers import KeyValue, Register
 from raftproof.judging.history.models.unknown_start import ARBITRARY
-from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.result import HistoryJudgement
 
 __all__ = [

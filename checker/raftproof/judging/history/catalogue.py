@@ -5,11 +5,11 @@ from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass
 
 from raftproof.common.errors import known_name
-from raftproof.common.lines import Lines
+from raftproof.common.line_reader import Lines
 from raftproof.common.saved_files import FileKind, parse_signature, wrong_kind
 from raftproof.common.wording import find_name
 from raftproof.judging.history.events import ClientEvent, ClientHistory
-from raftproof.judging.history.formats import jepsen, robustness
+from raftproof.judging.history.formats import etcd_robustness, jepsen
 from raftproof.judging.history.formats.edn import edn_value
 from raftproof.judging.history.formats.json_lines import json_text, json_value, read_json_history
 from raftproof.judging.history.models import workloads
@@ -49,7 +49,7 @@ FORMATS: dict[str, HistoryFormat] = {
         "JSON lines, see `raftproof docs reference/histories`", read_json_history, "etcd", json_value, json_text
     ),
     "etcd-robustness": HistoryFormat(
-        "a report folder from etcd's robustness tests", robustness.refuse_one_file, "etcd", json_value, json_text
+        "a report folder from etcd's robustness tests", etcd_robustness.refuse_one_file, "etcd", json_value, json_text
     ),
 }
 

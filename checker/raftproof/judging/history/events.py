@@ -12,7 +12,7 @@ from enum import Enum
 from typing import Any, Literal, NamedTuple, get_args
 
 from raftproof.common.errors import FormatError
-from raftproof.judging.history.refusals import refusal_of
+from raftproof.judging.history.failure_reasons import refusal_of
 from raftproof.judging.history.values import distinct, same, short_text, text_of
 from raftproof.judging.history.watch_streams import RecordedWatch
 from raftproof.judging.judgement import OpenCondition

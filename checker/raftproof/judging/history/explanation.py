@@ -7,7 +7,7 @@ histories: `first_impossible` cuts off the end, and `shrinking` forgets outcomes
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from raftproof.common.budget import Budget
+from raftproof.common.resource_limits import Budget
 from raftproof.judging.history.events import ClientCall, cut
 from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import (

@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Callable, Hashable, Iterator, Sequence
 
-from raftproof.common.budget import Budget
+from raftproof.common.resource_limits import Budget
 from raftproof.judging.history.events import UNKNOWN, ClientCall
 from raftproof.judging.history.explanation import HistoryExplanation, LimitedSearcher
 from raftproof.judging.history.key_groups import HistoryPart

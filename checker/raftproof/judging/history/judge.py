@@ -15,10 +15,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from raftproof.common.arguments import checks_arguments
-from raftproof.common.budget import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError, known_name
-from raftproof.common.lines import Record
+from raftproof.common.line_reader import Record
+from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
 from raftproof.judging.history.catalogue import resolve_names
 from raftproof.judging.history.caveats import CONDITION_NAMES, find_gaps
 from raftproof.judging.history.events import (
@@ -38,7 +38,7 @@ from raftproof.judging.history.models.base import FINAL_READS, INVARIANTS, LINEA
 from raftproof.judging.history.models.etcd import Etcd
 from raftproof.judging.history.report_text import anomaly_violation, details, reached_limits, search_violation
 from raftproof.judging.history.result import HistoryJudgement, PartVerdict
-from raftproof.judging.history.sequential import SequentialSearch
+from raftproof.judging.history.sequential_consistency import SequentialSearch
 from raftproof.judging.history.shrinking import explain
 from raftproof.judging.history.watches.search import WatchSearch
 from raftproof.judging.judgement import JudgeInterrupt, OpenCondition, describe_allowed, describe_unallowed

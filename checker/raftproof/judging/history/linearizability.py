@@ -39,8 +39,8 @@ from functools import cached_property
 from heapq import heappop, heappush
 from itertools import count
 
-from raftproof.common.budget import Budget
 from raftproof.common.errors import ModelError
+from raftproof.common.resource_limits import Budget
 from raftproof.judging.history.events import ClientCall
 from raftproof.judging.history.models.base import Model, State
 from raftproof.judging.history.unique_values import UniqueValues

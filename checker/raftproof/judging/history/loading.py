@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, cast
 
 from raftproof.common.errors import RECORDS, FormatError, UsageError
-from raftproof.common.lines import Lines, Record, RecordLines, open_lines
+from raftproof.common.line_reader import Lines, Record, RecordLines, open_lines
 from raftproof.common.saved_files import FileKind, explain_wrong_kind
 from raftproof.common.wording import listed, listed_briefly
 from raftproof.judging.history.catalogue import (
@@ -33,7 +33,8 @@ from raftproof.judging.history.events import (
     Unknown,
     paired,
 )
-from raftproof.judging.history.formats import robustness
+from raftproof.judging.history.failure_reasons import Refusal, refusal_of
+from raftproof.judging.history.formats import etcd_robustness
 from raftproof.judging.history.formats.folders import find_runs, history_file, unread_files
 from raftproof.judging.history.formats.jepsen import quoted
 from raftproof.judging.history.formats.json_lines import READS
@@ -41,7 +42,6 @@ from raftproof.judging.history.models.base import Model
 from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.models.unknown_start import ARBITRARY, UnknownStart, with_unknown_start
 from raftproof.judging.history.models.workloads.base import answered
-from raftproof.judging.history.refusals import Refusal, refusal_of
 from raftproof.judging.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
 
 RECORD_FORMATS = ("json", "jepsen-json")
@@ -97,10 +97,10 @@ def read_file(
     source, *other_runs = find_runs(name := str(source))
     if other_runs:
         raise FormatError(name, 0, f"this folder contains {len(other_runs) + 1} runs: expected one, such as {source}")
-    if given_format in (None, "etcd-robustness") and os.path.isdir(source) and robustness.is_report(source):
+    if given_format in (None, "etcd-robustness") and os.path.isdir(source) and etcd_robustness.is_report(source):
         history = ClientHistory(str(source), allowable_conditions=unread_files(Path(source)))
         return with_model(
-            history, robustness.read_report(Path(source), history), "etcd-robustness", given_model or "etcd"
+            history, etcd_robustness.read_report(Path(source), history), "etcd-robustness", given_model or "etcd"
         )
     path = history_file(Path(source), given_format) if os.path.isdir(source) else source
     with explain_wrong_kind(path, FileKind.HISTORY), open_lines(str(path)) as lines:

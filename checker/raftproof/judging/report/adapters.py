@@ -14,7 +14,7 @@ from raftproof.judging.adapter.protocol import StackFrame
 from raftproof.judging.adapter.reproductions.apply_and_read_causes import UNGUARDED
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement, KitSearch
-from raftproof.judging.findings.merging import Finding
+from raftproof.judging.findings.deduplication import Finding
 from raftproof.judging.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.judging.judgement import deviation_text
 from raftproof.judging.report.content import (
@@ -27,10 +27,15 @@ from raftproof.judging.report.content import (
     skipped_sections,
     statistics_remark,
 )
-from raftproof.judging.report.duties import duty_details, duty_sections, duty_summary, times_neglected
-from raftproof.judging.report.known_findings import difference_from_entries, entry_details, entry_tests, known_sections
+from raftproof.judging.report.coverage_sections import unseen_code_section, unseen_code_summary, unseen_input_sections
+from raftproof.judging.report.duties_section import duty_details, duty_sections, duty_summary, times_neglected
 from raftproof.judging.report.narrators.schedules import narrate_schedule
-from raftproof.judging.report.unreached import unseen_code_section, unseen_code_summary, unseen_input_sections
+from raftproof.judging.report.recheck_sections import (
+    difference_from_entries,
+    entry_details,
+    entry_tests,
+    known_sections,
+)
 from raftproof.judging.trace.statistics import beyond_queue_model_text, queue_model_rows
 from raftspec import properties
 

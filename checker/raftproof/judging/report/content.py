@@ -13,7 +13,7 @@ import msgspec
 from raftproof.common.report.junit import JunitCase
 from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import span
-from raftproof.judging.findings.merging import AnyReproduction, Finding, R
+from raftproof.judging.findings.deduplication import AnyReproduction, Finding, R
 from raftproof.judging.findings.suite_judgement import SkippedPart, SuiteJudgement
 from raftproof.narration.records import Narration
 

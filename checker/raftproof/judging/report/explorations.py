@@ -8,9 +8,9 @@ from typing import Any
 from raftproof.common.report.model import Block, Paragraph, ReportRow, lines_of
 from raftproof.common.report.wrapping import text_columns, wrapped
 from raftproof.common.wording import counted, counted_states, join_lines, listed
-from raftproof.judging.adapter.model_checking.bounds import in_words
 from raftproof.judging.adapter.model_checking.result import AdapterResult
 from raftproof.judging.adapter.model_checking.search import MAX_HASH_ONLY_STEPS, ExplorationSummary
+from raftproof.judging.adapter.model_checking.supported_features import in_words
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.report.adapters import shown_reproduction
@@ -18,7 +18,7 @@ from raftproof.judging.report.content import ShownFinding, ShownReproduction, sh
 from raftproof.judging.report.json_and_junit import reproduction_document
 from raftproof.judging.report.judgements import hanging_lines
 from raftproof.judging.report.text import BRIEF_STEPS, finding_lines
-from raftproof.judging.trace.server_validator import HARMLESS
+from raftproof.judging.trace.single_server_validator import HARMLESS
 
 EQUAL_HASHES = "states with equal hashes behave alike"
 

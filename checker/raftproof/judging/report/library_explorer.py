@@ -14,15 +14,14 @@ from msgspec import structs
 from raftimpl.core import types as core
 from raftproof.checking.engine import Event
 from raftproof.checking.engine.interface import SearchAborted
-from raftproof.checking.explorer.addresses import Cursor
 from raftproof.checking.explorer.cluster_explorer import LEADER_GOALS, ClusterExplorer, ClusterSemantics, InputKind
 from raftproof.checking.explorer.limits import ExplorerLimits
+from raftproof.checking.explorer.url_replay import Cursor
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.process import CrashWithin
 from raftproof.common.errors import UsageError
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.capabilities import capabilities_of
-from raftproof.judging.adapter.model_checking.bounds import in_words, require_capable
 from raftproof.judging.adapter.model_checking.hash_audit import audit, replay_new_state
 from raftproof.judging.adapter.model_checking.library_states import Library, UnsoundHashError
 from raftproof.judging.adapter.model_checking.process import (
@@ -34,6 +33,7 @@ from raftproof.judging.adapter.model_checking.process import (
     LibrarySteps,
     ModelInput,
 )
+from raftproof.judging.adapter.model_checking.supported_features import in_words, require_capable
 from raftproof.judging.adapter.model_checking.system import (
     LibraryConstraint,
     library_properties,
@@ -54,7 +54,7 @@ from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedul
 from raftproof.judging.report.narrators.library import LibraryNarrator
 from raftproof.judging.trace.guards import GUARDS
 from raftproof.model import Deferral, Envelope, Property, Step, System, Value
-from raftproof.narration.page import Page
+from raftproof.narration.html_page import Page
 from raftproof.oracle.errors import InconclusiveError
 
 Sent = dict[tuple[int, int, bool], list[Envelope]]

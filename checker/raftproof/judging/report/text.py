@@ -13,7 +13,7 @@ from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE
 from raftproof.judging.findings.symptoms import VIOLATIONS
 from raftproof.judging.report.content import PAGE_NAME, CoverageSection, FindingsReport, ShownFinding, ShownReproduction
 from raftproof.judging.report.judgements import VERBOSE_HINT, hanging_lines, verdict_lines
-from raftproof.narration.steps_text import narration_lines, server_lines
+from raftproof.narration.terminal_layout import narration_lines, server_lines
 
 INDENT = "   "
 

@@ -6,7 +6,7 @@ from functools import partial
 from raftproof.common.report.junit import JunitCase
 from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import counted, listed, name_the_server
-from raftproof.judging.findings.merging import Finding
+from raftproof.judging.findings.deduplication import Finding
 from raftproof.judging.findings.symptoms import REPLAY
 from raftproof.judging.report.content import (
     CoverageSection,

@@ -7,12 +7,12 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError, known_name
-from raftproof.common.tasks import require_valid_workers, tasks_on
 from raftproof.common.wording import listed
+from raftproof.common.worker_pool import require_valid_workers, tasks_on
 from raftproof.judging.findings.budget import SuiteProgress, require_valid_budget
-from raftproof.judging.findings.merging import merge_findings
+from raftproof.judging.findings.deduplication import merge_findings
 from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.findings.symptoms import REPLAY
 from raftproof.judging.threads.generator import FAULT_KINDS, FaultKind

@@ -25,7 +25,7 @@ from raftproof.judging.threads.events import (
     command_name,
     server_name,
 )
-from raftproof.oracle import steps as trace
+from raftproof.oracle import trace_format as trace
 
 FROM_LEADER = (trace.AppendEntries, trace.InstallSnapshot)
 

@@ -7,8 +7,8 @@ from itertools import groupby
 from raftproof.judging.threads.events import server_name
 from raftproof.judging.threads.monitor import DEADLOCK, NO_LEADER, RunViolation
 from raftproof.judging.threads.server_steps import ServerStep, is_snapshot
-from raftproof.oracle import steps as trace
-from raftproof.oracle.inference import is_refusal
+from raftproof.oracle import trace_format as trace
+from raftproof.oracle.action_inference import is_refusal
 from raftspec import properties
 
 OF_THE_NETWORK = frozenset(["partition", "elect", "recover"])

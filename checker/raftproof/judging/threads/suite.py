@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice, takewhile
 
-from raftproof.common.tasks import Tasks
 from raftproof.common.wording import counted
+from raftproof.common.worker_pool import Tasks
 from raftproof.judging.findings.budget import SuiteProgress
 from raftproof.judging.findings.symptoms import Symptom
 from raftproof.judging.threads.generator import FaultKind, schedule_for

@@ -6,7 +6,7 @@ from typing import get_args
 
 from raftproof.common.report import hooks
 from raftproof.common.wording import counted, listed_briefly
-from raftproof.judging.findings.merging import Finding, merge_findings
+from raftproof.judging.findings.deduplication import Finding, merge_findings
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
 from raftproof.judging.findings.symptoms import FailureClass, Symptom
 from raftproof.judging.threads.monitor import BEHIND, NO_COMMIT

@@ -5,9 +5,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import FormatError, UsageError, known_name
-from raftproof.common.lines import Lines, Record, RecordLines, open_lines
+from raftproof.common.line_reader import Lines, Record, RecordLines, open_lines
 from raftproof.common.saved_files import FileKind, explain_wrong_kind
 from raftproof.common.wording import find_name
 from raftproof.judging.judgement import JudgeInterrupt, Judgement, describe_allowed, describe_unallowed
@@ -15,7 +15,7 @@ from raftproof.judging.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidat
 from raftproof.judging.trace.formats import FORMATS, FormatName, detect_format
 from raftproof.judging.trace.guards import allowed_guards
 from raftproof.judging.trace.network import network_named
-from raftproof.judging.trace.validator import TraceValidator, read_header
+from raftproof.judging.trace.spec_validator import TraceValidator, read_header
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
 

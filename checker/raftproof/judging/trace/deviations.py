@@ -8,10 +8,9 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from raftproof.judging.trace.guards import UNCHANGED
-from raftproof.judging.trace.safety_validator import require_known
+from raftproof.judging.trace.safety_only_validator import require_known
 from raftproof.judging.trace.voters import is_sole_voter, may_be_no_voter, may_commit_alone, may_lead_unelected
-from raftproof.oracle.actions import ActionEvaluator, Append, OnDeviation, StepViolation
-from raftproof.oracle.inference import (
+from raftproof.oracle.action_inference import (
     FROM_LEADER,
     Content,
     LeaderNotice,
@@ -22,10 +21,11 @@ from raftproof.oracle.inference import (
     is_term_received,
     unexplained_values,
 )
+from raftproof.oracle.action_sequence import ActionSequence
+from raftproof.oracle.actions import ActionEvaluator, Append, OnDeviation, StepViolation
 from raftproof.oracle.log import LogEntry, SpecLog
-from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
-from raftproof.oracle.steps import InstallSnapshot, Message, RequestVote, RequestVoteResponse, TraceStep
+from raftproof.oracle.server_state import AppliedConfiguration, SpecServer, TermIndex
+from raftproof.oracle.trace_format import InstallSnapshot, Message, RequestVote, RequestVoteResponse, TraceStep
 
 QUORUM = "a quorum of its configuration agrees"
 

@@ -3,7 +3,7 @@
 import re
 from typing import Literal, get_args
 
-from raftproof.common.lines import Lines
+from raftproof.common.line_reader import Lines
 from raftproof.common.saved_files import FileKind, parse_signature
 
 FormatName = Literal["raftproof", "etcd"]

@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from raftproof.common.errors import known_name
+from raftproof.oracle.action_sequence import CHANGED_BY, USUAL_ACTION_OF
 from raftproof.oracle.actions import ACTIONS, StepViolation
-from raftproof.oracle.sequence import CHANGED_BY, USUAL_ACTION_OF
 from raftspec import properties
 
 

@@ -12,10 +12,10 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from raftproof.oracle import steps as msg
-from raftproof.oracle.inference import FROM_LEADER, PRE_VOTES
+from raftproof.oracle import trace_format as msg
+from raftproof.oracle.action_inference import FROM_LEADER, PRE_VOTES
 from raftproof.oracle.log import SpecLog
-from raftproof.oracle.server import SpecServer
+from raftproof.oracle.server_state import SpecServer
 
 MAX_PAST_STATES = 100
 """The maximum number of earlier states to remember for a server. Each term adds up to three states."""

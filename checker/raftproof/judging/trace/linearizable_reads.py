@@ -5,7 +5,7 @@ from collections import OrderedDict
 from raftproof.judging.trace.network import MAX_REMEMBERED
 from raftproof.judging.trace.properties import violation
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError
-from raftproof.oracle.steps import TraceStep
+from raftproof.oracle.trace_format import TraceStep
 from raftspec import properties
 
 

@@ -20,12 +20,12 @@ from msgspec.structs import replace
 from raftproof.common.wording import counted
 from raftproof.judging.trace.guards import PENDING_WRITES
 from raftproof.judging.trace.late_messages import MAX_STATES_WHILE_WRITING, PastState, ServerPast
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
+from raftproof.oracle.action_inference import PRE_VOTES
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.inference import PRE_VOTES
 from raftproof.oracle.log import SpecLog
-from raftproof.oracle.server import SpecServer, TermIndex
+from raftproof.oracle.server_state import SpecServer, TermIndex
 
 
 class Promise(msgspec.Struct, frozen=True):

@@ -16,12 +16,12 @@ from msgspec.structs import replace
 
 from raftproof.common.wording import counted
 from raftproof.judging.trace.network import MAX_REMEMBERED
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
+from raftproof.oracle.action_inference import FROM_LEADER
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import InconclusiveError
-from raftproof.oracle.inference import FROM_LEADER
 from raftproof.oracle.log import LogEntry, SpecLog
-from raftproof.oracle.server import SpecServer, TermIndex
+from raftproof.oracle.server_state import SpecServer, TermIndex
 from raftspec import properties
 
 

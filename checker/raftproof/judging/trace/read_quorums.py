@@ -11,9 +11,9 @@ from typing import NamedTuple
 
 from raftproof.judging.trace.guards import GUARDS, UNCONFIRMED_READ
 from raftproof.judging.trace.voters import configurations_from
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 from raftproof.oracle.actions import StepViolation
-from raftproof.oracle.server import SpecServer
+from raftproof.oracle.server_state import SpecServer
 
 MessageIds = tuple[str | int | None, ...]
 

@@ -3,8 +3,8 @@
 docs/reference/guards.md gives the reasoning, under "Designs that are no deviation".
 """
 
-from raftproof.oracle.server import SpecServer
-from raftproof.oracle.steps import TraceConfiguration
+from raftproof.oracle.server_state import SpecServer
+from raftproof.oracle.trace_format import TraceConfiguration
 
 
 def last_change_of_voters(server: SpecServer, index: int) -> int:

@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.version import __version__
 from raftproof.kit.python.dump import Dumper, UnreadableError, hash_of

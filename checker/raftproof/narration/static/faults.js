@@ -1,4 +1,4 @@
-// The switches that take a server down and cut a link. Each click adds a step to the behaviour; see ../../checking/explorer/addresses.py.
+// The switches that take a server down and cut a link. Each click adds a step to the behaviour; see ../../checking/explorer/url_replay.py.
 import { byId, el, fill } from "./elements.js";
 
 /** Create a switch for each process and for each link.

@@ -3,7 +3,7 @@ import { byId, el, fill } from "./elements.js";
 
 export const PLAY_PAUSE_MS = 600;
 const MAX_ENTRIES = 10; // of longer logs, the part around the acting server's last entry is shown
-const TERM_COLOURS = 5; // as in ../drawing.py
+const TERM_COLOURS = 5; // as in ../sequence_diagram.py
 const unfolded = new Set(["messages", "lost-messages"]);
 
 /** @param {number} term */

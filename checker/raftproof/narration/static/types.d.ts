@@ -1,4 +1,4 @@
-// The data of a page; ../../narration/records.py and ../page.py document it. To check the scripts: make lint-pages
+// The data of a page; ../../narration/records.py and ../html_page.py document it. To check the scripts: make lint-pages
 
 type ShownEntry = [term: number, command: string];
 type Place = [lane: number, index: number];

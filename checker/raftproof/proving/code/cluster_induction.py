@@ -48,7 +48,7 @@ from raftproof.proving.interpreter.sequences import cardinality, exists, item_at
 from raftproof.proving.interpreter.terms import BOOL, INT, Term, all_of, any_of, implies
 from raftproof.proving.interpreter.values import RecordValue, Set, set_of
 from raftproof.proving.safety.obligations import Encoding, Obligation
-from raftproof.proving.safety.symbolic import Symbolic
+from raftproof.proving.safety.z3_encoding import Symbolic
 from raftspec import properties, raft
 from raftspec.logic import BOOLEAN, FunctionKind, Variable
 from raftspec.logic.well_formed import faults

@@ -23,8 +23,8 @@ from raftproof.proving.code.matching_actions import NEW_CONFIGURATION
 from raftproof.proving.code.refinement_relation import IS_NO_OP, has_role
 from raftproof.proving.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
 from raftproof.proving.code.step_theorem import MEMBERSHIP_QUERIES, SymbolicStep
+from raftproof.proving.interpreter.concrete_examples import ExampleSearch, PathExample, TooLargeError, small_numbers
 from raftproof.proving.interpreter.conversion import lifted
-from raftproof.proving.interpreter.examples import ExampleSearch, PathExample, TooLargeError, small_numbers
 from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import Effort, Goal, SourceLine, path
 from raftproof.proving.interpreter.sequences import length, truth

@@ -17,7 +17,7 @@ from raftproof.proving.interpreter.conversion import (
     normalized,
 )
 from raftproof.proving.interpreter.path import Goal, SourceLine, UnsupportedError, path
-from raftproof.proving.interpreter.source import class_member, definition_of, inside
+from raftproof.proving.interpreter.source_checks import class_member, definition_of, inside
 from raftproof.proving.interpreter.values import RecordValue, Value
 
 

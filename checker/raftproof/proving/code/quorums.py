@@ -24,7 +24,7 @@ from raftproof.proving.flexible_quorums import (
 )
 from raftproof.proving.interpreter.calls import Interpreter
 from raftproof.proving.interpreter.path import SYMBOL, Effort, path
-from raftproof.proving.interpreter.source import class_member, definition_of, inside
+from raftproof.proving.interpreter.source_checks import class_member, definition_of, inside
 from raftproof.proving.interpreter.terms import Term, as_z3, if_else
 from raftproof.proving.interpreter.values import RecordValue, number
 from raftproof.proving.quorum.formulas.rule_text import RuleText

@@ -33,7 +33,7 @@ from raftproof.proving.interpreter.terms import (
     substitute,
 )
 from raftproof.proving.interpreter.values import RecordValue, Set, Value, cases, merged, set_named, set_of
-from raftproof.proving.safety.symbolic import State, Symbolic, SymbolicScope
+from raftproof.proving.safety.z3_encoding import State, Symbolic, SymbolicScope
 from raftspec import raft
 from raftspec.logic import BOOLEAN, Action, Expression, Function, Sort, Variable
 

@@ -60,7 +60,7 @@ from raftproof.proving.interpreter.conversion import arbitrary, has_type, lifted
 from raftproof.proving.interpreter.operators import as_set, contains, equal
 from raftproof.proving.interpreter.path import Effort, NoValueError, SourceLine, UnsupportedError, for_all, path
 from raftproof.proving.interpreter.sequences import count, greater, length, offset, truth
-from raftproof.proving.interpreter.source import definition_of
+from raftproof.proving.interpreter.source_checks import definition_of
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
 from raftproof.proving.interpreter.values import ASCENDING, ItemRange, Items, RecordValue, Union, Value, cases, kind
 from raftspec import raft

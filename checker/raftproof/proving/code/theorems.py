@@ -12,9 +12,9 @@ from typing import Any, NamedTuple, get_args
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftproof.common.arguments import checks_arguments
-from raftproof.common.tasks import Tasks
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.verdict import Conclusion, HasVerdict, Verdict
+from raftproof.common.worker_pool import Tasks
 from raftproof.proving.code import cluster_induction, step_theorem
 from raftproof.proving.code.cluster_induction import ProofPart
 from raftproof.proving.code.counterexamples import Refutation, agrees_with_cpython, refutation
@@ -241,7 +241,7 @@ def prove_code(
         options: The solver's seed, and any additional checks to run.
         progress: Called after each theorem with the number of finished theorems, the total number of theorems, and the
             name of the theorem that has just finished.
-        tasks: A worker pool from `raftproof.common.tasks.tasks_on`, to prove the theorems in parallel.
+        tasks: A worker pool from `raftproof.common.worker_pool.tasks_on`, to prove the theorems in parallel.
 
     Returns:
         One result per theorem. The proof stops at the first counterexample, which is a single step of the code. The

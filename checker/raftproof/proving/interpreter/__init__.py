@@ -4,10 +4,10 @@ Integers, tuples and sets have no bound, and loops need no written invariant. Co
 raises `UnsupportedError`. docs/reference/supported-python.md lists the supported constructs. From the bottom up:
 
 - `terms`: Z3 formulas. `path`: the facts and the goals of one path, and the solver.
-- `source`: checks that functions and classes are what their source code says.
+- `source_checks`: checks that functions and classes are what their source code says.
 - `values`: records, unions, sets and sequences. `sequences` and `operators`: Python's operations on them.
 - `conversion`: symbolic values for real values and for types.
 - `built_ins`: built-in functions. `loops`: variables in loops of any length.
 - `expressions`, `statements` and `calls`: the syntax. Read `calls.Interpreter` first.
-- `examples` finds real values on a path. No proof depends on that module.
+- `concrete_examples` finds real values on a path. No proof depends on that module.
 """

@@ -38,7 +38,7 @@ from raftproof.proving.interpreter.sequences import (
     total,
     truth,
 )
-from raftproof.proving.interpreter.source import METACLASSES
+from raftproof.proving.interpreter.source_checks import METACLASSES
 from raftproof.proving.interpreter.terms import (
     INT,
     Term,

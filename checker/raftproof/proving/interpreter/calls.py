@@ -16,7 +16,14 @@ from raftproof.proving.interpreter.built_ins import CALLBACKS, FILTERS, FUNCTION
 from raftproof.proving.interpreter.conversion import field_names, lifted
 from raftproof.proving.interpreter.expressions import SUPER, Callee, Closure, Super, Variables, eager
 from raftproof.proving.interpreter.path import SourceLine, TooComplexError, UnsupportedError, path
-from raftproof.proving.interpreter.source import binds, class_member, definition_of, global_value, inside, require_plain
+from raftproof.proving.interpreter.source_checks import (
+    binds,
+    class_member,
+    definition_of,
+    global_value,
+    inside,
+    require_plain,
+)
 from raftproof.proving.interpreter.statements import Frame
 from raftproof.proving.interpreter.values import RecordValue, Union, Value, explicit, kind_name, split
 

@@ -12,7 +12,7 @@ import msgspec
 
 from raftproof.proving.interpreter.path import UnsupportedError, path
 from raftproof.proving.interpreter.sequences import exists
-from raftproof.proving.interpreter.source import METACLASSES, class_member, is_constant, require_plain
+from raftproof.proving.interpreter.source_checks import METACLASSES, class_member, is_constant, require_plain
 from raftproof.proving.interpreter.terms import BOOL, FINITE_SET, Term, all_of, any_of, if_else, implies, negation
 from raftproof.proving.interpreter.values import (
     UNASSIGNED,

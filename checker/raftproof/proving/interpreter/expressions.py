@@ -14,7 +14,14 @@ from raftproof.proving.interpreter.loops import assigned_value
 from raftproof.proving.interpreter.operators import as_set, compared, computed
 from raftproof.proving.interpreter.path import UnsupportedError, path
 from raftproof.proving.interpreter.sequences import as_sequence, backwards, item_at, length, sliced, truth
-from raftproof.proving.interpreter.source import Function, bindings, bound_names, definition_of, global_value, inside
+from raftproof.proving.interpreter.source_checks import (
+    Function,
+    bindings,
+    bound_names,
+    definition_of,
+    global_value,
+    inside,
+)
 from raftproof.proving.interpreter.terms import Term, negation
 from raftproof.proving.interpreter.values import (
     ItemRange,

@@ -19,7 +19,7 @@ from raftproof.proving.interpreter.conversion import natural
 from raftproof.proving.interpreter.operators import computed
 from raftproof.proving.interpreter.path import Choice, UnsupportedError, for_all, path
 from raftproof.proving.interpreter.sequences import backwards, exists, first, total
-from raftproof.proving.interpreter.source import NAMING_NODES, Function, binds, bound_names, inside
+from raftproof.proving.interpreter.source_checks import NAMING_NODES, Function, binds, bound_names, inside
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, substitute
 from raftproof.proving.interpreter.values import (
     ASCENDING,

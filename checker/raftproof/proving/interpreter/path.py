@@ -30,8 +30,8 @@ from raftproof.proving.interpreter.terms import (
     simplified,
     substitute,
 )
-from raftproof.proving.queries import answer_of
 from raftproof.proving.smtlib import is_recording, record
+from raftproof.proving.z3_queries import answer_of
 
 QUESTION_RLIMIT = 25_000
 """The resource limit for an optional query, whose answer only simplifies a term or prunes an impossible path."""

@@ -24,7 +24,7 @@ from raftproof.proving.interpreter.expressions import (
 from raftproof.proving.interpreter.operators import as_set, computed, equal, identical, integer
 from raftproof.proving.interpreter.path import Choice, SourceLine, UnsupportedError, path
 from raftproof.proving.interpreter.sequences import before, first_position, greater, lesser, with_item
-from raftproof.proving.interpreter.source import bound_names, definition_of, inside
+from raftproof.proving.interpreter.source_checks import bound_names, definition_of, inside
 from raftproof.proving.interpreter.terms import Term, all_of, any_of
 from raftproof.proving.interpreter.values import (
     UNASSIGNED,

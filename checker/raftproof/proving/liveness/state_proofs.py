@@ -48,7 +48,7 @@ from raftproof.proving.liveness.specification import (
 from raftproof.proving.liveness.views import is_live
 from raftproof.proving.safety.obligations import EncodedObligation, Encoding, Obligation, derived, obligations
 from raftproof.proving.safety.portfolio import load_certificate
-from raftproof.proving.safety.symbolic import Symbolic, SymbolicScope
+from raftproof.proving.safety.z3_encoding import Symbolic, SymbolicScope
 from raftspec.invariant import change_before, configuration_after, is_own_change
 from raftspec.logic import *
 from raftspec.proof import RAFT, end_of_leader, one_step_apart, share_a_server, step, steps_if, steps_to_a_common_server

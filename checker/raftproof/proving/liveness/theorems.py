@@ -6,8 +6,8 @@ from itertools import chain
 
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, timers_of
-from raftproof.common.arguments import checks_arguments
-from raftproof.common.tasks import Tasks
+from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.worker_pool import Tasks
 from raftproof.proving.code.cluster_induction import ProofPart
 from raftproof.proving.code.custom_classes import MESSAGES
 from raftproof.proving.code.spec_state import MAJORITIES, QUORUMS
@@ -194,7 +194,7 @@ def prove_liveness(
         options: The solver's seed, and any additional checks to run.
         progress: Called after each theorem with the number of finished theorems, the total number of theorems, and the
             name of the theorem that has just finished.
-        tasks: A worker pool from `raftproof.common.tasks.tasks_on`, to prove the theorems in parallel.
+        tasks: A worker pool from `raftproof.common.worker_pool.tasks_on`, to prove the theorems in parallel.
 
     Returns:
         One result for each theorem that was attempted. The function stops at the first counterexample, which is a step

@@ -4,8 +4,9 @@ Read `overlaps` first.
 
 - The model: `systems` defines quorum systems, and `overlaps` says which of their quorums must share a server.
 - Text: `formulas` reads rules in n, and `system_text` reads expressions over named servers.
-- Every size, by Z3: `theorems` about majorities, `rules` for custom formulas, `smallest` for the smallest deployment.
-- One deployment, by the exact `search`: `deployments` and `failure_domains` describe it, `survival` checks it,
+- Every size, by Z3: `theorems` about majorities, `size_rule_safety` for custom formulas, `smallest_cluster` for the
+  smallest deployment.
+- One deployment, by the exact `search`: `deployments` and `domain_hierarchy` describe it, `zone_survival` checks it,
   `change_plans` changes it, and `etcdctl` generates the commands for a plan. `smt_encoding` exports the search's
   answers.
 """

@@ -16,16 +16,17 @@ from heapq import heappop, heappush
 from itertools import chain, count, pairwise
 from typing import Any, NamedTuple
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import listed
 from raftproof.proving.quorum.deployments import MAX_SERVERS, PATH, Deployment, Rule, names_servers
+from raftproof.proving.quorum.domain_hierarchy import Failure, Loss, of_losses
 from raftproof.proving.quorum.etcdctl import EtcdRefusal, MemberRequest, find_refusal, member_requests, refusal_to_add
-from raftproof.proving.quorum.failure_domains import Failure, Loss, of_losses
 from raftproof.proving.quorum.overlaps import QuorumKind, across_a_change
 from raftproof.proving.quorum.search import QuorumSearch, SearchLimitError
-from raftproof.proving.quorum.survival import (
+from raftproof.proving.quorum.systems import all_of
+from raftproof.proving.quorum.zone_survival import (
     SplitQuorums,
     assumptions_of,
     describe_effects,
@@ -36,7 +37,6 @@ from raftproof.proving.quorum.survival import (
     split_quorums,
     usual_losses,
 )
-from raftproof.proving.quorum.systems import all_of
 from raftproof.proving.results import ClusterCondition, ProofResult, add_cluster_conditions
 from raftproof.proving.smtlib import is_recording, recording
 

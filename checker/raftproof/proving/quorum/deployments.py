@@ -8,9 +8,9 @@ from functools import cached_property
 from itertools import chain, count, islice
 from typing import Any, NamedTuple
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError, unknown_name
-from raftproof.proving.quorum.failure_domains import (
+from raftproof.proving.quorum.domain_hierarchy import (
     LEVELS_BY_DEPTH,
     Domain,
     Servers,
@@ -20,7 +20,7 @@ from raftproof.proving.quorum.failure_domains import (
     with_parts,
 )
 from raftproof.proving.quorum.overlaps import QuorumKind, rules_by_kind
-from raftproof.proving.quorum.rule_sizes import QuorumRule, executed, function_of
+from raftproof.proving.quorum.size_rule_forms import QuorumRule, executed, function_of
 from raftproof.proving.quorum.system_text import EXPECTED, is_expression, read_system
 from raftproof.proving.quorum.systems import QuorumSystem, Weighted, all_of, any_of, at_least
 

@@ -11,7 +11,7 @@ from fractions import Fraction
 from heapq import nlargest
 from typing import NamedTuple
 
-from raftproof.proving.quorum.failure_domains import LEVELS, Domain, Failure, Loss, Servers, single_servers, with_parts
+from raftproof.proving.quorum.domain_hierarchy import LEVELS, Domain, Failure, Loss, Servers, single_servers, with_parts
 from raftproof.proving.quorum.systems import ALWAYS, NEVER, QuorumSystem
 
 MAX_STEPS = 100_000_000

@@ -8,7 +8,7 @@ from typing import Any
 
 import z3
 
-from raftproof.proving.quorum.failure_domains import LEVELS, Domain, Loss, with_parts
+from raftproof.proving.quorum.domain_hierarchy import LEVELS, Domain, Loss, with_parts
 from raftproof.proving.quorum.systems import QuorumSystem
 
 

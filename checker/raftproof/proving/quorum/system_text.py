@@ -15,7 +15,7 @@ from raftproof.proving.quorum.formulas.rule_text import (
     shown,
     without_fractions,
 )
-from raftproof.proving.quorum.rule_sizes import executed
+from raftproof.proving.quorum.size_rule_forms import executed
 from raftproof.proving.quorum.systems import QuorumSystem, Weighted, all_of, any_of, at_least, majority_of
 
 MAX_CHARACTERS = 4_000

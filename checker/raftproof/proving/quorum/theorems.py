@@ -16,15 +16,15 @@ from typing import Any
 
 import z3
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.verdict import Conclusion
-from raftproof.proving.queries import Argument, Query, QueryResult, Theorem, follow
 from raftproof.proving.quorum.formulas.symbolic_int import formula
 from raftproof.proving.quorum.overlaps import OF_ONE_RULE
 from raftproof.proving.quorum.smt_encoding import total
 from raftproof.proving.results import ProofResult, TheoremResult, conclusion_of, in_words
-from raftproof.proving.safety.symbolic import conjunction, implication
+from raftproof.proving.safety.z3_encoding import conjunction, implication
 from raftproof.proving.smtlib import record
+from raftproof.proving.z3_queries import Argument, Query, QueryResult, Theorem, follow
 from raftspec import quorum
 
 n, k, q, f = z3.Ints("n k q f")

@@ -1,9 +1,9 @@
 """The text that `print` and `describe` show for the result of a proof."""
 
 from raftproof.proving.quorum.change_plans import PlanResult
-from raftproof.proving.quorum.rules import RuleResult
-from raftproof.proving.quorum.smallest import SmallestResult
-from raftproof.proving.quorum.survival import DeploymentResult
+from raftproof.proving.quorum.size_rule_safety import RuleResult
+from raftproof.proving.quorum.smallest_cluster import SmallestResult
+from raftproof.proving.quorum.zone_survival import DeploymentResult
 from raftproof.proving.report.quorums import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.proving.results import ProofResult
 

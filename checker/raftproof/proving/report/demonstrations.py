@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.proving.custom_quorums import quorum_test
-from raftproof.proving.quorum.rule_sizes import executed, function_of
-from raftproof.proving.quorum.rules import RuleResult
-from raftproof.proving.quorum.survival import DeploymentResult
+from raftproof.proving.quorum.size_rule_forms import executed, function_of
+from raftproof.proving.quorum.size_rule_safety import RuleResult
+from raftproof.proving.quorum.zone_survival import DeploymentResult
 from raftspec.properties import ELECTION_SAFETY, LEADER_COMPLETENESS
 
 

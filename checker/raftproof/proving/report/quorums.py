@@ -22,12 +22,18 @@ from raftproof.proving.quorum.change_plans import (
     PlanResult,
 )
 from raftproof.proving.quorum.deployments import Deployment
+from raftproof.proving.quorum.domain_hierarchy import Failure, Loss, of_losses
 from raftproof.proving.quorum.etcdctl import etcdctl_script
-from raftproof.proving.quorum.failure_domains import Failure, Loss, of_losses
-from raftproof.proving.quorum.rule_tolerance import Tolerance
-from raftproof.proving.quorum.rules import EQUAL_VOTES, NOT_BYZANTINE, SINGLE_CHANGES, DisjointQuorums, RuleResult
-from raftproof.proving.quorum.smallest import ONLY_EQUAL_VOTERS, Placement, SmallestResult
-from raftproof.proving.quorum.survival import (
+from raftproof.proving.quorum.size_rule_safety import (
+    EQUAL_VOTES,
+    NOT_BYZANTINE,
+    SINGLE_CHANGES,
+    DisjointQuorums,
+    RuleResult,
+)
+from raftproof.proving.quorum.size_rule_tolerance import Tolerance
+from raftproof.proving.quorum.smallest_cluster import ONLY_EQUAL_VOTERS, Placement, SmallestResult
+from raftproof.proving.quorum.zone_survival import (
     CRASH_FAULTS,
     FIXED_MEMBERS,
     INDEPENDENT_FAILURES,
@@ -38,14 +44,14 @@ from raftproof.proving.quorum.survival import (
     down_text,
 )
 from raftproof.proving.report.demonstrations import Demonstration, demonstration_of_deployment, demonstration_of_rule
-from raftproof.proving.report.document import SYMBOLS, proof_document
-from raftproof.proving.report.headline import (
+from raftproof.proving.report.deployment_headline import (
     describe_deployment,
     describe_limit,
     inconclusive_headline,
     is_limited_by_durability,
     verdict_paragraphs,
 )
+from raftproof.proving.report.document import SYMBOLS, proof_document
 from raftproof.proving.results import TheoremResult
 from raftspec.properties import ELECTION_SAFETY
 

@@ -10,8 +10,8 @@ from raftproof.common.wording import sentence
 from raftproof.narration.svg import svg_file
 from raftproof.proving.quorum.change_plans import PlanResult
 from raftproof.proving.quorum.deployments import Deployment
-from raftproof.proving.quorum.failure_domains import Failure
-from raftproof.proving.quorum.survival import DeploymentResult, SplitQuorums, inability
+from raftproof.proving.quorum.domain_hierarchy import Failure
+from raftproof.proving.quorum.zone_survival import DeploymentResult, SplitQuorums, inability
 
 # Sizes in pixels
 MARGIN = 16

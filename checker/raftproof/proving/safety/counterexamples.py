@@ -12,10 +12,9 @@ from typing import Any
 
 import z3
 
-from raftproof.proving.queries import answer_of
 from raftproof.proving.safety.obligations import EncodedObligation, Encoding, Obligation
-from raftproof.proving.safety.symbolic import State as SymbolicState
-from raftproof.proving.safety.symbolic import (
+from raftproof.proving.safety.z3_encoding import State as SymbolicState
+from raftproof.proving.safety.z3_encoding import (
     Symbolic,
     SymbolicScope,
     conjunction,
@@ -25,6 +24,7 @@ from raftproof.proving.safety.symbolic import (
     implication,
     is_plainly,
 )
+from raftproof.proving.z3_queries import answer_of
 from raftspec import raft
 from raftspec.logic import (
     BOOLEAN,

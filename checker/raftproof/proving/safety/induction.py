@@ -9,11 +9,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import ModelError
-from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import Conclusion
 from raftproof.common.wording import counted
+from raftproof.common.worker_pool import Tasks
 from raftproof.proving.results import ProofResult, TheoremResult, conclusion_of
 from raftproof.proving.safety.counterexample_text import counterexample_text, summary
 from raftproof.proving.safety.counterexamples import LARGE, SMALL, find_counterexample, state_propositions
@@ -132,8 +132,8 @@ def prove_raft(
         specification: The specification to prove. Defaults to the Raft specification.
         progress: Called with the number of finished obligations, the total number of obligations, and the name of the
             next obligation.
-        tasks: A worker pool from `raftproof.common.tasks.tasks_on`, to prove the theorems in parallel. The pool is used
-            only for the built-in specification.
+        tasks: A worker pool from `raftproof.common.worker_pool.tasks_on`, to prove the theorems in parallel. The pool
+            is used only for the built-in specification.
         on_result: Called with the outcome of each theorem as soon as that outcome is known. Use this callback to save
             the outcomes, so that they are not lost if the proof is interrupted.
 

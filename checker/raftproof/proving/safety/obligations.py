@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any, Literal, NamedTuple
 
-from raftproof.proving.safety.symbolic import State, Symbolic, SymbolicScope, conjunction, formula_of
+from raftproof.proving.safety.z3_encoding import State, Symbolic, SymbolicScope, conjunction, formula_of
 from raftspec.logic import (
     Action,
     Derivation,

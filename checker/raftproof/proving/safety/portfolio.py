@@ -17,9 +17,9 @@ import z3
 
 from raftproof.common.former_names import current_name
 from raftproof.common.saved_files import FileKind, read_saved
-from raftproof.proving.queries import answer_of
 from raftproof.proving.safety.obligations import EncodedObligation, Encoding, Obligation, nearby_hypotheses
-from raftproof.proving.safety.symbolic import Symbolic
+from raftproof.proving.safety.z3_encoding import Symbolic
+from raftproof.proving.z3_queries import answer_of
 from raftspec.logic import Specification
 
 

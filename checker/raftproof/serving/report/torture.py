@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from raftproof.checking.raft.rules import variant_text
+from raftproof.checking.raft.rules_loader import variant_text
 from raftproof.common.report.model import Block, InlineList, Paragraph, render
 from raftproof.common.report.wrapping import keep_verdict_on_screen, wrapped
 from raftproof.common.verdict import BaseResult, Conclusion, Verdict
@@ -17,7 +17,7 @@ from raftproof.serving.torture.checks import HISTORY_FILE, TRACE_FILE
 from raftproof.serving.torture.lasting_cuts import cut_text, leaves_connected_majority
 from raftproof.serving.torture.mutants import MUTANTS
 from raftproof.serving.torture.runs import STEADY_UNDER_CUT, TorturePlan, TortureRun
-from raftproof.serving.torture.simulated.server import NAMES
+from raftproof.serving.torture.simulated.etcd_host import NAMES
 
 CHECKS = (
     "the clients' history is linearizable, including its revision numbers (raftproof judge history)",

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from random import Random
 
-from raftproof.checking.raft.liveness.faults import LastingFault, draw_fault
+from raftproof.checking.raft.liveness.lasting_faults import LastingFault, draw_fault
 from raftproof.serving.torture.nemesis import Link
 
 RESUME_TIMEOUTS = 100

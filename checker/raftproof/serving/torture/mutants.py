@@ -9,10 +9,10 @@ from unittest.mock import patch
 
 from msgspec.structs import replace
 
-from raftimpl.common.steps import Steps
+from raftimpl.common.time_slicing import Steps
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Apply, Input, Output, ReadReady, Restore, Role, Send, Snapshot
-from raftimpl.etcd.server.backend import NodeBackend
+from raftimpl.etcd.server.node_backend import NodeBackend
 from raftimpl.etcd.server.process import Build
 from raftimpl.etcd.store.machine import StoreMachine
 from raftimpl.node import Node
@@ -27,7 +27,7 @@ from raftimpl.node.transport.protocol import Handshake, PeerError
 from raftimpl.node.transport.tcp import TcpTransport
 from raftproof.checking.raft.mutants import MUTANTS as CORE_MUTANTS
 from raftproof.checking.raft.mutants.catalogue import suggest_by_topic
-from raftproof.checking.raft.rules import split_name, variant_named
+from raftproof.checking.raft.rules_loader import split_name, variant_named
 from raftproof.common.errors import known_name
 
 

@@ -17,7 +17,7 @@ from random import Random
 from typing import TypeVar
 
 from raftimpl.etcd.server.process import Build
-from raftproof.checking.raft.rules import variant_options
+from raftproof.checking.raft.rules_loader import variant_options
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.judging.history.models.etcd import Changes
 from raftproof.serving.torture.checks import (
@@ -41,11 +41,11 @@ from raftproof.serving.torture.processes.cluster import RealCluster
 from raftproof.serving.torture.processes.faults import FAULT_KINDS as REAL_FAULT_KINDS
 from raftproof.serving.torture.requests import get_all
 from raftproof.serving.torture.simulated import virtual_time
-from raftproof.serving.torture.simulated.cluster import VirtualCluster
+from raftproof.serving.torture.simulated.admin_operations import SPARES
+from raftproof.serving.torture.simulated.etcd_cluster import VirtualCluster
+from raftproof.serving.torture.simulated.etcd_host import NAMES, logging_to
 from raftproof.serving.torture.simulated.faults import BASIC_FAULT_KINDS
 from raftproof.serving.torture.simulated.faults import FAULT_KINDS as SIMULATED_FAULT_KINDS
-from raftproof.serving.torture.simulated.operators import SPARES
-from raftproof.serving.torture.simulated.server import NAMES, logging_to
 from raftproof.serving.torture.trace_merge import count_events, merge_traces
 from raftproof.serving.torture.workload import HistoryRecorder, WorkloadClient
 

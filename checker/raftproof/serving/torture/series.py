@@ -11,7 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from raftproof.common.files import require_directory, temporary_directory
-from raftproof.common.tasks import Tasks, WorkerLostError
+from raftproof.common.worker_pool import Tasks, WorkerLostError
 from raftproof.serving.torture.runs import TorturePlan, TortureRun, torture, with_fewest_faults
 
 

@@ -10,7 +10,7 @@ from heapq import merge
 
 import msgspec
 
-from raftimpl.common import trace
+from raftimpl.common import trace_encoding
 from raftimpl.node.driver.trace_recorder import Line
 
 DECODER = msgspec.json.Decoder(Line)
@@ -23,7 +23,7 @@ def merge_traces(parts: Sequence[Iterable[bytes]], names: Sequence[str], source:
 
     Raises msgspec.DecodeError for an invalid line. The last line of a file may be torn; it is ignored.
     """
-    yield msgspec.json.encode(trace.header(names, source=source)) + b"\n"
+    yield msgspec.json.encode(trace_encoding.header(names, source=source)) + b"\n"
     steps_by_server = []
     for server, part in enumerate(parts):
         steps_by_server.append([(line.clock, server, line.step) for line in durable_lines(part)])

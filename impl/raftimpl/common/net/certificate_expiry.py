@@ -7,7 +7,7 @@ import asyncio
 from datetime import UTC, datetime
 from time import time
 
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.common.net.certificates import Certificate
 from raftimpl.common.net.tls import CLOCK_CHECK_S, RenewingContext
 

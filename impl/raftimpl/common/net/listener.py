@@ -4,7 +4,7 @@ import asyncio
 import socket
 from collections.abc import Callable
 
-from raftimpl.common.net.failures import RateLimitedWarning
+from raftimpl.common.net.error_logging import RateLimitedWarning
 from raftimpl.common.net.forks import PrivateSocket
 from raftimpl.common.net.sockets import listen
 

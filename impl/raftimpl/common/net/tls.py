@@ -15,9 +15,9 @@ from pathlib import Path
 from time import time
 from typing import Any, NamedTuple, cast
 
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.common.net.certificates import Certificate, lacks_basic_constraints, read_certificates
-from raftimpl.common.net.failures import RateLimitedWarning
+from raftimpl.common.net.error_logging import RateLimitedWarning
 
 CLOCK_CHECK_S = 10.0
 """Timers notice neither a change of the date nor a suspended machine, so an idle connection checks the date too."""

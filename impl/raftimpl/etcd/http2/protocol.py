@@ -13,7 +13,7 @@ from raftimpl.etcd.http2 import budgets
 from raftimpl.etcd.http2 import frames as h2
 from raftimpl.etcd.http2.budgets import BudgetExceededError, BudgetName, SharedBudgets, TokenBucket
 from raftimpl.etcd.http2.frames import ConnectionFailure, ErrorCode, Setting
-from raftimpl.etcd.http2.headers import HeaderDecoder, Headers, request_fields
+from raftimpl.etcd.http2.hpack import HeaderDecoder, Headers, request_fields
 
 PARTIAL_FRAME = 0
 """A frame or header block that is incomplete, among the ids of streams with incomplete requests."""
@@ -27,7 +27,7 @@ OUR_SETTINGS = {
 
 @dataclass(eq=False, slots=True)
 class Stream:
-    """An HTTP/2 stream: one request, and methods for sending its response. Header blocks come from `headers.encode`."""
+    """An HTTP/2 stream: one request, and methods for sending its response. Header blocks come from `hpack.encode`."""
 
     connection: "Http2Protocol"
     id: int

@@ -7,7 +7,7 @@ from typing import Any, cast
 from raftimpl.etcd.http2 import budgets
 from raftimpl.etcd.http2.budgets import BudgetExceededError, SharedBudgets
 from raftimpl.etcd.http2.frames import ConnectionFailure
-from raftimpl.etcd.http2.headers import Headers
+from raftimpl.etcd.http2.hpack import Headers
 from raftimpl.etcd.http2.protocol import DataReceived, DataSent, Http2Event, Http2Protocol, RequestReceived, Stream
 
 

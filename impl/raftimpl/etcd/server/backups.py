@@ -8,9 +8,9 @@ from typing import BinaryIO
 
 from raftimpl.core.types import MalformedInputError
 from raftimpl.etcd.server.config.options import ServerOptions, data_dir_of, members_of
-from raftimpl.etcd.services.maintenance import PAGE_BYTES
-from raftimpl.etcd.store.contents import Contents
+from raftimpl.etcd.services.cluster_and_maintenance import PAGE_BYTES
 from raftimpl.etcd.store.machine import StoreMachine
+from raftimpl.etcd.store.mvcc import Contents
 from raftimpl.etcd.store.snapshots import FORMAT, End, SnapshotRecord, decode_frames, from_records
 from raftimpl.etcd.store.store import Store
 from raftimpl.node.errors import ConfigurationError

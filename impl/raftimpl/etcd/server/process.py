@@ -15,17 +15,17 @@ from typing import Any, NamedTuple
 
 from msgspec import DecodeError
 
-from raftimpl.common.logs import configure, logger
-from raftimpl.common.net.failures import report_failure
+from raftimpl.common.json_logging import configure, logger
+from raftimpl.common.net.error_logging import report_failure
 from raftimpl.common.net.listener import Listener
 from raftimpl.common.net.log_queue import queued_stderr
 from raftimpl.core.checks import MAX_SERVER_ID
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import RaftError
-from raftimpl.etcd.api import ApiServer
-from raftimpl.etcd.server.backend import NodeBackend
-from raftimpl.etcd.server.compactor import compact_regularly
+from raftimpl.etcd.api_server import ApiServer
+from raftimpl.etcd.server.auto_compaction import compact_regularly
 from raftimpl.etcd.server.config.options import ServerConfiguration, members_of
+from raftimpl.etcd.server.node_backend import NodeBackend
 from raftimpl.etcd.store.machine import StoreMachine
 from raftimpl.node import Node
 from raftimpl.node.api import Parts

@@ -4,12 +4,12 @@ import asyncio
 
 from google.protobuf.message import Message
 
-from raftimpl.common.steps import Steps, result_of
-from raftimpl.etcd import conversion
-from raftimpl.etcd.backend import Backend
+from raftimpl.common.time_slicing import Steps, result_of
+from raftimpl.etcd import protobuf_conversion
+from raftimpl.etcd.api_methods import DEFAULTS, ENVELOPE_BYTES, ApiOptions, header
+from raftimpl.etcd.backend_interface import Backend
 from raftimpl.etcd.fairness import PAUSE_RATIO, in_slices, turn, wait_for_capacity
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.service import DEFAULTS, ENVELOPE_BYTES, ApiOptions, header
 from raftimpl.etcd.store import errors
 from raftimpl.etcd.store.errors import Code, RequestError
 from raftimpl.etcd.store.operations import KEYS_PER_OPERATION
@@ -41,7 +41,7 @@ class KVService:
 
     async def range(self, message: rpc.RangeRequest) -> Message:
         """Read keys. A linearizable read waits until this server is up to date."""
-        request = conversion.range_request(message)
+        request = protobuf_conversion.range_request(message)
         check(request)
         if not request.serializable:
             await self._backend.confirm_read()
@@ -59,13 +59,15 @@ class KVService:
         return await in_slices(self._message(await in_slices(self._backend.store.read_in_steps(request))))
 
     def _message(self, response: Response) -> Steps[Message]:
-        return conversion.response_message(response, header(self._backend, response.revision))
+        return protobuf_conversion.response_message(response, header(self._backend, response.revision))
 
     async def put(self, message: rpc.PutRequest) -> Message:
-        return result_of(self._message(await self._write(message, conversion.put_request(message))))
+        return result_of(self._message(await self._write(message, protobuf_conversion.put_request(message))))
 
     async def delete_range(self, message: rpc.DeleteRangeRequest) -> Message:
-        return await in_slices(self._message(await self._write(message, conversion.delete_range_request(message))))
+        return await in_slices(
+            self._message(await self._write(message, protobuf_conversion.delete_range_request(message)))
+        )
 
     async def _write(self, message: Message, request: Put | DeleteRange) -> Response:
         check(request)
@@ -78,9 +80,9 @@ class KVService:
 
     async def txn(self, message: rpc.TxnRequest) -> Message:
         """Execute a transaction. A read-only one is not replicated."""
-        if conversion.count_operations(message, self._options.max_txn_ops) > LARGE_TXN_OPERATIONS:
+        if protobuf_conversion.count_operations(message, self._options.max_txn_ops) > LARGE_TXN_OPERATIONS:
             await turn()
-        request = conversion.txn_request(message, self._options.max_txn_ops)
+        request = protobuf_conversion.txn_request(message, self._options.max_txn_ops)
         check(request)
         work = self._backend.store.work_of(request)
         most = max(MAX_TXN_KEYS, 3 * KEYS_PER_OPERATION * self._options.max_txn_ops)

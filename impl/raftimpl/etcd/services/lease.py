@@ -7,11 +7,11 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
 from typing import TypeVar
 from weakref import WeakKeyDictionary
 
-from raftimpl.etcd.backend import Backend
+from raftimpl.etcd.api_methods import header
+from raftimpl.etcd.backend_interface import Backend
 from raftimpl.etcd.fairness import CONNECTION, Pace, turn, wait_for_capacity
 from raftimpl.etcd.http2.transport import Http2Connection
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.service import header
 from raftimpl.etcd.store.requests import LeaseGrant, LeaseKeepAlive, LeaseResponse, LeaseRevoke, Response
 
 NO_SUCH_LEASE = -1

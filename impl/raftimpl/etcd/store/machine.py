@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from raftimpl.common.steps import Steps
+from raftimpl.common.time_slicing import Steps
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.store.requests import LeaseResponse, Response, Write
 from raftimpl.etcd.store.snapshots import decode_frames, from_records

@@ -11,10 +11,10 @@ from math import inf
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from raftimpl.common.steps import Steps
+from raftimpl.common.time_slicing import Steps
 from raftimpl.etcd.store import errors
 from raftimpl.etcd.store import requests as api
-from raftimpl.etcd.store.contents import STEP, Contents
+from raftimpl.etcd.store.mvcc import STEP, Contents
 
 KEYS_PER_OPERATION = 30
 """An operation takes about as long as reading this number of keys."""

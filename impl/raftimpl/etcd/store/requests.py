@@ -155,7 +155,7 @@ class LeaseKeepAlive(StoreMessage, frozen=True):
 
 
 class LeaseExpire(StoreMessage, frozen=True):
-    """Remove a lease like `LeaseRevoke`, unless it was renewed since `renewal` (see `contents.Lease`).
+    """Remove a lease like `LeaseRevoke`, unless it was renewed since `renewal` (see `mvcc.Lease`).
 
     Only leaders send this, when a lease expires by their clock. A renewal may precede it in the log, and then its
     client was told that the lease is alive.

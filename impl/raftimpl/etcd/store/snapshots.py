@@ -13,10 +13,10 @@ from zlib import crc32
 import msgspec
 
 from raftimpl.common.codec import ENCODER, decoder
-from raftimpl.common.steps import Steps
+from raftimpl.common.time_slicing import Steps
 from raftimpl.core.types import MalformedInputError
 from raftimpl.etcd.store import errors
-from raftimpl.etcd.store.contents import FIRST_REVISION, NEVER_COMPACTED, Contents, size_of
+from raftimpl.etcd.store.mvcc import FIRST_REVISION, NEVER_COMPACTED, Contents, size_of
 from raftimpl.etcd.store.requests import Int64, KeyEvent, StoredKeyValue
 
 T = TypeVar("T")

@@ -6,10 +6,10 @@ The store is not thread-safe. Responses and snapshots do not change once they ha
 from collections.abc import Sequence
 from typing import Any
 
-from raftimpl.common.steps import Steps, result_of
+from raftimpl.common.time_slicing import Steps, result_of
 from raftimpl.etcd.store import errors, operations
-from raftimpl.etcd.store.contents import Contents, Lease
 from raftimpl.etcd.store.errors import RequestError
+from raftimpl.etcd.store.mvcc import Contents, Lease
 from raftimpl.etcd.store.requests import KeyEvent, Range, RangeResponse, Response, Txn, TxnResponse, Write
 from raftimpl.etcd.store.snapshots import StoreSnapshot
 from raftimpl.etcd.store.validation import added_bytes, check, is_read_only

@@ -9,7 +9,7 @@ from itertools import accumulate
 from operator import itemgetter
 
 from raftimpl.etcd.store import errors
-from raftimpl.etcd.store.contents import VERSION_OVERHEAD_BYTES
+from raftimpl.etcd.store.mvcc import VERSION_OVERHEAD_BYTES
 from raftimpl.etcd.store.requests import DeleteRange, LeaseGrant, Operation, Put, Range, Txn, Write
 
 # Limits of a transaction. They are equal on all servers; --max-txn-ops only limits the requests to one of them.

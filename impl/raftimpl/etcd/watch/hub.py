@@ -5,8 +5,8 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from raftimpl.common.net.failures import report_failure
-from raftimpl.etcd.backend import Backend
+from raftimpl.common.net.error_logging import report_failure
+from raftimpl.etcd.backend_interface import Backend
 from raftimpl.etcd.fairness import Pace, in_slices
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.store.requests import KeyEvent

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from itertools import chain
 from typing import NamedTuple, Protocol
 
-from raftimpl.common.steps import Steps
+from raftimpl.common.time_slicing import Steps
 from raftimpl.etcd.fairness import Pace
-from raftimpl.etcd.store.contents import STEP
+from raftimpl.etcd.store.mvcc import STEP
 from raftimpl.etcd.store.requests import KeyEvent
 from raftimpl.etcd.watch.range_tree import FROM_KEY, RangeTree
 

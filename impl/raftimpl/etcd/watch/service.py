@@ -5,11 +5,11 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Iterator
 from contextlib import aclosing, suppress
 from itertools import count
 
-from raftimpl.etcd.backend import Backend
+from raftimpl.etcd.api_methods import DEFAULTS, ApiOptions
+from raftimpl.etcd.backend_interface import Backend
 from raftimpl.etcd.fairness import turn
 from raftimpl.etcd.http2.budgets import SharedBudgets
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.service import DEFAULTS, ApiOptions
 from raftimpl.etcd.store import errors
 from raftimpl.etcd.watch.hub import WatchHub
 from raftimpl.etcd.watch.index import Watcher

@@ -13,13 +13,13 @@ from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from math import inf
 from typing import Any, NamedTuple
 
-from raftimpl.common.steps import Steps
-from raftimpl.etcd import conversion
-from raftimpl.etcd.backend import Backend
+from raftimpl.common.time_slicing import Steps
+from raftimpl.etcd import protobuf_conversion
+from raftimpl.etcd.api_methods import DEFAULTS, header
+from raftimpl.etcd.backend_interface import Backend
 from raftimpl.etcd.fairness import Pace, enqueue, in_slices, reserved_memory
 from raftimpl.etcd.http2.budgets import SharedBudgets
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.service import DEFAULTS, header
 from raftimpl.etcd.store.requests import KeyEvent
 from raftimpl.etcd.watch.hub import EVENTS_PER_TURN, WATCHES_AT_ONCE, WatchHub
 from raftimpl.etcd.watch.index import EventBatch, Watcher, WatchIndex, indexed, size_of
@@ -57,7 +57,7 @@ class QueuedResponse(NamedTuple):
         fragments: deque[rpc.WatchResponse] = deque()
         size = 0
         for event in self.events:
-            converted = conversion.event(event, event.kv.mod_revision > self.prev_kv_after)
+            converted = protobuf_conversion.event(event, event.kv.mod_revision > self.prev_kv_after)
             more = converted.ByteSize() + 8 if self.fragment_bytes < inf else 0
             if not fragments or size + more > self.fragment_bytes:
                 fragments.append(rpc.WatchResponse(header=self.message.header, watch_id=self.message.watch_id))
@@ -65,7 +65,7 @@ class QueuedResponse(NamedTuple):
                 size = 0
             fragments[-1].events.append(converted)
             size += more
-            if len(fragments[-1].events) % conversion.STEP_KEYS == 0:
+            if len(fragments[-1].events) % protobuf_conversion.STEP_KEYS == 0:
                 yield
         fragments[-1].fragment = False
         return fragments

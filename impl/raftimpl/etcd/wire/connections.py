@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Any, cast
 
-from raftimpl.common.net.failures import RateLimitedWarning, report_failure
+from raftimpl.common.net.error_logging import RateLimitedWarning, report_failure
 from raftimpl.common.net.listener import Address, Listener
 from raftimpl.common.net.tls import HandshakeLog, RenewingContext
 from raftimpl.etcd.http2 import budgets

@@ -7,8 +7,8 @@ from itertools import chain
 
 from google.protobuf.message import Message
 
+from raftimpl.etcd.api_methods import ApiMethod, CallKind, LeaderMonitor, no_authentication, one_by_one
 from raftimpl.etcd.fairness import Pace, turn
-from raftimpl.etcd.service import ApiMethod, CallKind, LeaderMonitor, no_authentication, one_by_one
 from raftimpl.etcd.store.errors import Code, RequestError
 from raftimpl.etcd.wire.http_server import HttpRequest, HttpResponse, plain
 from raftimpl.etcd.wire.json_codec import InvalidJsonError, all_from_json, from_json, pieces, written

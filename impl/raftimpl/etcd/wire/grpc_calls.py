@@ -12,12 +12,12 @@ from urllib.parse import quote
 
 from google.protobuf.message import DecodeError, Message
 
-from raftimpl.common.net.failures import report
+from raftimpl.common.net.error_logging import report
+from raftimpl.etcd.api_methods import ApiMethod, CallKind, LeaderMonitor, no_authentication, not_supported
 from raftimpl.etcd.fairness import CONNECTION, wait_for_capacity
-from raftimpl.etcd.http2.headers import Headers, encode
+from raftimpl.etcd.http2.hpack import Headers, encode
 from raftimpl.etcd.http2.protocol import Stream
 from raftimpl.etcd.http2.transport import Http2Connection, StreamHandler
-from raftimpl.etcd.service import ApiMethod, CallKind, LeaderMonitor, no_authentication, not_supported
 from raftimpl.etcd.store import errors
 from raftimpl.etcd.store.errors import Code, RequestError
 

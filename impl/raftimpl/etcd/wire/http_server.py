@@ -12,12 +12,12 @@ import wsproto.events as ws
 from wsproto.frame_protocol import CloseReason
 from wsproto.utilities import RemoteProtocolError
 
-from raftimpl.common.net.failures import report
+from raftimpl.common.net.error_logging import report
 from raftimpl.etcd.fairness import CONNECTION, Pace, turn, wait_for_capacity
 from raftimpl.etcd.http2 import budgets
 from raftimpl.etcd.http2.budgets import MAX_HEADER_BYTES, BudgetExceededError, SharedBudgets
 from raftimpl.etcd.http2.frames import ErrorCode
-from raftimpl.etcd.http2.headers import Headers, encode
+from raftimpl.etcd.http2.hpack import Headers, encode
 from raftimpl.etcd.http2.protocol import Stream
 from raftimpl.etcd.http2.transport import Http2Connection, StreamHandler
 

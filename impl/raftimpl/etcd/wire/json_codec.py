@@ -16,7 +16,7 @@ from google.protobuf.descriptor import EnumDescriptor, FieldDescriptor
 from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
 
-from raftimpl.etcd.service import nested_too_deep
+from raftimpl.etcd.api_methods import nested_too_deep
 
 AnyMessage = TypeVar("AnyMessage", bound=Message)
 

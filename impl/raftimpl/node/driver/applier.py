@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import NamedTuple
 
-from raftimpl.common.logs import logger
-from raftimpl.common.steps import Steps
+from raftimpl.common.json_logging import logger
+from raftimpl.common.time_slicing import Steps
 from raftimpl.core import types as core
 from raftimpl.node.checksums import StateHash
 from raftimpl.node.driver.interfaces import Disk

@@ -23,7 +23,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from raftimpl.common.codec import ENCODER
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.core import types as core
 from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft
@@ -31,13 +31,13 @@ from raftimpl.node.driver.applier import Applier, ClientRequests, MachineOutput
 from raftimpl.node.driver.batch_timers import BatchRetry, BatchTimer
 from raftimpl.node.driver.inbox import Inbox
 from raftimpl.node.driver.interfaces import Disk, Transport
+from raftimpl.node.driver.learner_throttle import CatchUpThrottle
 from raftimpl.node.driver.message_checks import MessageFilter, adds_writes, is_stale_transfer, require_no_lost_entries
 from raftimpl.node.driver.pending_changes import PendingChanges, change_in
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
 from raftimpl.node.driver.replica_comparison import ReplicaComparison
 from raftimpl.node.driver.shared_entries import with_plain_entries, with_shared_entries
 from raftimpl.node.driver.snapshotter import Snapshotter, replica_from_disk, state_from_disk
-from raftimpl.node.driver.throttle import CatchUpThrottle
 from raftimpl.node.driver.timers import LoopTimers
 from raftimpl.node.driver.trace_recorder import StepRecorder
 from raftimpl.node.driver.work_queue import WorkQueue

@@ -23,7 +23,7 @@ from collections.abc import Collection, Iterator, Mapping
 from msgspec.structs import replace
 
 from raftimpl.common.codec import ENCODER
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.core.types import Configuration, Role, ServerState
 from raftimpl.node.checksums import CHECKSUM_FORMAT
 from raftimpl.node.driver.applier import Applier

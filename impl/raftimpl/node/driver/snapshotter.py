@@ -7,8 +7,8 @@ from contextlib import closing, suppress
 
 from msgspec.structs import replace
 
-from raftimpl.common.logs import logger
-from raftimpl.common.steps import Steps
+from raftimpl.common.json_logging import logger
+from raftimpl.common.time_slicing import Steps
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Compact, Entry, Log, MalformedInputError, ServerState, Snapshot
 from raftimpl.node.disk_machine import OnDisk

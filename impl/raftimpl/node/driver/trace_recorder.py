@@ -19,7 +19,7 @@ from typing import BinaryIO
 
 import msgspec
 
-from raftimpl.common import trace
+from raftimpl.common import trace_encoding
 from raftimpl.core.types import Input, Log, Receive, ServerState, Step
 from raftimpl.node.storage.files import FILE_MODE, open_for_owner
 
@@ -27,7 +27,7 @@ ENCODER = msgspec.json.Encoder()
 
 
 class Line(msgspec.Struct, frozen=True):
-    """A step (`raftimpl.common.trace.step_record`), its logical time, and the last record on disk that it needs."""
+    """A step (`trace_encoding.step_record`), its logical time, and the last record on disk that it needs."""
 
     clock: int
     records: int
@@ -46,7 +46,7 @@ class StepRecorder:
     def started(self, state: ServerState, records: int) -> int:
         """Record a start with the recovered log; return the logical clock to continue from."""
         self._last += 1
-        start = trace.start_record(self._names, state, Log((), state.log.snapshot))
+        start = trace_encoding.start_record(self._names, state, Log((), state.log.snapshot))
         start.setdefault("log", {"keep": state.log.last_index})  # a leader may have lost all entries after its snapshot
         self._add_line(self._last, records, start)
         self.flush()
@@ -57,9 +57,9 @@ class StepRecorder:
         self._last = clock
         if step.state == before and not step.outputs and not isinstance(input, Receive):
             return
-        self._add_line(clock, records, trace.step_record(self._names, before, input, step.state, step.outputs))
+        self._add_line(clock, records, trace_encoding.step_record(self._names, before, input, step.state, step.outputs))
 
-    def _add_line(self, clock: int, records: int, step: trace.Json) -> None:
+    def _add_line(self, clock: int, records: int, step: trace_encoding.Json) -> None:
         self._unwritten.append(Line(clock, records, msgspec.Raw(ENCODER.encode(step))))
 
     def flush(self, visible_after: int | None = None) -> None:

@@ -5,7 +5,7 @@ from asyncio import AbstractEventLoop, BaseEventLoop
 from collections import deque
 from collections.abc import Callable
 
-from raftimpl.common.steps import Steps
+from raftimpl.common.time_slicing import Steps
 from raftimpl.node.limits import Timing
 
 

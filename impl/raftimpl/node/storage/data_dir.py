@@ -34,7 +34,7 @@ from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Value
 from raftimpl.node.errors import DamageError, DiskError, RemovedError, StateMachineError
 from raftimpl.node.records import Member, ReplicaDispute, ReplicaDivergence

@@ -22,7 +22,7 @@ from typing import Self, TypeVar
 
 import msgspec
 
-from raftimpl.common.net.failures import RateLimitedWarning
+from raftimpl.common.net.error_logging import RateLimitedWarning
 from raftimpl.common.net.forks import close_private, open_private
 from raftimpl.common.net.threads import ThreadPool
 from raftimpl.node.errors import DamageError, DiskError

@@ -11,7 +11,7 @@ from raftimpl.node.errors import DamageError, DiskError
 from raftimpl.node.storage import data_dir, wal
 from raftimpl.node.storage.commit_file import read_index
 from raftimpl.node.storage.files import SYSTEM_CALLS, Files, SystemCalls
-from raftimpl.node.storage.fragments import Fragments
+from raftimpl.node.storage.log_reconstruction import Fragments
 from raftimpl.node.storage.snapshots import Snapshots, snapshot_index
 
 T = TypeVar("T")

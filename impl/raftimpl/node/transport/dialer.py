@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from raftimpl.common.codec import ENCODER
-from raftimpl.common.logs import logger
-from raftimpl.common.net.failures import RateLimitedWarning, report
+from raftimpl.common.json_logging import logger
+from raftimpl.common.net.error_logging import RateLimitedWarning, report
 from raftimpl.common.net.sockets import Resolver, open_connection
 from raftimpl.common.net.tls import RenewingContext, describe_error, seconds_until_expiry
 from raftimpl.core.flow import WINDOW

@@ -23,9 +23,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from raftimpl.common.codec import ENCODER
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.common.net.certificate_expiry import ExpiryMonitor
-from raftimpl.common.net.failures import RateLimitedWarning, report_failure
+from raftimpl.common.net.error_logging import RateLimitedWarning, report_failure
 from raftimpl.common.net.listener import Address, Listener
 from raftimpl.common.net.threads import to_thread
 from raftimpl.common.net.tls import HandshakeLog, RenewingContext, seconds_until_expiry

@@ -13,10 +13,10 @@ from raftproof import FORBID, Property, Result, Step, System
 from raftproof.checking.engine.case_split import Case, CaseSplit
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties
-from raftproof.checking.raft.rules import code_of
+from raftproof.checking.raft.rules_loader import code_of
 from raftproof.checking.raft.stages.pipeline import RaftCheck
-from raftproof.common.budget import INTERRUPTED, OUT_OF_MEMORY, Limit, LimitKind, SearchLimits
-from raftproof.common.tasks import Tasks
+from raftproof.common.resource_limits import INTERRUPTED, OUT_OF_MEMORY, Limit, LimitKind, SearchLimits
+from raftproof.common.worker_pool import Tasks
 from tests.conftest import cases
 from tests.support.exact import reachable_vectors
 from tests.support.marks import thorough

@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 from raftproof import Network, Property, System, check
 from raftproof.checking.engine.counterexamples import execute, first_violation
 from raftproof.checking.engine.interface import SearchOptions
-from raftproof.checking.engine.reference import ReferenceSearch
+from raftproof.checking.engine.reference_search import ReferenceSearch
 from raftproof.checking.engine.semantics import Semantics
-from raftproof.common.budget import SearchLimits
+from raftproof.common.resource_limits import SearchLimits
 from tests.conftest import cases
 from tests.support.exact import reachable_vectors
 from tests.support.models import tables

@@ -23,7 +23,7 @@ from raftproof import (
     no_deadlock,
     sometimes,
 )
-from raftproof.checking.explorer.goals import find
+from raftproof.checking.explorer.goal_search import find
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.clients import RecordCalls

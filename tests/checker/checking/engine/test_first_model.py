@@ -25,8 +25,8 @@ from raftproof import (
 from raftproof.checking.engine import Mode
 from raftproof.checking.engine.jit.kernel import interpreting
 from raftproof.checking.report import PlainLabels
-from raftproof.common.budget import SEARCH_CLOCK, Budget, Limit, LimitKind, SearchLimits
 from raftproof.common.errors import ModelError
+from raftproof.common.resource_limits import SEARCH_CLOCK, Budget, Limit, LimitKind, SearchLimits
 from tests.conftest import cases
 from tests.support.marks import thorough
 from tests.support.models import tables

@@ -34,7 +34,7 @@ from raftproof import (
     state_graph,
 )
 from raftproof.checking.engine import GlobalState
-from raftproof.checking.engine.monitor import ARGUMENTS
+from raftproof.checking.engine.property_monitor import ARGUMENTS
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft import Bounds, raft_properties, raft_system
 from raftproof.checking.raft.notation import RaftLabels
@@ -267,7 +267,7 @@ def test_ctrl_c_gives_no_graph(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupt(*_: Any) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(sys.modules["raftproof.common.budget"], "PROGRESS_SECONDS", 0.0)
+    monkeypatch.setattr(sys.modules["raftproof.common.resource_limits"], "PROGRESS_SECONDS", 0.0)
     with pytest.raises(KeyboardInterrupt):
         state_graph(System([Walker(3)]), progress=interrupt)
 

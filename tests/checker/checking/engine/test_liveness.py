@@ -24,8 +24,8 @@ from raftproof import (
     no_deadlock,
 )
 from raftproof.checking.engine import liveness
-from raftproof.common.budget import Budget, Limit, LimitError, LimitKind
 from raftproof.common.errors import UsageError
+from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind
 from tests.checker.proving.export.test_tlc import needs_tlc
 from tests.conftest import cases
 from tests.support.models.small import Rules

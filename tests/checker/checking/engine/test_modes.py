@@ -31,7 +31,7 @@ from raftproof.checking.engine import Mode, modes
 from raftproof.checking.engine.bfs.search import ANNOUNCEMENT
 from raftproof.checking.engine.interface import SearchAborted
 from raftproof.checking.engine.jit.cache import cache_directory, claim_first_use
-from raftproof.checking.engine.reference import STATES_PER_BUDGET_CHECK
+from raftproof.checking.engine.reference_search import STATES_PER_BUDGET_CHECK
 from tests.conftest import ROOT, cases
 from tests.support.models import tables
 from tests.support.models.small import PROCESS_MODES, FunctionConstraint, Rules, run

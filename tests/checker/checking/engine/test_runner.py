@@ -21,10 +21,10 @@ from raftproof import (
     sometimes,
 )
 from raftproof.checking.report.counterexample_text import counterexample_text
-from raftproof.checking.report.document import counterexample_document
-from raftproof.checking.report.narrator import Narrator
-from raftproof.common.budget import SearchProgress, peak_memory
+from raftproof.checking.report.json_and_itf import counterexample_document
+from raftproof.checking.report.model_narrator import Narrator
 from raftproof.common.errors import ModelError, UsageError
+from raftproof.common.resource_limits import SearchProgress, peak_memory
 
 MODES = ["reference", "abstraction"]
 

@@ -14,7 +14,7 @@ from raftproof import Deliver, ModelError, Property, Send, Step, System, always,
 from raftproof.checking.engine import Result, modes
 from raftproof.checking.engine.abstraction.steps import StepTable
 from raftproof.checking.engine.counterexamples import execute, first_violation
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.subsumption.outcomes import OutcomeTable

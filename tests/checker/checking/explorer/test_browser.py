@@ -19,9 +19,9 @@ from raftproof.checking.report.counterexample_file import narrated
 from raftproof.cli.main import main
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.page import save_report
-from raftproof.narration.page import Page as ReportPage
-from raftproof.narration.page import html
+from raftproof.judging.report.html_page import save_report
+from raftproof.narration.html_page import Page as ReportPage
+from raftproof.narration.html_page import html
 from tests.checker.judging.adapter.adapters import replayed
 from tests.checker.judging.adapter.test_liveness import IgnoresRejections, after, leave_one_behind
 from tests.checker.judging.adapter.test_root_causes import two_leaders

@@ -10,16 +10,16 @@ from hypothesis import strategies as st
 from examples import chain_replication, lease_lock
 from raftproof import Network, System, check, html_report
 from raftproof.checking.engine.semantics import Semantics
-from raftproof.checking.explorer import goals
-from raftproof.checking.explorer.addresses import Cursor
+from raftproof.checking.explorer import goal_search
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.explorer.system_explorer import Explorer
+from raftproof.checking.explorer.url_replay import Cursor
 from raftproof.checking.raft import MUTANTS, Bounds
 from raftproof.cli.main import main
 from raftproof.common.errors import FormatError, UsageError
 from raftproof.judging.report.narrators import traces as recordings
 from raftproof.judging.trace.api import judge_trace
-from raftproof.narration.page import Page, html
+from raftproof.narration.html_page import Page, html
 from tests.conftest import ROOT
 from tests.support.marks import thorough_except
 from tests.support.models import tables
@@ -40,7 +40,7 @@ def random_walk(explorer: Explorer, seed: int, steps: int) -> Cursor:
 def test_an_address_is_the_behaviour_and_a_search_continues_it(system: System, seed: int) -> None:
     cursor = random_walk(Explorer(system, []), seed, 8)
     assert Explorer(system, []).cursor(cursor.address).behaviour.state == cursor.behaviour.state
-    resumed = Semantics(goals.resumed(system, cursor.behaviour.state))
+    resumed = Semantics(goal_search.resumed(system, cursor.behaviour.state))
     assert resumed.initial() == cursor.behaviour.state
     successors = {(each.event, each.step, each.state) for each in resumed.successors(cursor.behaviour.state)}
     assert successors == {(each.event, each.step, each.after) for each in cursor.options().values()}
@@ -69,7 +69,7 @@ def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
     ],
 )
 def test_conditions(condition: str, answer: str) -> None:
-    assert answer in goals.find(RaftExplorer(Bounds(servers=2, terms=1)), "", condition).text
+    assert answer in goal_search.find(RaftExplorer(Bounds(servers=2, terms=1)), "", condition).text
 
 
 @pytest.mark.parametrize(
@@ -77,33 +77,33 @@ def test_conditions(condition: str, answer: str) -> None:
 )
 def test_a_typing_error_is_not_answered_with_no(condition: str) -> None:
     with pytest.raises(UsageError, match="expected"):
-        goals.find(RaftExplorer(Bounds()), "", condition)
+        goal_search.find(RaftExplorer(Bounds()), "", condition)
 
 
 def test_values_of_own_systems_are_compared_as_values_or_refused() -> None:
     explorer = Explorer(lease_lock.lease_lock(), [])
     for condition in ("p0.is_held == True", "p1.value > 0.5", "p1.value == 2.0", "p2.state == written"):
-        assert goals.find(explorer, "", condition).address
+        assert goal_search.find(explorer, "", condition).address
     for condition in ("p0.is_held == true", "p0.token == p1.token + 1", "p0.tokn == 1", "p2.state > 1"):
         with pytest.raises(UsageError, match="expected"):
-            goals.find(explorer, "", condition)
-    assert "p2.state can be 'reading', 'refused'" in goals.find(explorer, "", "p2.state == writen").text
+            goal_search.find(explorer, "", condition)
+    assert "p2.state can be 'reading', 'refused'" in goal_search.find(explorer, "", "p2.state == writen").text
 
 
 def test_a_condition_about_steps_is_true_where_it_was_found() -> None:
     explorer = RaftExplorer(Bounds(servers=2, terms=1, crashes=1))
     condition = "A server restarts after a vote"
-    assert "already" in goals.find(explorer, goals.find(explorer, "", condition).address, condition).text
+    assert "already" in goal_search.find(explorer, goal_search.find(explorer, "", condition).address, condition).text
 
 
 def test_a_search_reports_the_effect_of_its_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     explorer = RaftExplorer(Bounds(servers=2, terms=1))
-    monkeypatch.setattr(goals, "QUICK_STATES", 1)
-    assert "a shortest path" in goals.find(explorer, "", "s0 commits entry 1").text
-    monkeypatch.setattr(goals, "MAX_SHORTEST_STATES", 1)
-    assert "there may be a shorter one" in goals.find(explorer, "", "s0 commits entry 1").text
-    monkeypatch.setattr(goals, "MAX_STATES", 1)
-    assert "not decided" in goals.find(explorer, "", "two leaders").text
+    monkeypatch.setattr(goal_search, "QUICK_STATES", 1)
+    assert "a shortest path" in goal_search.find(explorer, "", "s0 commits entry 1").text
+    monkeypatch.setattr(goal_search, "MAX_SHORTEST_STATES", 1)
+    assert "there may be a shorter one" in goal_search.find(explorer, "", "s0 commits entry 1").text
+    monkeypatch.setattr(goal_search, "MAX_STATES", 1)
+    assert "not decided" in goal_search.find(explorer, "", "two leaders").text
 
 
 def test_a_report_of_a_lasso_with_own_drawing() -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from examples import lease_lock
 from raftproof.checking.explorer import behaviour_cache, cluster_explorer
-from raftproof.checking.explorer.goals import find
+from raftproof.checking.explorer.goal_search import find
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.raft import Bounds
@@ -17,8 +17,8 @@ from raftproof.common.errors import UsageError
 from raftproof.common.report.json_text import json_text
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.report.library_explorer import LibraryExplorer
-from raftproof.narration.drawing import LANE_STYLES, Diagram
-from raftproof.narration.page import Page, to_json
+from raftproof.narration.html_page import Page, to_json
+from raftproof.narration.sequence_diagram import LANE_STYLES, Diagram
 from tests.checker.narration.counterexamples import BOUNDS, WRONG_VOTE, lost_entry
 from tests.support.marks import thorough_except
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import RequestVoteResponse
 from raftproof import Deliver, Network, assert_holds, check
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft import SAFETY, Bounds, raft_properties, raft_system, safety
 from raftproof.checking.raft.bounds import ALWAYS_SAVED

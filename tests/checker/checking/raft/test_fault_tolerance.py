@@ -53,9 +53,9 @@ from raftproof.checking.raft.mutants import (
 )
 from raftproof.checking.report.fault_tolerance.failure_table import example_blocks
 from raftproof.cli.main import main
-from raftproof.common.budget import Budget
 from raftproof.common.report.model import render
-from raftproof.common.tasks import Tasks, tasks_on
+from raftproof.common.resource_limits import Budget
+from raftproof.common.worker_pool import Tasks, tasks_on
 from raftproof.model import Deliver
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown

@@ -7,7 +7,7 @@ import pytest
 
 from raftproof.checking.engine import Result
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.rules import code_of
+from raftproof.checking.raft.rules_loader import code_of
 from raftproof.checking.raft.suite import SAMPLED, SUITE
 from raftproof.checking.raft.suite.sampling import CHOICES, NOT_DRAWN, SampledCheck, draw_bounds
 from raftproof.checking.raft.suite.selection import select_explorations

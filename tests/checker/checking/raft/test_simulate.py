@@ -9,7 +9,7 @@ import pytest
 
 from raftproof import Network, check, simulate
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties, raft_system
-from raftproof.checking.raft.simulation import RATES, SHARES, budgets, statistics
+from raftproof.checking.raft.walk_setup import RATES, SHARES, budgets, statistics
 from raftproof.checking.report import result_document, result_text
 from raftproof.checking.report.labels import PlainLabels
 from raftproof.cli.main import main

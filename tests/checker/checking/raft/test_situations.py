@@ -14,7 +14,7 @@ from raftproof.checking.raft.coverage.features import FEATURES, PAIRS
 from raftproof.checking.raft.coverage.situations import OF_ROLES, REASONS, UNREACHABLE, count_situations, situations_of
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.macro_steps import MacroStepRun
-from raftproof.checking.raft.rules import code_of
+from raftproof.checking.raft.rules_loader import code_of
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.suite.explorations import SUITE, Exploration, pairs_within
 from raftproof.checking.raft.system import LIMITED_BY

@@ -16,7 +16,7 @@ from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from raftproof.checking.raft.property_views import log_of
-from raftproof.checking.raft.rules import AUDITED_CORE, code_of, core_digest, variant_named
+from raftproof.checking.raft.rules_loader import AUDITED_CORE, code_of, core_digest, variant_named
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.symmetry import permute_entries, permute_node
 from raftproof.checking.raft.term_by_term import by_terms
@@ -60,7 +60,9 @@ FEATURES = {
 @pytest.mark.parametrize("feature", thorough_except(list(FEATURES), "crashes"))
 def test_raft_holds_by_terms_under_all_permutations(feature: str, monkeypatch: pytest.MonkeyPatch) -> None:
     bounds = with_fields(NO_WRITE, **FEATURES[feature])
-    monkeypatch.setattr("raftproof.checking.raft.rules.core_digest", lambda: "edited")  # so that the audit is complete
+    monkeypatch.setattr(
+        "raftproof.checking.raft.rules_loader.core_digest", lambda: "edited"
+    )  # so that the audit is complete
     result = problem_of(bounds).check(WHOLE)
     assert (result.verdict, result.by_epochs, result.clock_failure) == ("holds", True, None)
 
@@ -71,7 +73,7 @@ def test_the_audited_core_is_the_current_one() -> None:
 
 
 def test_an_edited_core_gets_the_full_audit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.checking.raft.rules.core_digest", lambda: "edited")
+    monkeypatch.setattr("raftproof.checking.raft.rules_loader.core_digest", lambda: "edited")
     assert problem_of(NO_WRITE).system(WHOLE).audit
 
 

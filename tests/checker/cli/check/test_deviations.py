@@ -19,7 +19,7 @@ from raftproof.checking.raft.stages.pipeline import new_check
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.runner import run_suite
 from raftproof.checking.raft.suite.sampling import SampledCheck
-from raftproof.common.tasks import Tasks
+from raftproof.common.worker_pool import Tasks
 from tests.checker.cli.test_cli import run
 from tests.checker.proving.code import safe_rules
 from tests.support.marks import thorough

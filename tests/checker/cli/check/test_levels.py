@@ -15,8 +15,8 @@ from raftproof.checking.engine.case_split import Case, CaseSplit
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.stages.pipeline import LevelResult, RaftCheck, plan_levels, result_without_statistics
 from raftproof.checking.report.commands.levels import level_words
-from raftproof.common.budget import INTERRUPTED, SEARCH_CLOCK
-from raftproof.common.tasks import Tasks, WorkerLostError
+from raftproof.common.resource_limits import INTERRUPTED, SEARCH_CLOCK
+from raftproof.common.worker_pool import Tasks, WorkerLostError
 from tests.checker.cli.check.test_deviations import answer
 from tests.checker.cli.test_cli import run
 

@@ -21,8 +21,8 @@ from raftproof.checking.raft.suite.results import collect_results
 from raftproof.checking.raft.suite.rule_comparison import Clues, Difference, compare_rules
 from raftproof.checking.raft.suite.runner import SuiteRun, plan_waves
 from raftproof.cli.prove.theorem_order import suspects_from
-from raftproof.common.budget import Budget, SearchLimits
-from raftproof.common.tasks import Tasks
+from raftproof.common.resource_limits import Budget, SearchLimits
+from raftproof.common.worker_pool import Tasks
 from raftproof.proving import TheoremResult
 from raftproof.proving.code.theorems import CodeOutcome, results_in_turn
 from tests.checker.cli.check.rare_bugs import HeartbeatsNameReadsById

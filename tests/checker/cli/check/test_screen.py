@@ -19,7 +19,7 @@ from raftproof.checking.raft.suite import Exploration
 from raftproof.checking.raft.suite.runner import SuiteTask, run_task
 from raftproof.cli.progress import ERASE_LINE, status_on_stderr
 from raftproof.common.report.wrapping import abridged, terminal_columns
-from raftproof.common.tasks import Tasks
+from raftproof.common.worker_pool import Tasks
 from tests.conftest import ROOT
 from tests.support.screens import assert_fits_the_screen, run_on_screen, too_wide
 
@@ -80,7 +80,7 @@ def test_any_other_report_ends_with_its_verdict(options: str, verdict: str, colu
 def tiny_suite(monkeypatch: pytest.MonkeyPatch) -> None:
     suite = [Exploration(f"tiny {number}", Bounds(servers=1, terms=1, writes=0)) for number in range(5)]
     monkeypatch.setattr("raftproof.checking.raft.suite.selection.SUITE", suite)
-    monkeypatch.setattr("raftproof.common.tasks.LocalTasks.completed", Tasks.completed)
+    monkeypatch.setattr("raftproof.common.worker_pool.LocalTasks.completed", Tasks.completed)
 
 
 @pytest.mark.usefixtures("tiny_suite")
@@ -142,7 +142,7 @@ def test_ctrl_c_before_the_first_walk_ends_still_gives_a_report(
     def interrupt(*_: object) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("raftproof.common.tasks.LocalTasks.map", interrupt)
+    monkeypatch.setattr("raftproof.common.worker_pool.LocalTasks.map", interrupt)
     code, out = run_on_screen("simulate --seed 7 --json -", capsys)
     document = json.loads(out)
     assert (code, document["seed"], document["steps"], document["limit"]) == (3, 7, 0, "interrupted")

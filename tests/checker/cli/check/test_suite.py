@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from raftproof.checking.raft import MUTANTS, Bounds
-from raftproof.checking.raft.coverage.source import Coverage
+from raftproof.checking.raft.coverage.core_branches import Coverage
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.runner import run_suite
-from raftproof.common.tasks import Tasks
+from raftproof.common.worker_pool import Tasks
 from tests.checker.cli.test_cli import run
 from tests.support.detectors import DETECTORS
 from tests.support.marks import thorough, thorough_except

@@ -9,7 +9,7 @@ from typing import Any, NoReturn
 import pytest
 
 from raftproof.cli.judge import history as history_command
-from raftproof.common.tasks import Tasks
+from raftproof.common.worker_pool import Tasks
 from raftproof.judging.adapter.coverage.inputs import UnseenInput
 from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
 from raftproof.judging.adapter.verdict import ALWAYS_SKIPPED, AdapterJudgement, SampledPart

@@ -8,8 +8,8 @@ import pytest
 
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.cli.main import main
-from raftproof.proving import QuorumProof, TheoremResult, check_quorum_rule, queries
-from raftproof.proving.quorum.rule_tolerance import Availability
+from raftproof.proving import QuorumProof, TheoremResult, check_quorum_rule, z3_queries
+from raftproof.proving.quorum.size_rule_tolerance import Availability
 from tests.support.marks import thorough
 
 
@@ -122,7 +122,7 @@ def test_your_own_rule(options: list[str], expected: int, says: list[str], capsy
 def test_an_unknown_from_z3_exits_as_inconclusive(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(queries, "RESOURCES_PER_QUERY", 20_000)
+    monkeypatch.setattr(z3_queries, "RESOURCES_PER_QUERY", 20_000)
     code, out, _ = run(["quorum", "--rule", "n // 2 + 1 - (n*n*n + 2*n) % 3"], capsys)
     assert code == 3
     assert out.startswith("INCONCLUSIVE: Z3 could not decide whether the quorums overlap for n > 1,000.")
@@ -136,7 +136,7 @@ def test_a_rule_that_may_be_vacuous_is_not_proved(
     arguments: list[str], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     undecided = Availability("inconclusive", without=(1, 2, 3))
-    monkeypatch.setattr("raftproof.proving.quorum.rules.progress_of", lambda *_: undecided)
+    monkeypatch.setattr("raftproof.proving.quorum.size_rule_safety.progress_of", lambda *_: undecided)
     code, found = document([*arguments, "n + 1"], capsys)
     assert code == 3
     assert "no cluster with n <= 1,000 can form a quorum" in found["open_conditions"][0]

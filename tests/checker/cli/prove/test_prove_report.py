@@ -24,9 +24,9 @@ from raftproof.common.wording import slug_of
 from raftproof.proving import TheoremResult
 from raftproof.proving.code.theorems import CodeOutcome
 from raftproof.proving.plan import OVERLAP_THEOREMS, provable_names
-from raftproof.proving.queries import Query, Theorem, answer_of, ask
 from raftproof.proving.safety import induction
 from raftproof.proving.safety.portfolio import Certificate
+from raftproof.proving.z3_queries import Query, Theorem, answer_of, ask
 from raftspec.logic import Specification
 from raftspec.proof import RAFT
 from tests.support.marks import thorough

@@ -13,7 +13,7 @@ from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.save_folder import read_earlier_findings
 from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.page import save_report
+from raftproof.judging.report.html_page import save_report
 from raftproof.oracle.errors import NoResponseError
 from tests.checker.judging.adapter.adapters import (
     REFERENCE,

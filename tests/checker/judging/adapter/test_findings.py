@@ -13,7 +13,7 @@ from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction, shrunk_reproduction
-from raftproof.judging.findings.merging import merge_findings
+from raftproof.judging.findings.deduplication import merge_findings
 from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.findings.symptoms import FailureClass, Symptom
 from raftproof.judging.judgement import Deviation, Violation

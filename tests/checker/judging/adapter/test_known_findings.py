@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from raftimpl.core.raft import Raft
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, replay_schedule, write_baseline
 from raftproof.judging.adapter.baseline.file_format import read_baseline
-from raftproof.judging.adapter.process import AdapterProcess
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, StoppedError
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule

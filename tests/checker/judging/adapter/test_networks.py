@@ -16,7 +16,7 @@ from raftproof.judging.adapter.reproductions.saved_schedules import read_schedul
 from raftproof.judging.trace.api import judge_trace
 from raftproof.judging.trace.network import NETWORKS
 from raftproof.model import Network
-from raftproof.oracle.steps import FORMAT
+from raftproof.oracle.trace_format import FORMAT
 from tests.checker.judging.adapter.adapters import Ask, Changed, two_leaders
 from tests.checker.judging.adapter.test_schemas import PACKAGE
 

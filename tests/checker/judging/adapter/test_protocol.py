@@ -14,13 +14,13 @@ import pytest
 
 from raftproof.common.errors import UsageError
 from raftproof.judging.adapter import ScriptedCluster, scripted
-from raftproof.judging.adapter import process as adapter
+from raftproof.judging.adapter import child_process as adapter
 from raftproof.judging.adapter.api import judge_adapter
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import AdapterError, ClusterSetup, StoppedError
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.page import report_page
+from raftproof.judging.report.html_page import report_page
 from raftproof.judging.report.text import report_text
 from tests.checker.judging.adapter.adapters import COMMAND, Ask, Changed, sampled, two_halves
 from tests.support.seeds import discover

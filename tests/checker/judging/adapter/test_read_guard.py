@@ -17,7 +17,7 @@ from raftproof.judging.adapter.reproductions.reproduction import Reproduction, r
 from raftproof.judging.adapter.suite.escalation import cut_off_reader
 from raftproof.judging.trace.guards import UNCONFIRMED_READ
 from raftproof.kit import Cluster
-from raftproof.oracle.steps import AppendEntries
+from raftproof.oracle.trace_format import AppendEntries
 
 
 def confirming(state: core.ServerState, read: core.PendingRead) -> set[int]:

@@ -9,7 +9,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reference.write_queue import queued_adapter
-from raftproof.judging.adapter.suite.activity import NEEDED_REQUESTS
+from raftproof.judging.adapter.suite.run_statistics import NEEDED_REQUESTS
 from raftproof.model import Network
 from tests.checker.judging.adapter.adapters import COMMAND, Ask, Changed, sampled
 from tests.support.marks import thorough, thorough_except

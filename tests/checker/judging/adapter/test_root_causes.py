@@ -17,11 +17,11 @@ from raftproof.judging.adapter.reference import LeaseFreeServer, ReferenceServer
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule
-from raftproof.judging.findings.merging import Finding, merge_findings
+from raftproof.judging.findings.deduplication import Finding, merge_findings
 from raftproof.judging.report.adapters import adapter_report
+from raftproof.judging.report.html_page import report_page, save_report
 from raftproof.judging.report.json_and_junit import report_document
 from raftproof.judging.report.narrators.schedules import narrate_schedule
-from raftproof.judging.report.page import report_page, save_report
 from raftproof.judging.report.text import report_text
 from raftproof.kit import Cluster, Json, Server
 from tests.checker.judging.adapter.adapters import by_scripts, mutant, replayed, responding, schedule_of

@@ -9,7 +9,7 @@ import pytest
 
 from raftproof.judging.history.formats.json_lines import JsonEvent, JsonHeader
 from raftproof.model import Network
-from raftproof.oracle.steps import FORMAT, TraceHeader, TraceStep
+from raftproof.oracle.trace_format import FORMAT, TraceHeader, TraceStep
 from tests.conftest import ROOT
 
 PACKAGE = ROOT / "checker/raftproof"

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from raftproof.judging.adapter import judge_adapter
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reference import server as reference_adapter

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from raftproof.common.budget import Budget, SearchLimits
+from raftproof.common.resource_limits import Budget, SearchLimits
 from raftproof.judging.history import ClientCall, ClientEvent, KeyValue, Register
 from raftproof.judging.history.key_groups import parts_of
 from raftproof.judging.history.linearizability import ModelSteps, SearchResult, search, search_all

@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 import pytest
 
 from raftproof.cli.judge.history import search_progress
-from raftproof.common.budget import Budget, SearchLimits
+from raftproof.common.resource_limits import Budget, SearchLimits
 from raftproof.judging.history import ARBITRARY, ClientEvent, Operation, judge_history
 from raftproof.judging.history import judge as history_judge
 from raftproof.judging.history.events import cut, forgotten
@@ -150,7 +150,7 @@ def test_the_shortcuts_of_a_trial_change_no_answer(name: str) -> None:
 
 
 def test_the_progress_line_says_that_a_violation_was_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.common.budget.PROGRESS_SECONDS", 0)
+    monkeypatch.setattr("raftproof.common.resource_limits.PROGRESS_SECONDS", 0)
     reports = []
     judge_history(with_stale_read("writes", seed=1), progress=reports.append)
     assert "of 401" in search_progress(reports[0])

@@ -17,8 +17,8 @@ from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.report.adapters import adapter_report
+from raftproof.judging.report.html_page import report_page, save_report
 from raftproof.judging.report.json_and_junit import junit_report, report_document
-from raftproof.judging.report.page import report_page, save_report
 from raftproof.judging.report.text import report_text
 from tests.checker.judging.adapter.adapters import (
     Ask,

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.checking.explorer.goals import find
+from raftproof.checking.explorer.goal_search import find
 from raftproof.checking.raft import MUTANTS, Bounds
 from raftproof.cli.check.explorer.pages import library_page
 from raftproof.cli.main import main

@@ -5,7 +5,7 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from raftproof.judging.findings.merging import Finding
+from raftproof.judging.findings.deduplication import Finding
 from raftproof.judging.report.narrators.threads import ThreadsNarrator
 from raftproof.judging.threads.events import NOBODY, RecordedEntry, RecordedMessage, RecordedState, RunEvent
 from raftproof.judging.threads.monitor import violations_in

@@ -8,12 +8,12 @@ from xml.etree import ElementTree
 import msgspec
 import pytest
 
-from raftproof.judging.findings.merging import merge_findings
+from raftproof.judging.findings.deduplication import merge_findings
 from raftproof.judging.findings.symptoms import REPLAY
 from raftproof.judging.report.content import FindingsReport
+from raftproof.judging.report.html_page import save_report
 from raftproof.judging.report.json_and_junit import junit_report, report_document
 from raftproof.judging.report.narrators.threads import log_lines
-from raftproof.judging.report.page import save_report
 from raftproof.judging.report.text import report_text
 from raftproof.judging.report.threads import threads_report
 from raftproof.judging.threads.events import RunEvent, events_in

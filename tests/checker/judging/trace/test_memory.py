@@ -6,7 +6,7 @@ from itertools import islice
 
 import pytest
 
-from raftproof.common.lines import Lines
+from raftproof.common.line_reader import Lines
 from raftproof.judging.trace.etcd.validator import EtcdTraceValidator
 from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.model import Network

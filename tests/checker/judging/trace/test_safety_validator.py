@@ -5,12 +5,12 @@ from collections.abc import Sequence
 import msgspec
 import pytest
 
-from raftproof.checking.raft.rules import variant_named
+from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
-from raftproof.judging.trace.validator import SafetyValidator, TraceValidator
+from raftproof.judging.trace.spec_validator import SafetyValidator, TraceValidator
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError
-from raftproof.oracle.steps import TraceHeader, TraceStep
+from raftproof.oracle.trace_format import TraceHeader, TraceStep
 from tests.checker.judging.adapter.adapters import random_run
 from tests.checker.judging.trace.sample_traces import (
     COMMITMENT,

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from raftimpl.common import trace
+from raftimpl.common import trace_encoding
 from raftproof.common.errors import FormatError
 from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.reference import ReferenceAdapter
@@ -33,7 +33,7 @@ def recorded() -> list[Step]:
 
 def verdict(directory: Path, steps: list[Step]) -> str:
     file = directory / "trace.jsonl"
-    file.write_text("".join(json.dumps(record) + "\n" for record in (trace.header("123"), *steps)))
+    file.write_text("".join(json.dumps(record) + "\n" for record in (trace_encoding.header("123"), *steps)))
     judgement = judge_trace(file)
     return judgement.violation.requirement if judgement.violation else judgement.verdict
 

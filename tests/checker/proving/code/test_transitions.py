@@ -11,8 +11,8 @@ from raftimpl.core.raft import Raft
 from raftproof import check
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.proving.interpreter.calls import Interpreter
+from raftproof.proving.interpreter.concrete_examples import ExampleSearch
 from raftproof.proving.interpreter.conversion import lifted
-from raftproof.proving.interpreter.examples import ExampleSearch
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.values import RecordValue
 from tests.conftest import cases

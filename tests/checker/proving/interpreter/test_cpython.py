@@ -15,8 +15,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof.proving.interpreter.calls import Interpreter
+from raftproof.proving.interpreter.concrete_examples import ExampleSearch
 from raftproof.proving.interpreter.conversion import arbitrary, class_of
-from raftproof.proving.interpreter.examples import ExampleSearch
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, negation
 from raftproof.proving.interpreter.values import Bytes, Items, RecordValue, Set, Union, Value, ranged

@@ -8,8 +8,7 @@ import pytest
 import z3
 
 from raftproof.common.errors import UsageError
-from raftproof.proving import TheoremResult, conclusion_of, prove_quorums, queries
-from raftproof.proving.queries import Query, Theorem, ask, follow
+from raftproof.proving import TheoremResult, conclusion_of, prove_quorums, z3_queries
 from raftproof.proving.quorum.theorems import (
     THEOREMS,
     TWO_QUORUMS_SHARE_A_SERVER,
@@ -17,6 +16,7 @@ from raftproof.proving.quorum.theorems import (
     two_servers_change_safely_if_even,
 )
 from raftproof.proving.results import in_words
+from raftproof.proving.z3_queries import Query, Theorem, ask, follow
 from raftspec import quorum
 from raftspec.proof import RAFT
 
@@ -129,7 +129,7 @@ def test_no_theorem_is_true_because_its_hypotheses_never_are(theorem: Theorem) -
 
 
 def test_only_unsat_counts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(queries, "RESOURCES_PER_QUERY", 100)
+    monkeypatch.setattr(z3_queries, "RESOURCES_PER_QUERY", 100)
     x, y, z = z3.Ints("x y z")
     hard = Query("a sum of two cubes", x * x * x + y * y * y != z * z * z, (x > 0, y > 0, z > 0))
     assert ask(hard).verdict == "inconclusive"

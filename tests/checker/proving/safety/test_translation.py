@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 import z3
 
-from raftproof.proving.safety import symbolic
+from raftproof.proving.safety import z3_encoding
 from raftproof.proving.safety.counterexamples import OF_ENTRIES, Finite, UniverseSize, state_propositions
 from raftproof.proving.safety.executions import ALL, FEWER, ActionStep, SpecExecution
-from raftproof.proving.safety.symbolic import SymbolicScope
+from raftproof.proving.safety.z3_encoding import SymbolicScope
 from raftspec.logic import Function, FunctionKind, Sort
 from raftspec.logic.evaluator import FormulaEvaluator, State, Value
 from raftspec.proof import RAFT
@@ -133,7 +133,7 @@ def test_an_unknown_argument_chooses_from_the_table(function: Function) -> None:
 
 def test_a_wrong_translation_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     """The comparison can fail: with "at most" taken for "less", propositions come out otherwise."""
-    monkeypatch.setitem(symbolic.OPERATORS, "<=", lambda a, b: a < b)  # type: ignore[arg-type]
+    monkeypatch.setitem(z3_encoding.OPERATORS, "<=", lambda a, b: a < b)  # type: ignore[arg-type]
     state = list(runs(0, 60))[-1].state
     said = {
         proposition.name: FINITE.value(proposition.formula, SymbolicScope(known(state))) for proposition in PROPOSITIONS

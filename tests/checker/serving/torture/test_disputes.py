@@ -10,10 +10,15 @@ import pytest
 from raftimpl.etcd.server.process import Build
 from raftimpl.node.driver.replica_comparison import ReplicaComparison
 from raftproof.serving.torture.library.cluster import LEDGER_TIMING
-from raftproof.serving.torture.library.disputes import DECIDED_RUNS, DISPUTED_RUNS, OUTVOTED_NODES, DisputeDrill
+from raftproof.serving.torture.library.replica_divergence import (
+    DECIDED_RUNS,
+    DISPUTED_RUNS,
+    OUTVOTED_NODES,
+    DisputeDrill,
+)
+from raftproof.serving.torture.simulated.etcd_host import logging_to
+from raftproof.serving.torture.simulated.library_cluster import NodeSetup
 from raftproof.serving.torture.simulated.limits import draw_file_sizes, draw_limits
-from raftproof.serving.torture.simulated.nodes import NodeSetup
-from raftproof.serving.torture.simulated.server import logging_to
 from raftproof.serving.torture.simulated.virtual_time import run
 from tests.support.marks import thorough
 from tests.support.seeds import discover

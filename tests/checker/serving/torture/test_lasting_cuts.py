@@ -15,7 +15,7 @@ from raftproof.serving.report.torture import TortureSeries, torture_text
 from raftproof.serving.torture.lasting_cuts import cut_text, draw_cut, find_outage, leaves_connected_majority
 from raftproof.serving.torture.mutants import ServerMutant
 from raftproof.serving.torture.runs import STEADY_UNDER_CUT, TorturePlan, torture_servers
-from raftproof.serving.torture.simulated.server import NAMES
+from raftproof.serving.torture.simulated.etcd_host import NAMES
 from raftproof.serving.torture.simulated.virtual_time import run
 from tests.support.marks import thorough
 from tests.support.seeds import discover

@@ -11,8 +11,8 @@ from raftproof.serving.torture.library.cluster import LEDGER_TIMING, LedgerClust
 from raftproof.serving.torture.library.faults import back_up, delete
 from raftproof.serving.torture.library.ledger import Observations
 from raftproof.serving.torture.library.repairs import OPERATIONS, RepairDrill, take_images
+from raftproof.serving.torture.simulated.library_cluster import NodeSetup
 from raftproof.serving.torture.simulated.limits import LIMITS, FileSizes
-from raftproof.serving.torture.simulated.nodes import NodeSetup
 from raftproof.serving.torture.simulated.virtual_time import run
 
 
@@ -73,7 +73,7 @@ def test_an_alarm_without_a_reason_in_the_faults_is_a_violation() -> None:
 
 def test_a_call_that_never_returns_is_a_violation(monkeypatch: pytest.MonkeyPatch) -> None:
     async def scenario(cluster: LedgerCluster) -> None:
-        monkeypatch.setattr("raftproof.serving.torture.simulated.nodes.PATIENCE_S", 2)
+        monkeypatch.setattr("raftproof.serving.torture.simulated.library_cluster.PATIENCE_S", 2)
         cluster.spawn(cluster.active[0].call(lambda _: asyncio.Event().wait()))
         await cluster.require_liveness()
 

@@ -11,11 +11,11 @@ from raftimpl.node import Limits
 from raftimpl.node.bootstrap import valid
 from raftimpl.node.errors import DamageError, DiskError
 from raftimpl.node.storage.files import Files
-from raftproof.serving.torture.simulated.disk import DATA_DIR, ProcessSystem, offline_system
-from raftproof.serving.torture.simulated.file_system import Inode, error
+from raftproof.serving.torture.simulated.etcd_host import VirtualHost
 from raftproof.serving.torture.simulated.limits import draw_limits
 from raftproof.serving.torture.simulated.network import VirtualNetwork
-from raftproof.serving.torture.simulated.server import VirtualHost
+from raftproof.serving.torture.simulated.power_loss_filesystem import Inode, error
+from raftproof.serving.torture.simulated.slow_failing_disk import DATA_DIR, ProcessSystem, offline_system
 from raftproof.serving.torture.simulated.threads import DeadlockError
 from raftproof.serving.torture.simulated.virtual_time import OutOfStepsError, run
 from tests.impl.etcd.server.machines import until

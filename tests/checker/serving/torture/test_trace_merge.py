@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from raftimpl.common.trace import text_of
+from raftimpl.common.trace_encoding import text_of
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import (
     ElectionTimeout,

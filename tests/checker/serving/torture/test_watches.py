@@ -8,7 +8,7 @@ pytest.importorskip("sortedcontainers")
 from raftimpl.etcd.store.requests import DeleteRange, Put, Txn
 from raftimpl.etcd.store.store import Store
 from raftproof.judging.history.watch_streams import PreviousValue, WatchBatch, WatchEvent
-from raftproof.serving.torture.simulated.watches import watch_violations
+from raftproof.serving.torture.simulated.watch_checks import watch_violations
 
 PUT = WatchEvent(2, "a", "b'x'", existed=False)
 OTHER = WatchEvent(2, "b", "b'y'", existed=False)

@@ -24,7 +24,7 @@ from hypothesis import strategies as st
 from raftimpl.etcd.http2 import protocol
 from raftimpl.etcd.http2.budgets import SharedBudgets
 from raftimpl.etcd.http2.frames import ConnectionFailure, ErrorCode, reset
-from raftimpl.etcd.http2.headers import Headers, encode
+from raftimpl.etcd.http2.hpack import Headers, encode
 from raftimpl.etcd.http2.protocol import Http2Protocol, RequestReceived, Stream
 from raftimpl.etcd.http2.transport import Http2Connection, StreamHandler
 

@@ -11,9 +11,9 @@ from raftimpl.etcd.server.process import Build
 from raftimpl.etcd.store.requests import Put
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.records import Member
-from raftproof.serving.torture.simulated.disk import SimulatedDataDir
+from raftproof.serving.torture.simulated.etcd_host import LIMITS, VirtualServer, initial_member_options, options_for
 from raftproof.serving.torture.simulated.network import VirtualListener, VirtualNetwork
-from raftproof.serving.torture.simulated.server import LIMITS, VirtualServer, initial_member_options, options_for
+from raftproof.serving.torture.simulated.slow_failing_disk import SimulatedDataDir
 from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
 from tests.impl.etcd.store.helpers import all_at
 from tests.impl.node.driver.cluster import in_virtual_time

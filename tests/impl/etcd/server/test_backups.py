@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from raftimpl.core.types import DurableState, Log, MalformedInputError, Snapshot
 from raftimpl.etcd.server.backups import read_backup, restore
 from raftimpl.etcd.server.config.options import ServerOptions, configuration_of
-from raftimpl.etcd.services.maintenance import snapshot_of
+from raftimpl.etcd.services.cluster_and_maintenance import snapshot_of
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.store.requests import Compaction, DeleteRange, LeaseGrant, Put
 from raftimpl.etcd.store.store import Store
@@ -26,7 +26,7 @@ from raftimpl.node.replica import Replica
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.storage.new_directory import restore_directory
 from raftproof.cli.main import main
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem, SimulatedCrash
 from tests.impl.etcd.store import helpers
 from tests.impl.etcd.store.helpers import ask, store_after
 from tests.impl.etcd.store.random_requests import RandomRequests

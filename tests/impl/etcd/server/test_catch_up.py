@@ -14,7 +14,7 @@ from raftimpl.etcd.store.requests import DeleteRange, Put
 from raftimpl.node.limits import Limits
 from raftimpl.node.records import Batch
 from raftimpl.node.replica import is_batch
-from raftproof.serving.torture.simulated.server import LIMITS, TIMING
+from raftproof.serving.torture.simulated.etcd_host import LIMITS, TIMING
 from tests.impl.etcd.server.machines import Machines, on_machines, until
 from tests.support.marks import thorough
 

@@ -14,9 +14,9 @@ from raftimpl.node.replica import Replica
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.transport import protocol
 from raftimpl.node.transport.tcp import Acceptor
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
+from raftproof.serving.torture.simulated.etcd_host import initial_member_options, moved, options_for
 from raftproof.serving.torture.simulated.network import NetworkedProcess, VirtualListener, VirtualNetwork
-from raftproof.serving.torture.simulated.server import initial_member_options, moved, options_for
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
 from tests.impl.etcd.server.machines import Machines, on_machines, until
 
 
@@ -96,7 +96,9 @@ async def test_a_foreign_server_without_an_id_does_not_take_the_place_of_an_unme
 
 def test_a_power_failure_does_not_take_the_id_from_a_server(monkeypatch: pytest.MonkeyPatch) -> None:
     """Without it, the server would look like a late initial member to other clusters with the same names."""
-    monkeypatch.setattr("raftproof.serving.torture.simulated.file_system.surviving", lambda changes, random: [])
+    monkeypatch.setattr(
+        "raftproof.serving.torture.simulated.power_loss_filesystem.surviving", lambda changes, random: []
+    )
 
     @on_machines
     async def scenario(cluster: Machines) -> None:

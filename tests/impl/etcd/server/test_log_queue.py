@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import structlog
 
-from raftimpl.common.logs import Stderr
+from raftimpl.common.json_logging import Stderr
 from raftimpl.common.net import log_queue
 from raftimpl.common.net.log_queue import LineWriter, LogQueue, count_lost_lines
 from raftimpl.etcd.server import process

@@ -8,7 +8,7 @@ from io import StringIO
 import pytest
 import structlog
 
-from raftimpl.common.logs import configure, logger
+from raftimpl.common.json_logging import configure, logger
 
 
 @pytest.fixture(autouse=True)

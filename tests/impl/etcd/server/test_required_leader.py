@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from raftimpl.etcd.service import LEADER_TIMEOUT_S, LeaderMonitor
+from raftimpl.etcd.api_methods import LEADER_TIMEOUT_S, LeaderMonitor
+from raftproof.serving.torture.simulated.etcd_host import TIMING
 from raftproof.serving.torture.simulated.faults import pause_for
-from raftproof.serving.torture.simulated.server import TIMING
 from tests.impl.etcd.server.machines import Machines, on_machines, until
 from tests.support.marks import thorough
 

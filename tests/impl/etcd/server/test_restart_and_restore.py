@@ -10,15 +10,15 @@ import pytest
 from msgspec.structs import replace
 
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.services.maintenance import MaintenanceService
+from raftimpl.etcd.services.cluster_and_maintenance import MaintenanceService
 from raftimpl.node.errors import DiskError, RemovedError
 from raftimpl.node.storage.commit_file import encode_index
 from raftimpl.node.storage.files import Files
 from raftimpl.node.storage.snapshots import Snapshots
 from raftproof.cli.main import main
-from raftproof.serving.torture.simulated.disasters import save_snapshot
-from raftproof.serving.torture.simulated.disk import VirtualDisk
-from raftproof.serving.torture.simulated.server import TIMING, initial_member_options, options_for
+from raftproof.serving.torture.simulated.etcd_host import TIMING, initial_member_options, options_for
+from raftproof.serving.torture.simulated.restore_checks import save_snapshot
+from raftproof.serving.torture.simulated.slow_failing_disk import VirtualDisk
 from raftproof.serving.torture.workload import RefusedError
 from tests.impl.etcd.server.machines import Machines, on_machines, until
 from tests.impl.node.storage.directories import opened

@@ -5,7 +5,7 @@ from itertools import product
 import pytest
 
 from raftimpl.etcd.store import errors
-from raftimpl.etcd.store.contents import Lease
+from raftimpl.etcd.store.mvcc import Lease
 from raftimpl.etcd.store.requests import (
     Compaction,
     DeleteRange,

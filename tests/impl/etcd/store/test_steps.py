@@ -8,8 +8,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from raftimpl.common.steps import Steps, result_of
-from raftimpl.etcd.store import contents, errors, operations
+from raftimpl.common.time_slicing import Steps, result_of
+from raftimpl.etcd.store import errors, mvcc, operations
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.store.requests import (
     Compaction,
@@ -42,7 +42,7 @@ def test_a_read_in_steps_sees_one_revision(
 ) -> None:
     """If its revision is compacted meanwhile, the read starts again."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(contents, "STEP", 1)
+        patch.setattr(mvcc, "STEP", 1)
         store = Store()
         for request in before:
             apply(store, request)
@@ -66,7 +66,7 @@ def interleaved(steps: Steps[object], store: Store, writes: Sequence[Write]) -> 
 
 
 def test_a_read_of_a_compacted_revision_starts_again_unless_it_named_it() -> None:
-    puts = [Put(b"%03d" % number, b"1") for number in range(2 * contents.STEP)]
+    puts = [Put(b"%03d" % number, b"1") for number in range(2 * mvcc.STEP)]
     for revision, expected in ((0, 1), (len(puts), errors.compacted())):
         store = store_after(*puts)
         steps = store.read_in_steps(Range(b"0", b"\0", revision=revision))
@@ -151,7 +151,7 @@ def test_unfinished_writes_and_uncollected_garbage_are_invisible(
             yield
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(contents, "STEP", 1)
+        patch.setattr(mvcc, "STEP", 1)
         patch.setattr(operations, "STEP", 1)
         collector = in_steps.collect_garbage()
         for write in writes:
@@ -171,4 +171,4 @@ def test_no_step_deletes_or_frees_many_keys(deletion: Write) -> None:
     result_of(store.apply_in_steps(Compaction(store.revision)))
     deleted = [2_000, *(len(store._contents.deleted) for _ in store.collect_garbage()), 0]
     for counts in (keys, deleted):
-        assert max(before - after for before, after in pairwise(counts)) <= contents.STEP
+        assert max(before - after for before, after in pairwise(counts)) <= mvcc.STEP

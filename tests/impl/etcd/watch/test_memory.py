@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from raftimpl.etcd import conversion
+from raftimpl.etcd import protobuf_conversion
 from raftimpl.etcd.http2 import budgets
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.store.requests import Put
@@ -20,8 +20,8 @@ VALUE_BYTES = 100_000
 
 def test_events_are_not_copied_beyond_the_budget(monkeypatch: pytest.MonkeyPatch) -> None:
     copies = []
-    convert = conversion.event
-    monkeypatch.setattr(conversion, "event", lambda *event: copies.append(event) or convert(*event))
+    convert = protobuf_conversion.event
+    monkeypatch.setattr(protobuf_conversion, "event", lambda *event: copies.append(event) or convert(*event))
     monkeypatch.setattr(budgets, "MAX_RESPONSE_BYTES", 5 * VALUE_BYTES)
 
     @in_virtual_time

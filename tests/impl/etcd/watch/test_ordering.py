@@ -8,8 +8,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from raftimpl.etcd.api_methods import ApiOptions
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.service import ApiOptions
 from raftimpl.etcd.store.requests import DeleteRange, KeyEvent, Put, Txn, Write
 from raftimpl.etcd.watch import hub as watch_hub
 from raftimpl.etcd.watch import stream as watch_stream

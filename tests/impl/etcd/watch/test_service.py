@@ -8,9 +8,9 @@ from typing import Any
 import grpc
 import pytest
 
+from raftimpl.etcd.api_methods import DEFAULTS, LeaderMonitor
 from raftimpl.etcd.proto import mvcc_pb2 as mvcc
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.service import DEFAULTS, LeaderMonitor
 from raftimpl.etcd.watch import stream as watch_stream
 from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.local_backend import MEMBER, LocalBackend
@@ -235,7 +235,7 @@ def test_progress_is_sent_to_idle_watches(monkeypatch: pytest.MonkeyPatch) -> No
             progress = await next_of(call)
         assert (progress.watch_id, progress.header.revision) == (0, 2)
 
-    monkeypatch.setattr("raftimpl.etcd.service.ApiOptions.progress_interval_s", 0.1)
+    monkeypatch.setattr("raftimpl.etcd.api_methods.ApiOptions.progress_interval_s", 0.1)
     run(scenario)
 
 
@@ -359,7 +359,7 @@ def test_a_stream_that_needs_a_leader_ends_when_it_is_lost_for_long(monkeypatch:
         with pytest.raises(grpc.aio.AioRpcError, match="no leader"):
             await next_of(late)
 
-    monkeypatch.setattr("raftimpl.etcd.service.LEADER_TIMEOUT_S", 0.2)
+    monkeypatch.setattr("raftimpl.etcd.api_methods.LEADER_TIMEOUT_S", 0.2)
     run(scenario)
 
 
@@ -392,7 +392,7 @@ def test_a_leader_that_never_was_is_not_lost(monkeypatch: pytest.MonkeyPatch) ->
         one.backend.apply(put(b"a"))
         assert len((await next_of(call)).events) == 1
 
-    monkeypatch.setattr("raftimpl.etcd.service.LEADER_TIMEOUT_S", 0.2)
+    monkeypatch.setattr("raftimpl.etcd.api_methods.LEADER_TIMEOUT_S", 0.2)
     run(scenario)
 
 

@@ -19,11 +19,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftimpl.common.net.tls import TlsFiles
-from raftimpl.etcd.api import ApiServer
+from raftimpl.etcd.api_server import ApiServer
 from raftimpl.etcd.http2 import frames as h2
 from raftimpl.etcd.http2.budgets import MAX_BODY_BYTES
 from raftimpl.etcd.http2.frames import PREFACE, Setting, frame, settings
-from raftimpl.etcd.http2.headers import HeaderDecoder, HeaderError, encode
+from raftimpl.etcd.http2.hpack import HeaderDecoder, HeaderError, encode
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.wire.connections import ProtocolSniffer
 from tests.impl.etcd.api_server import Served, eventually, run, served

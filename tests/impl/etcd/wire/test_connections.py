@@ -14,11 +14,11 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from raftimpl.common.net import failures, listener
-from raftimpl.etcd.api import ApiServer
+from raftimpl.common.net import error_logging, listener
+from raftimpl.etcd.api_server import ApiServer
 from raftimpl.etcd.http2 import frames as h2
 from raftimpl.etcd.http2.frames import PREFACE, settings
-from raftimpl.etcd.http2.headers import HeaderDecoder
+from raftimpl.etcd.http2.hpack import HeaderDecoder
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftproof.serving.torture.processes.ports import free_ports
 from tests.impl.etcd.api_server import Served, eventually, run
@@ -43,7 +43,7 @@ async def is_closed(reader: asyncio.StreamReader, seconds: float = 5) -> bool:
 
 
 def test_there_are_at_most_so_many_connections(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(failures, "WARNING_INTERVAL_S", 1000.0)
+    monkeypatch.setattr(error_logging, "WARNING_INTERVAL_S", 1000.0)
 
     async def scenario(one: Served) -> None:
         one.server._connections.max_connections = MOST

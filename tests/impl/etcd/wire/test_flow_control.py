@@ -12,7 +12,7 @@ from raftimpl.etcd.http2 import budgets
 from raftimpl.etcd.http2 import frames as h2
 from raftimpl.etcd.http2.budgets import BudgetExceededError
 from raftimpl.etcd.http2.frames import PREFACE, ErrorCode, Setting, frame, settings, window_update
-from raftimpl.etcd.http2.headers import HeaderDecoder, HeaderError, encode
+from raftimpl.etcd.http2.hpack import HeaderDecoder, HeaderError, encode
 from raftimpl.etcd.http2.protocol import Http2Protocol, Stream
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.services import kv, lease

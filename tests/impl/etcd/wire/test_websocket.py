@@ -49,7 +49,7 @@ def test_a_lease_is_renewed_many_times() -> None:
 
 @pytest.mark.parametrize("path", ["watch", "lease/keepalive"])
 def test_invalid_input_ends_the_stream(path: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftimpl.etcd.service.ApiOptions.max_message_bytes", 50)
+    monkeypatch.setattr("raftimpl.etcd.api_methods.ApiOptions.max_message_bytes", 50)
 
     async def scenario(one: Served) -> None:
         async with opened(one, path) as no_json, opened(one, path) as large, opened(one, path) as unmasked:

@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Role
-from raftimpl.etcd.server.backend import NodeBackend
+from raftimpl.etcd.server.node_backend import NodeBackend
 from raftimpl.etcd.store.machine import StoreMachine
 from raftimpl.etcd.store.requests import Response, Write
 from raftimpl.node import Node

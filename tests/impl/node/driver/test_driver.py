@@ -9,7 +9,7 @@ import pytest
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import AppendEntries, AppendEntriesResponse, RequestVoteResponse, Role
-from raftimpl.etcd.server.leases import MIN_STALE_DEADLINES, Lessor
+from raftimpl.etcd.server.lease_expiry import MIN_STALE_DEADLINES, Lessor
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.store.requests import (
     DeleteRange,

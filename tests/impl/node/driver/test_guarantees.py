@@ -8,10 +8,10 @@ import pytest
 
 from raftimpl.core.types import AppendEntries, ClientRequest, Entry, ForwardedRequest, InvariantViolationError, Role
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.server.backend import NodeBackend
+from raftimpl.etcd.server.node_backend import NodeBackend
+from raftimpl.etcd.services.cluster_and_maintenance import MaintenanceService
 from raftimpl.etcd.services.kv import KVService
 from raftimpl.etcd.services.lease import MAX_RENEWALS, LeaseService
-from raftimpl.etcd.services.maintenance import MaintenanceService
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.store.requests import (
     Compare,

@@ -12,7 +12,7 @@ from raftimpl.node.driver.snapshotter import replica_from_disk
 from raftimpl.node.records import Batch
 from raftimpl.node.replica import Replica
 from raftimpl.node.storage.data_dir import DataDir, recorded_members
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
 from tests.impl.node.storage.directories import opened
 
 PATH = Path("/data")

@@ -9,7 +9,7 @@ import pytest
 
 from raftimpl.node import DiskError
 from raftimpl.node.storage.snapshots import snapshot_name
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
 from tests.impl.node.storage.directories import opened
 from tests.impl.node.storage.histories import PATH
 

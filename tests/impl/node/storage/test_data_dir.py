@@ -22,7 +22,7 @@ from raftimpl.node.driver.interfaces import Disk
 from raftimpl.node.errors import DiskError, MissingSnapshotError
 from raftimpl.node.storage.data_dir import MAX_EPOCHS, DataDir, Epochs
 from raftimpl.node.storage.files import Files
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
 from tests.impl.node.replicas import load_replica
 from tests.impl.node.storage.directories import opened
 

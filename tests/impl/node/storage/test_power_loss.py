@@ -12,7 +12,7 @@ import pytest
 from raftimpl.core.types import Persist, Snapshot
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.data_dir import DataDir
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem, SimulatedCrash
 from tests.conftest import cases
 from tests.impl.node.storage import directories
 from tests.impl.node.storage.writes import folded, next_write

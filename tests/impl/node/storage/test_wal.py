@@ -13,7 +13,7 @@ from raftimpl.core.types import Entry, InvariantViolationError, Persist, Snapsho
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.files import Files
 from raftimpl.node.storage.wal import Identity, LogReplay, WriteAheadLog, create_log, damaged
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem, SimulatedCrash
 from tests.impl.node.storage.writes import folded, next_write, some_writes
 
 DIRECTORY = Path("/wal")

@@ -16,11 +16,11 @@ from raftproof.checking.engine.abstraction.state_names import Naming, StateName
 from raftproof.checking.engine.abstraction.steps import StepTable
 from raftproof.checking.engine.counterexamples import counterexample
 from raftproof.checking.engine.execution import MAX_CACHED, kind_of
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import LocalMove, Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
-from raftproof.common.budget import LimitError
+from raftproof.common.resource_limits import LimitError
 from raftproof.model import Property, System, Value
 from raftproof.model.properties import RAISED
 

@@ -15,11 +15,11 @@ from raftproof.checking.engine.abstraction.voting import no_prediction, voting_c
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.counterexamples import witness_depth
 from raftproof.checking.engine.interface import SearchOptions
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import TOO_LARGE, Counterexample, may_be_unreachable, may_be_violated
 from raftproof.checking.engine.semantics import Semantics, describe
 from raftproof.checking.engine.symmetry import AsymmetryError, Symmetry
-from raftproof.common.budget import Budget, Limit, LimitError, LimitKind
+from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind
 from raftproof.model import Property, PropertyKind, System, Value
 
 TICKS_PER_BUDGET_CHECK = 256

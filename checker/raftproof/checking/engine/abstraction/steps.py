@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 
 from raftproof.checking.engine.abstraction.numbering import IDENTITY, Numbering, PermutationGroup, bits_of, mask_of
 from raftproof.checking.engine.audit.determinism import Answers, Observation
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import Event, may_be_violated
 from raftproof.checking.engine.semantics import Semantics, ghost_after
 from raftproof.checking.engine.symmetry import Permutation, Symmetry

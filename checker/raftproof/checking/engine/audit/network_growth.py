@@ -12,7 +12,7 @@ from raftproof.checking.engine.counterexamples import counterexample
 from raftproof.checking.engine.execution import Execution
 from raftproof.checking.engine.result import Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics
-from raftproof.common.budget import Limit, LimitError, LimitKind, SearchLimits
+from raftproof.common.resource_limits import Limit, LimitError, LimitKind, SearchLimits
 from raftproof.common.wording import counted
 from raftproof.model import Network
 from raftproof.model.networks import size

@@ -21,7 +21,7 @@ from raftproof.checking.engine.bfs.inbox_kernels import (
     InboxArrays,
 )
 from raftproof.checking.engine.jit.kernel import interpreting
-from raftproof.checking.engine.tables.columns import Array, IntegerMap, is_crowded
+from raftproof.checking.engine.tables.growable_arrays import Array, IntegerMap, is_crowded
 from raftproof.checking.engine.tables.miss_kernels import MISS_CHOICES, MISS_INBOX, CacheMisses
 from raftproof.checking.engine.tables.row_kernels import EMPTY, LOW_32
 from raftproof.checking.engine.tables.transitions import Tables

@@ -23,7 +23,7 @@ import numpy as np
 
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.audit.network_growth import GrowthDetector
-from raftproof.checking.engine.audit.symmetry import verify_symmetric
+from raftproof.checking.engine.audit.symmetry_check import verify_symmetric
 from raftproof.checking.engine.bfs import kernels
 from raftproof.checking.engine.bfs.batches import CHUNKS, Chunk, Threads, count_stuck
 from raftproof.checking.engine.bfs.inboxes import Choices, Inboxes
@@ -39,18 +39,18 @@ from raftproof.checking.engine.counterexamples import counterexample
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.jit.cache import claim_first_use
 from raftproof.checking.engine.jit.kernel import interpreting
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, may_lose
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.engine.symmetry import Symmetry
+from raftproof.checking.engine.tables.cache_misses import deferred_items, new_misses
 from raftproof.checking.engine.tables.evaluator import VectorEvaluator
 from raftproof.checking.engine.tables.kernels import OVERFLOWED, SUCCESSOR_COUNT
 from raftproof.checking.engine.tables.miss_kernels import DEFERRED_COUNT
-from raftproof.checking.engine.tables.misses import deferred_items, new_misses
 from raftproof.checking.engine.tables.transitions import BrokenStepError, Tables
 from raftproof.checking.engine.tables.vectors import Vectors
-from raftproof.common.budget import Budget, Limit, LimitKind
+from raftproof.common.resource_limits import Budget, Limit, LimitKind
 from raftproof.model import Property, System, Value
 
 ANNOUNCEMENT = "compiling bfs mode; this happens only once on each machine"

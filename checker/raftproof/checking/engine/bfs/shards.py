@@ -25,7 +25,7 @@ from raftproof.checking.engine.bfs.kernels import (
     BfsSuccessors,
     ShardArrays,
 )
-from raftproof.checking.engine.tables.columns import Array
+from raftproof.checking.engine.tables.growable_arrays import Array
 from raftproof.checking.engine.tables.row_kernels import EMPTY, LOW_32, rehash_rows
 
 HASH_TABLE_GROWTH = 1.5

@@ -17,7 +17,7 @@ from numba.core.caching import UserProvidedCacheLocator
 from numba.extending import intrinsic
 
 from raftproof.checking.engine.jit.cache import cache_directory, locked
-from raftproof.common.budget import SEARCH_CLOCK
+from raftproof.common.resource_limits import SEARCH_CLOCK
 
 Function = Callable[..., Any]
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from raftproof.checking.engine.execution import Execution, InputKinds, TakenEvent
 from raftproof.checking.engine.result import Event
 from raftproof.checking.engine.semantics import may_lose
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.randomness import Rng
 from raftproof.model import Envelope, Network, System, Value

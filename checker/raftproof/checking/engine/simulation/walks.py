@@ -14,16 +14,16 @@ from raftproof.checking.engine.audit.determinism import MIN_CALLS, remembered, v
 from raftproof.checking.engine.audit.hidden_state import Variables
 from raftproof.checking.engine.counterexamples import counterexample, explained
 from raftproof.checking.engine.execution import MAX_CACHED, Execution
-from raftproof.checking.engine.monitor import Monitor, require_distinct_names
+from raftproof.checking.engine.property_monitor import Monitor, require_distinct_names
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.engine.simulation.scheduler import Faults, Scheduler
-from raftproof.common.arguments import checks_arguments, require_type
-from raftproof.common.budget import INTERRUPTED, Budget, Limit, SearchLimits, SearchProgress, peak_memory
+from raftproof.common.argument_checks import checks_arguments, require_type
 from raftproof.common.errors import UsageError
 from raftproof.common.randomness import seed_of_walk
 from raftproof.common.report import hooks
+from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, SearchLimits, SearchProgress, peak_memory
 from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict
 from raftproof.common.wording import counted
 from raftproof.model import Property, PropertyKind, Step, System, Value

@@ -17,14 +17,14 @@ from raftproof.checking.engine.abstraction.symmetry_check import verify_constrai
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.counterexamples import counterexample, execute, first_violation, witness_depth
 from raftproof.checking.engine.interface import SearchOptions
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import TOO_LARGE, Counterexample, Event
 from raftproof.checking.engine.semantics import Semantics, describe
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.engine.subsumption.outcomes import OutcomeTable
 from raftproof.checking.engine.subsumption.relevance import Relevance
 from raftproof.checking.engine.symmetry import AsymmetryError, Symmetry, inverse
-from raftproof.common.budget import Budget, Limit, LimitError, LimitKind
+from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind
 from raftproof.model import Property, PropertyKind, System, Value
 
 COMPARISONS_PER_EVENT = 100

@@ -18,9 +18,9 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.symmetry import inverse
-from raftproof.checking.engine.tables.columns import Array, Column
+from raftproof.checking.engine.tables.growable_arrays import Array, Column
 from raftproof.checking.engine.tables.interners import ExactInterner, Interner
 from raftproof.checking.engine.tables.transitions import Tables
 from raftproof.model import Property, PropertyKind, Value

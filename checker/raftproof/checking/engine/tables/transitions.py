@@ -26,10 +26,11 @@ from typing import NamedTuple, NoReturn, TypeVar
 import numpy as np
 
 from raftproof.checking.engine.audit.determinism import Answers, Observation
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics, ghost_after
 from raftproof.checking.engine.symmetry import Permutation, Symmetry, compose
-from raftproof.checking.engine.tables.columns import Array, Column, IntegerMap, with_room
+from raftproof.checking.engine.tables.cache_misses import deferred_items, keys_by_kind, new_misses
+from raftproof.checking.engine.tables.growable_arrays import Array, Column, IntegerMap, with_room
 from raftproof.checking.engine.tables.interners import ExactInterner, Interner
 from raftproof.checking.engine.tables.kernels import (
     AFTER,
@@ -52,7 +53,6 @@ from raftproof.checking.engine.tables.miss_kernels import (
     MISS_OUTCOME,
     CacheMisses,
 )
-from raftproof.checking.engine.tables.misses import deferred_items, keys_by_kind, new_misses
 from raftproof.checking.engine.tables.row_kernels import LOW_32
 from raftproof.common.errors import ModelError
 from raftproof.model import Deliver, Envelope, LabelledConstraint, Network, Step, Value

@@ -8,7 +8,7 @@ import msgspec
 import numpy as np
 
 from raftproof.checking.engine.tables import kernels
-from raftproof.checking.engine.tables.columns import Array, IntegerMap, is_crowded
+from raftproof.checking.engine.tables.growable_arrays import Array, IntegerMap, is_crowded
 from raftproof.checking.engine.tables.kernels import MOVE_COUNT, PERMUTATION_BITS, VECTOR_COUNT, VectorArrays
 from raftproof.checking.engine.tables.miss_kernels import MISS_MOVE, CacheMisses
 from raftproof.checking.engine.tables.row_kernels import EMPTY, rehash_rows

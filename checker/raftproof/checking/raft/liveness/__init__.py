@@ -8,7 +8,7 @@ Both properties start their own runs from the explored states. They are slow, so
 
 Recovery runs the real timers together with the real core:
 
-- `faults`: what can stay broken: servers, links, and processes that pause.
+- `lasting_faults`: what can stay broken: servers, links, and processes that pause.
 - `timed_cluster`: one tick of a cluster under such a fault. The random timeouts are its only choices.
 - `sampling`: random runs, for any number of servers.
 - `markov_chain`: the Markov chain of all runs, for up to three servers.

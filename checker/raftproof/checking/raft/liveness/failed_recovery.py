@@ -9,7 +9,7 @@ from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers
 from raftproof.checking.raft.liveness.changed_rules import Overrides
-from raftproof.checking.raft.liveness.faults import server_names
+from raftproof.checking.raft.liveness.lasting_faults import server_names
 from raftproof.checking.raft.liveness.recovery_survey import (
     HORIZON_IN_LIMITS,
     RUNS_FOR_MEAN,

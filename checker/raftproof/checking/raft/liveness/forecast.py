@@ -18,10 +18,10 @@ from raftimpl.core.checks import leads
 from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.node.limits import Limits
 from raftimpl.timers import TimerState
-from raftproof.checking.raft.liveness.effects import differ
-from raftproof.checking.raft.liveness.faults import LastingFault
+from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, RecoveryChains
 from raftproof.checking.raft.liveness.recovery_survey import HORIZON_IN_LIMITS
+from raftproof.checking.raft.liveness.rule_effects import differ
 from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS, SampledRun, sample_run
 from raftproof.checking.raft.liveness.timed_cluster import (
     MAX_EVENTS_PER_TICK,

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.timers import LEADERLESS_ELECTION_TIMEOUTS, Timers, TimerState
-from raftproof.checking.raft.liveness.faults import LastingFault
+from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.checking.raft.liveness.timed_cluster import (
     ModelDriver,
     Reaction,

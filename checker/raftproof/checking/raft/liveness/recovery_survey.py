@@ -16,7 +16,7 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine.semantics import describe
-from raftproof.checking.raft.liveness.faults import LastingFault, all_subsets, all_topologies, draw_fault
+from raftproof.checking.raft.liveness.lasting_faults import LastingFault, all_subsets, all_topologies, draw_fault
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, RecoveryChains
 from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS, SampledRun, sample_run
 from raftproof.checking.raft.liveness.timed_cluster import ModelDriver, Reaction, Servers, TimedCluster

@@ -16,12 +16,12 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import RaftError, Role
 from raftproof.checking.engine import Counterexample
-from raftproof.checking.engine.audit.symmetry import Call, Orbits
+from raftproof.checking.engine.audit.symmetry_check import Call, Orbits
 from raftproof.checking.engine.result import Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, Successor, describe, execute_step
 from raftproof.checking.engine.symmetry import Symmetry
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.liveness.effects import differ
+from raftproof.checking.raft.liveness.rule_effects import differ
 from raftproof.checking.raft.process import (
     HearsLeader,
     ModelInput,

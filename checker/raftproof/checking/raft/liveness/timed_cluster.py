@@ -14,7 +14,7 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID, leads
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, TimerState, timers_of
-from raftproof.checking.raft.liveness.faults import LastingFault
+from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.common.errors import ModelError
 
 TICKS_PER_TIMEOUT = 10

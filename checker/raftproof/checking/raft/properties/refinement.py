@@ -1,8 +1,8 @@
 """Refinement: each step of the implementation is a sequence of specified actions, or invisible to the specification.
 
-A step is recorded as in a trace (`raftimpl.common.trace`), and explained like a step of any other implementation
-(`raftproof.oracle`). A trace shows only the answers to reads; `raftproof.checking.raft.properties.reads` validates the
-rounds of heartbeats that confirm them.
+A step is recorded as in a trace (`raftimpl.common.trace_encoding`), and explained like a step of any other
+implementation (`raftproof.oracle`). A trace shows only the answers to reads; `raftproof.checking.raft.properties.reads`
+validates the rounds of heartbeats that confirm them.
 
 Each step is validated alone, for one server. That is enough: the guard and the effect of an action of server n depend
 only on the state of server n and on sent messages, never on the absence of a message (except that a new message has a
@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from raftimpl.common import trace
+from raftimpl.common import trace_encoding
 from raftimpl.core import types as core
 from raftproof.checking.engine import Counterexample
 from raftproof.checking.raft.process import (
@@ -35,12 +35,12 @@ from raftproof.checking.raft.properties.reads import ReadValidator, involves_rea
 from raftproof.checking.raft.symmetry import permute_message, permute_server
 from raftproof.common.errors import ModelError
 from raftproof.model import Deliver, Property, Step, always_step
+from raftproof.oracle.action_inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
+from raftproof.oracle.action_sequence import ActionSequence
 from raftproof.oracle.actions import ActionEvaluator, StepViolation
-from raftproof.oracle.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
 from raftproof.oracle.log import LogEntry, SpecLog
-from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import AppliedConfiguration, SpecServer
-from raftproof.oracle.steps import TraceConfiguration, TraceState, TraceStep
+from raftproof.oracle.server_state import AppliedConfiguration, SpecServer
+from raftproof.oracle.trace_format import TraceConfiguration, TraceState, TraceStep
 from raftproof.proving.flexible_quorums import FlexibleQuorums
 from raftspec import properties
 
@@ -86,7 +86,7 @@ def observed(before: ModelNode, input: ModelInput | Deliver, step: Step) -> Obse
         return Observed(before.server, received, after.server, sends, None)
     *done, lost = step.outputs
     assert isinstance(lost, Lost)
-    known = trace.known_at_crash_point(before.server, lost.server, after.disk, done)  # type: ignore[arg-type]
+    known = trace_encoding.known_at_crash_point(before.server, lost.server, after.disk, done)  # type: ignore[arg-type]
     return Observed(before.server, received if known is lost.server else None, known, sends, after.server)
 
 
@@ -223,7 +223,7 @@ class Refinement:
         name = self._names[before.id]
         first = members_of(core.Configuration(voters))
         sequence = ActionSequence(self._actions, name, self._server(before, first))
-        step = msgspec.convert(trace.step_record(self._names, before, received, after, sends), TraceStep)
+        step = msgspec.convert(trace_encoding.step_record(self._names, before, received, after, sends), TraceStep)
         self._actions.reached.clear()
         if received:
             self._actions.reached.add(received.message.term)
@@ -242,7 +242,7 @@ class Refinement:
             sequence.lose_entries(after.log.last_index - lost_entries)
         if restarted:
             sequence.restart(restarted.commit_index, 0, first)
-            state = msgspec.convert(trace.state_record(self._names, restarted), TraceState)
+            state = msgspec.convert(trace_encoding.state_record(self._names, restarted), TraceState)
             require_equal(sequence, state, log_of(restarted.log.entries))
         return sequence.taken
 

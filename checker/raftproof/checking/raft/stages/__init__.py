@@ -1,7 +1,7 @@
 """The stages of a check of Raft, from its bounds to its verdict. Read `pipeline` first.
 
 - `pipeline`: the order of levels, cases, searches and fallbacks.
-- `quick_bounds`: chooses the bounds that the user has not named.
+- `default_bounds`: chooses the bounds that the user has not named.
 - `levels`: the smaller bounds that are explored first.
 - `cases`: the division of a large check by the terms of its events.
 - `deviations`: the random continuations of a step that the specification forbids.

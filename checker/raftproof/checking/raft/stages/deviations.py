@@ -18,7 +18,7 @@ from raftimpl.core.raft import Raft
 from raftproof.checking.engine import Counterexample, Event
 from raftproof.checking.engine.counterexamples import counterexample, execute, explained
 from raftproof.checking.engine.execution import MAX_CACHED, TakenEvent
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
@@ -29,9 +29,9 @@ from raftproof.checking.raft.properties import raft_properties, safety
 from raftproof.checking.raft.properties.contract import CLAUSES
 from raftproof.checking.raft.properties.refinement import NAME
 from raftproof.checking.raft.system import raft_system
-from raftproof.common.budget import Budget
 from raftproof.common.errors import UsageError
 from raftproof.common.randomness import Rng
+from raftproof.common.resource_limits import Budget
 from raftproof.model import Property, PropertyKind
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
 

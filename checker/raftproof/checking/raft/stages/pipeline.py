@@ -40,7 +40,7 @@ from raftproof.checking.engine.result import blank_result, may_be_violated
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.coverage.source import DIFFERS, covered_by, differs_from_raft
+from raftproof.checking.raft.coverage.core_branches import DIFFERS, covered_by, differs_from_raft
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.liveness.recovery import RECOVERY, RecoveryMonitor
 from raftproof.checking.raft.process import has_fixed_members
@@ -48,7 +48,7 @@ from raftproof.checking.raft.properties import on_request, raft_properties
 from raftproof.checking.raft.properties.reachability import reachability_of_changes
 from raftproof.checking.raft.properties.refinement import NAME
 from raftproof.checking.raft.property_selection import select_properties
-from raftproof.checking.raft.rules import Variant, code_of, needs_full_audit, variant_named
+from raftproof.checking.raft.rules_loader import Variant, code_of, needs_full_audit, variant_named
 from raftproof.checking.raft.stages.cases import CaseConstraint, case_name, smaller_cases
 from raftproof.checking.raft.stages.deviations import (
     KnownDeviation,
@@ -60,8 +60,9 @@ from raftproof.checking.raft.stages.deviations import (
 from raftproof.checking.raft.stages.levels import smaller_levels
 from raftproof.checking.raft.system import BoundsConstraint, raft_system
 from raftproof.checking.raft.term_by_term import UNCOUNTED, by_terms, narrowing_to, suits_terms, without_counts
-from raftproof.common.arguments import checks_arguments
-from raftproof.common.budget import (
+from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.errors import UsageError, unknown_name
+from raftproof.common.resource_limits import (
     INTERRUPTED,
     Budget,
     Limit,
@@ -71,8 +72,7 @@ from raftproof.common.budget import (
     SearchProgress,
     default_memory,
 )
-from raftproof.common.errors import UsageError, unknown_name
-from raftproof.common.tasks import Tasks, WorkerLostError
+from raftproof.common.worker_pool import Tasks, WorkerLostError
 from raftproof.model import Network, Property, PropertyKind, System
 from raftspec.properties import CATALOGUE
 

@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 from raftproof.checking.engine import Result
 from raftproof.checking.engine.case_split import WORKERS_LOST, combined
-from raftproof.checking.raft.coverage.source import DIFFERS
+from raftproof.checking.raft.coverage.core_branches import DIFFERS
 from raftproof.checking.raft.suite.explorations import Exploration
-from raftproof.common.budget import INTERRUPTED
-from raftproof.common.tasks import WorkerLostError
+from raftproof.common.resource_limits import INTERRUPTED
+from raftproof.common.worker_pool import WorkerLostError
 
 
 class SuiteResults(NamedTuple):

@@ -22,7 +22,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine import Event
 from raftproof.checking.engine.execution import Execution, TakenEvent
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import GlobalState
 from raftproof.checking.engine.runner import without_garbage_collection
 from raftproof.checking.engine.semantics import Semantics
@@ -41,7 +41,7 @@ from raftproof.checking.raft.process import (
 )
 from raftproof.checking.raft.properties import safety
 from raftproof.checking.raft.properties.refinement import NAME
-from raftproof.checking.raft.rules import Variant, variant_named
+from raftproof.checking.raft.rules_loader import Variant, variant_named
 from raftproof.checking.raft.suite.explorations import Exploration
 from raftproof.checking.raft.suite.sampling import INPUT_WEIGHTS, LazyProcess, SwarmRun
 from raftproof.checking.raft.system import raft_system

@@ -16,17 +16,17 @@ from raftproof.checking.engine.case_split import MIN_CASE_BYTES
 from raftproof.checking.engine.result import Arc
 from raftproof.checking.engine.runner import without_garbage_collection
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.coverage.source import DIFFERS, coverage_of
+from raftproof.checking.raft.coverage.core_branches import DIFFERS, coverage_of
 from raftproof.checking.raft.process import RaftProcess
-from raftproof.checking.raft.rules import code_of, variant_named
+from raftproof.checking.raft.rules_loader import code_of, variant_named
 from raftproof.checking.raft.stages.deviations import KnownDeviation, kind_of_deviation
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.suite.explorations import Exploration
 from raftproof.checking.raft.suite.ordering import likely_explorations
 from raftproof.checking.raft.suite.rule_comparison import MAX_ALARM_S, compare_rules
 from raftproof.checking.raft.suite.sampling import SampledCheck
-from raftproof.common.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, default_memory
-from raftproof.common.tasks import EXITS_AFTER_TASK, Tasks
+from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, default_memory
+from raftproof.common.worker_pool import EXITS_AFTER_TASK, Tasks
 from raftproof.model.discarded_steps import refuse_discarded_steps
 
 MAX_STATES = 2_000_000

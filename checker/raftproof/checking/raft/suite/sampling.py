@@ -19,7 +19,7 @@ from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
 from raftproof.checking.engine import Result
 from raftproof.checking.engine.case_split import Case
 from raftproof.checking.engine.counterexamples import counterexample, explained
-from raftproof.checking.engine.monitor import Monitor
+from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import blank_result
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
@@ -31,9 +31,9 @@ from raftproof.checking.raft.properties import safety
 from raftproof.checking.raft.stages.deviations import tightened, tolerating
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.system import raft_system
-from raftproof.common.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
 from raftproof.common.errors import ModelError, UsageError
 from raftproof.common.randomness import Rng
+from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
 from raftproof.model import DEFER, Deferral, Deliver, Network, Property, Step
 
 NONE_FEW_OR_MANY = (0, 1, 2, 30, 30, 30)

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 
 from raftproof.checking.raft.liveness.continuations import lifting_text
-from raftproof.checking.raft.rules import variant_text
+from raftproof.checking.raft.rules_loader import variant_text
+from raftproof.checking.raft.stages.default_bounds import LONG_S, estimate_seconds
 from raftproof.checking.raft.stages.pipeline import LevelResult, RaftCheck
-from raftproof.checking.raft.stages.quick_bounds import LONG_S, estimate_seconds
 from raftproof.checking.report.text import MARKS
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.wording import counted, counted_states

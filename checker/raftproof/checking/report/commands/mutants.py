@@ -8,7 +8,7 @@ from raftproof.checking.raft.mutants import Mutant
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.report.counterexample_file import narrated
 from raftproof.checking.report.counterexample_text import counterexample_text
-from raftproof.checking.report.document import result_document
+from raftproof.checking.report.json_and_itf import result_document
 from raftproof.common.report.model import Block, Paragraph, render
 from raftproof.common.wording import counted, counted_states, listed
 

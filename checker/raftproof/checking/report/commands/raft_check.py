@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 
 from raftproof.checking.engine import Counterexample, Result, Simulation
 from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.coverage.core_branches import Coverage, coverage_of
 from raftproof.checking.raft.coverage.situations import SituationCount, count_situations
-from raftproof.checking.raft.coverage.source import Coverage, coverage_of
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES, lifted_restrictions, lifting_text
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
 from raftproof.checking.raft.liveness.recovery_survey import (
@@ -22,7 +22,7 @@ from raftproof.checking.raft.liveness.recovery_survey import (
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import has_fixed_members
 from raftproof.checking.raft.properties import ABOUT_MAJORITIES, raft_properties
-from raftproof.checking.raft.rules import split_name, variant_named, variant_options, variant_text
+from raftproof.checking.raft.rules_loader import split_name, variant_named, variant_options, variant_text
 from raftproof.checking.report import itf_document, result_document
 from raftproof.checking.report.counterexample_file import narrated, recorded
 from raftproof.checking.report.counterexample_text import counterexample_text, mermaid
@@ -42,7 +42,7 @@ from raftproof.common.report.wrapping import abridged, wrapped_list
 from raftproof.common.version import __version__
 from raftproof.common.wording import counted, listed
 from raftproof.model import PropertyKind
-from raftproof.narration.page import Page, html
+from raftproof.narration.html_page import Page, html
 from raftproof.narration.records import Narration
 from raftproof.narration.svg import svg
 

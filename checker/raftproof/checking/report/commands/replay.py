@@ -4,7 +4,7 @@ from pathlib import Path
 
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.continuations import lifting_text
-from raftproof.checking.raft.rules import describe_variant
+from raftproof.checking.raft.rules_loader import describe_variant
 from raftproof.checking.report import counterexample_file
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.text import violation_words

@@ -9,11 +9,11 @@ from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.continuations import lifted_restrictions
 from raftproof.checking.raft.liveness.recovery_survey import SurveyCounts
 from raftproof.checking.raft.notation import RaftLabels
-from raftproof.checking.raft.rules import describe_variant
+from raftproof.checking.raft.rules_loader import describe_variant
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.checking.report.commands.raft_check import recovery_summary
-from raftproof.checking.report.document import result_document
+from raftproof.checking.report.json_and_itf import result_document
 from raftproof.common.report.model import Block, InlineList, ReportRow, row_prefix
 from raftproof.common.report.wrapping import text_columns, wrapped, wrapped_list
 from raftproof.common.verdict import POSITIVE

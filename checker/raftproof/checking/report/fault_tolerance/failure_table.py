@@ -12,16 +12,16 @@ from raftproof.checking.raft.fault_tolerance import NO_EFFECT, Cell, CellExample
 from raftproof.checking.raft.liveness.survivors import FAILED, MORE_TERMS, more_terms
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import ModelNode
-from raftproof.checking.raft.rules import describe_variant, variant_options
+from raftproof.checking.raft.rules_loader import describe_variant, variant_options
 from raftproof.checking.report.behaviour import Behaviour
-from raftproof.checking.report.document import counterexample_document
-from raftproof.checking.report.narrator import Narrator
+from raftproof.checking.report.json_and_itf import counterexample_document
+from raftproof.checking.report.model_narrator import Narrator
 from raftproof.common.report.model import Block, Paragraph, render
 from raftproof.common.report.tables import number_column, plain_table, table_text
 from raftproof.common.report.wrapping import keep_verdict_on_screen
 from raftproof.common.wording import counted, listed, sentence
 from raftproof.narration.records import Narration
-from raftproof.narration.steps_text import step_lines
+from raftproof.narration.terminal_layout import step_lines
 
 LABELS = RaftLabels()
 

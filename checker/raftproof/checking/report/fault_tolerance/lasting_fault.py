@@ -11,7 +11,6 @@ from raftimpl.node.limits import Timing
 from raftimpl.timers import Timers, timers_of
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.fault_tolerance import NO_EFFECT
-from raftproof.checking.raft.liveness.faults import server_names
 from raftproof.checking.raft.liveness.forecast import (
     HORIZON_TIMEOUTS,
     PERCENTILE,
@@ -23,10 +22,11 @@ from raftproof.checking.raft.liveness.forecast import (
     UnsafeRunError,
     WriteOutcome,
 )
+from raftproof.checking.raft.liveness.lasting_faults import server_names
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
 from raftproof.checking.raft.liveness.survivors import UnfinishedError
 from raftproof.checking.raft.liveness.timed_cluster import TICKS_PER_TIMEOUT
-from raftproof.checking.raft.rules import describe_variant, variant_named, variant_options
+from raftproof.checking.raft.rules_loader import describe_variant, variant_named, variant_options
 from raftproof.checking.report.fault_tolerance.topology import scenario_summary, topology_picture, topology_text
 from raftproof.common.errors import RaftproofError
 from raftproof.common.report.model import Block, Paragraph, render

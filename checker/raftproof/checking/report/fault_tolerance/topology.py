@@ -6,8 +6,8 @@ from cmath import rect
 from collections.abc import Iterator, Sequence
 from itertools import combinations
 
-from raftproof.checking.raft.liveness.faults import server_names
 from raftproof.checking.raft.liveness.forecast import FaultScenario
+from raftproof.checking.raft.liveness.lasting_faults import server_names
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.wording import counted
 from raftproof.narration.svg import svg_file

@@ -7,14 +7,14 @@ from typing import Any
 
 import typer
 
+from raftproof.checking.explorer.http_server import serve
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
-from raftproof.checking.explorer.server import serve
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.rules import variant_name
-from raftproof.checking.report.raft_narrator import narrator_for
+from raftproof.checking.raft.rules_loader import variant_name
+from raftproof.checking.report.raft_model_narrator import narrator_for
 from raftproof.cli import options as o
-from raftproof.cli.check.bounds import (
+from raftproof.cli.check.cluster_options import (
     BoundOptions,
     bound_defaults,
 )
@@ -25,14 +25,14 @@ from raftproof.cli.check.explorer.pages import (
     library_page,
     recording_page,
 )
-from raftproof.cli.exits import SUCCESS
+from raftproof.cli.exit_codes import SUCCESS
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
 from raftproof.common.saved_files import FileKind, identify_file, wrong_kind
 from raftproof.common.wording import printable
-from raftproof.judging.adapter.process import AdapterProcess
-from raftproof.model.files import blaming, is_model_file, load_model
-from raftproof.narration.page import html
+from raftproof.judging.adapter.child_process import AdapterProcess
+from raftproof.model.model_loader import blaming, is_model_file, load_model
+from raftproof.narration.html_page import html
 
 DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
 

@@ -16,7 +16,7 @@ from raftproof.judging.adapter.reproductions.saved_schedules import read_schedul
 from raftproof.judging.report.library_explorer import LibraryExplorer, bounds_around
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.narrators.traces import narrate_trace
-from raftproof.narration.page import Page
+from raftproof.narration.html_page import Page
 
 
 class ExplorerPage(NamedTuple):

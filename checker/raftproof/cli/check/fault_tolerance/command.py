@@ -6,7 +6,7 @@ from pathlib import Path
 
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft.fault_tolerance import RUNS, explore_failures, require_time, runs_with_changes
-from raftproof.checking.raft.rules import variant_name, variant_named
+from raftproof.checking.raft.rules_loader import variant_name, variant_named
 from raftproof.checking.report.fault_tolerance.failure_table import document_of, fault_tolerance_text, row_summary
 from raftproof.checking.report.fault_tolerance.lasting_fault import (
     FaultAnswer,
@@ -17,14 +17,14 @@ from raftproof.checking.report.fault_tolerance.lasting_fault import (
 )
 from raftproof.cli import options as o
 from raftproof.cli.check.fault_tolerance.scenario import parse_scenario
-from raftproof.cli.exits import exit_code
+from raftproof.cli.exit_codes import exit_code
+from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import exploration_progress, status_on_stderr
-from raftproof.cli.records import OptionsRecord
-from raftproof.common.budget import Budget, SearchLimits
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
-from raftproof.common.tasks import tasks_on
+from raftproof.common.resource_limits import Budget, SearchLimits
+from raftproof.common.worker_pool import tasks_on
 
 CLUSTER = o.OptionGroup("The cluster")
 FAULT = o.OptionGroup("A lasting fault")

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from itertools import permutations
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.checking.raft.liveness.faults import LastingFault, RegularPause
 from raftproof.checking.raft.liveness.forecast import FaultScenario
+from raftproof.checking.raft.liveness.lasting_faults import LastingFault, RegularPause
 from raftproof.cli import options as o
 from raftproof.common.errors import UsageError
 

@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Any
 
 from raftproof.cli import options as o
-from raftproof.cli.exits import exit_code
+from raftproof.cli.exit_codes import exit_code
+from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.quorum.server_options import ONE_ZONE, in_one_zone, names_in, read_sources
 from raftproof.cli.prove.smtlib import SMTLIB, prove_and_export
-from raftproof.cli.records import OptionsRecord
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
 from raftproof.common.report.model import Report
@@ -28,7 +28,7 @@ from raftproof.proving import (
     smallest_deployment,
 )
 from raftproof.proving.quorum.deployments import names_servers
-from raftproof.proving.quorum.failure_domains import Zones
+from raftproof.proving.quorum.domain_hierarchy import Zones
 from raftproof.proving.report.quorums import (
     add_input_notes,
     deployment_report,

@@ -18,7 +18,7 @@ from raftproof.cli.prove.quorum.member_and_node_lists import (
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.wording import counted, listed, printable
 from raftproof.proving.quorum.deployments import EtcdMember, is_server_name
-from raftproof.proving.quorum.failure_domains import Zones
+from raftproof.proving.quorum.domain_hierarchy import Zones
 from raftproof.proving.results import ClusterCondition
 
 UNKNOWN_ZONE = "unknown"

@@ -13,7 +13,7 @@ from raftproof.common.errors import UsageError
 from raftproof.common.files import MAX_FILE_BYTES, read_file
 from raftproof.common.wording import listed, printable
 from raftproof.proving.quorum.deployments import read_zones, zones_in
-from raftproof.proving.quorum.failure_domains import Zones, read_loss
+from raftproof.proving.quorum.domain_hierarchy import Zones, read_loss
 
 ONE_ZONE = "all"
 """The zone in which the servers are kept while the options are read, if the deployment has no zones."""

@@ -20,7 +20,7 @@ from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, problem_of_schedule
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm
 from raftproof.judging.trace.guards import GUARDS, allowed_guards
-from raftproof.oracle.steps import Role
+from raftproof.oracle.trace_format import Role
 
 HEADING = """\
 # The known findings, for which `raftproof judge adapter --baseline FILE` does not fail. `--write-baseline FILE` adds

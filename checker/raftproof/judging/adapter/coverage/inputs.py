@@ -13,7 +13,7 @@ from raftproof.judging.adapter.capabilities import Capabilities
 from raftproof.judging.adapter.cluster import AdapterCluster, Executed
 from raftproof.judging.adapter.protocol import MODES, ClusterEvent, EventKind, OptionalKind, PauseKind
 from raftproof.model import Network
-from raftproof.oracle.steps import InstallSnapshot, TraceConfiguration, TracedEntry, TraceStep, WriteEvent
+from raftproof.oracle.trace_format import InstallSnapshot, TraceConfiguration, TracedEntry, TraceStep, WriteEvent
 
 CHANGES = ("change", "change_voters")
 

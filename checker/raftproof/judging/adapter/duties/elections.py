@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from raftproof.judging.adapter.duties.definition import Due, Turn, duty
 from raftproof.judging.adapter.duties.inferred_state import is_grant
 from raftproof.judging.adapter.duties.run_history import FROM_LEADER, TO_LEADER, VOTE_REQUESTS, VOTES
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 AWAITED_VOTE = {"pre-candidate": msg.PreVoteResponse, "candidate": msg.RequestVoteResponse}
 

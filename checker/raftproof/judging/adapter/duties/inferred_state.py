@@ -11,7 +11,7 @@ from raftproof.judging.adapter.duties.run_history import (
     SentMessage,
 )
 from raftproof.judging.adapter.duties.turns import ObservedTurn
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 
 @dataclass

@@ -11,7 +11,7 @@ from raftproof.judging.adapter.duties.run_history import (
     TrackedRequest,
 )
 from raftproof.judging.adapter.duties.turns import ObservedTurn
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 READ_ROUNDS = 2
 """A read is overdue after a quorum has answered this many heartbeat rounds. The first round may predate the read."""

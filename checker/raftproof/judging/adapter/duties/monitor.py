@@ -14,7 +14,7 @@ from raftproof.judging.adapter.duties.reported_state import ReportedServer
 from raftproof.judging.adapter.duties.run_history import TO_LEADER, VOTE_REQUESTS, RunHistory, RunTime
 from raftproof.judging.adapter.duties.turns import Input
 from raftproof.judging.adapter.protocol import ClusterEvent
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 GRACE_ROUNDS = 2
 """How many heartbeat rounds a leader may take to append a request. It may batch writes, or first check on a learner."""

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from raftproof.judging.adapter.duties.definition import Due, Turn, duty
 from raftproof.judging.adapter.duties.run_history import FROM_LEADER
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 STUCK_ROUNDS = 4
 """A lagging follower must make progress within this many heartbeat rounds in which no message is lost."""

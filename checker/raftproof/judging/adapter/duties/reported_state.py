@@ -5,7 +5,7 @@ from functools import lru_cache
 from itertools import pairwise
 from typing import NamedTuple
 
-from raftproof.oracle.steps import TraceConfiguration, TracedEntry, TraceState
+from raftproof.oracle.trace_format import TraceConfiguration, TracedEntry, TraceState
 
 Changes = tuple[tuple[int, TraceConfiguration], ...]
 """The configurations of a log with their indexes, beginning with the initial members at index 0."""

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from raftproof.judging.adapter.duties.definition import Due, Turn, duty
 from raftproof.judging.adapter.duties.leader_state import READ_ROUNDS
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 # Writes
 

@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 
 from raftproof.judging.adapter.duties.reported_state import ReportedServer
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterOptions, DeclaredClock
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 FROM_LEADER = (msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot)
 TO_LEADER = (msg.AppendEntriesResponse, msg.HeartbeatResponse, msg.Fetch)

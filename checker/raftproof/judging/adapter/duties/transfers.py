@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from raftproof.judging.adapter.duties.definition import Due, Turn, duty
 from raftproof.judging.adapter.duties.elections import deserves_vote, grants_vote
 from raftproof.judging.adapter.duties.requests import appends_soon, forwards_request, gets_write, is_ready
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 SOURCE = "thesis 3.10"
 

@@ -20,7 +20,7 @@ from raftproof.judging.adapter.duties.run_history import (
     TrackedRequest,
 )
 from raftproof.judging.adapter.protocol import ClusterEvent, EventKind
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 Input = EventKind | type[msg.Message]
 """A request other than "deliver", or the type of a delivered message."""

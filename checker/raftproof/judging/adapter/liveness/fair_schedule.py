@@ -23,7 +23,7 @@ from raftproof.judging.adapter.liveness.quorums import (
     removed_servers,
 )
 from raftproof.judging.adapter.schedules.macro_steps import QUIET_DELIVERIES, complete, deliver_until_quiet
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 NEEDED_REQUESTS = ("timeout", "heartbeat", "propose")
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness.fair_schedule import FairSchedule
 from raftproof.judging.adapter.liveness.quorums import configurations_in_use, last_position, lasting_voters, members_of
-from raftproof.oracle.steps import TimeoutNow
+from raftproof.oracle.trace_format import TimeoutNow
 
 FAULTLESS_EVENTS = ("deliver", "propose", "read", "change", "change_voters", "compact", "apply", "sync", "complete")
 """These events take no time, so they cannot put one server's clock ahead of the others."""

@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import combinations, pairwise
 
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 
 def removed_servers(cluster: AdapterCluster) -> set[str]:

@@ -13,8 +13,8 @@ from raftproof.judging.adapter.liveness.fair_schedule import fair_schedule
 from raftproof.judging.adapter.liveness.goals import PROBLEMS, Goal, LivenessGoals, UnmetGoal, closing_request
 from raftproof.judging.adapter.liveness.leader_stability import Tenure, needless_end, undisputed_tenure
 from raftproof.judging.adapter.liveness.neglected_duties import find_cause
-from raftproof.judging.adapter.liveness.obstacles import StalledCluster
 from raftproof.judging.adapter.liveness.quorums import lasting_voters
+from raftproof.judging.adapter.liveness.stall_causes import StalledCluster
 from raftproof.judging.adapter.schedules.macro_steps import await_votes, campaign, commits_write, complete, step_down
 from raftproof.judging.judgement import Violation
 from raftspec import properties

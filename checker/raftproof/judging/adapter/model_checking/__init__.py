@@ -8,7 +8,7 @@ dynamic interface reduction", SOSP 2011).
 
 Read `api` first: it contains the entry point `check_adapter`, whose return type is in `result`.
 
-- `bounds` chooses the explorations, and restricts them to what an adapter supports.
+- `supported_features` chooses the explorations, and restricts them to what an adapter supports.
 - `search` runs one exploration, and `counterexamples` turns what it finds into schedules.
 - `library_states` asks the adapter for steps and caches them. `reported_state` converts states to our own format.
 - `process` wraps a server as a model process, and judges its steps. `system` adds bounds, symmetry and properties.

@@ -8,14 +8,14 @@ from typing import Any
 from raftproof.checking.engine import Mode
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.suite import Exploration
-from raftproof.common.arguments import checks_arguments
-from raftproof.common.budget import SearchLimits, SearchProgress, default_memory
+from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.resource_limits import SearchLimits, SearchProgress, default_memory
 from raftproof.judging.adapter.capabilities import Capabilities, capabilities_of
-from raftproof.judging.adapter.model_checking.bounds import plan_explorations
+from raftproof.judging.adapter.child_process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.model_checking.library_states import TimeLimitError
 from raftproof.judging.adapter.model_checking.result import AdapterResult
 from raftproof.judging.adapter.model_checking.search import ExplorationSummary, LibraryExploration
-from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
+from raftproof.judging.adapter.model_checking.supported_features import plan_explorations
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterSetup, UnsupportedSetupError
 from raftproof.judging.adapter.replay import FinishedRun
 from raftproof.judging.adapter.reproductions.reproduction import (
@@ -28,7 +28,7 @@ from raftproof.judging.adapter.reproductions.reproduction import (
 from raftproof.judging.adapter.self_check import QuestionResult, run_self_check
 from raftproof.judging.adapter.startup import AdapterOrCommand, running
 from raftproof.judging.findings.budget import OUT_OF_TIME
-from raftproof.judging.findings.merging import merge_findings
+from raftproof.judging.findings.deduplication import merge_findings
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom
 from raftproof.judging.trace.guards import allowed_guards
 from raftproof.judging.trace.network import network_named

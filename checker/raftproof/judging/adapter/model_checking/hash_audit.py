@@ -22,7 +22,7 @@ from raftproof.judging.adapter.model_checking.library_states import (
     too_coarse,
 )
 from raftproof.judging.adapter.model_checking.state_dumps import field_lines
-from raftproof.judging.adapter.step_descriptions import describe_result
+from raftproof.judging.adapter.schedule_labels import describe_result
 
 WALK_STEPS = 16
 

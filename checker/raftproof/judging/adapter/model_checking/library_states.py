@@ -21,8 +21,8 @@ from raftproof.judging.adapter.protocol import (
     StoppedError,
     shown,
 )
-from raftproof.judging.adapter.step_descriptions import describe_input
-from raftproof.oracle.steps import Message, TraceStep
+from raftproof.judging.adapter.schedule_labels import describe_input
+from raftproof.oracle.trace_format import Message, TraceStep
 
 Request = Mapping[str, Any]
 

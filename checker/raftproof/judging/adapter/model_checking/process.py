@@ -26,12 +26,12 @@ from raftproof.judging.adapter.model_checking.library_states import (
 )
 from raftproof.judging.adapter.model_checking.reported_state import ReportedView
 from raftproof.judging.adapter.protocol import AdapterError, ClusterEvent, EventKind, Membership
-from raftproof.judging.trace.server_validator import MonitorState, ServerValidator
+from raftproof.judging.trace.single_server_validator import MonitorState, ServerValidator
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
+from raftproof.oracle.action_inference import PRE_VOTES, Content
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import MalformedStepError, UnknownStateError
-from raftproof.oracle.inference import PRE_VOTES, Content
 from raftspec import properties
 
 ModelInput = ClusterEvent | CrashWithin | Deliver

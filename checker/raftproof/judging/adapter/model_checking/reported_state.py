@@ -7,7 +7,7 @@ from raftimpl.core import types as core
 from raftproof.checking.raft.process import ModelNode
 from raftproof.common.wording import counted
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.steps import InstallSnapshot, LogChange, TracedEntry, TraceStep
+from raftproof.oracle.trace_format import InstallSnapshot, LogChange, TracedEntry, TraceStep
 
 
 class ReportedView(NamedTuple):

@@ -9,7 +9,7 @@ from raftproof.judging.adapter.capabilities import Capabilities
 from raftproof.judging.adapter.model_checking.search import ExplorationSummary
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.self_check import QuestionResult
-from raftproof.judging.findings.merging import Finding
+from raftproof.judging.findings.deduplication import Finding
 from raftproof.judging.findings.symptoms import VIOLATIONS
 
 

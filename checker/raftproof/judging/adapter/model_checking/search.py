@@ -10,7 +10,7 @@ from typing import Any, Literal
 from raftproof.checking.engine import Counterexample, Result, check
 from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.common.budget import INTERRUPTED
+from raftproof.common.resource_limits import INTERRUPTED
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.model_checking.counterexamples import events_of, library_inputs, transitions_of
 from raftproof.judging.adapter.model_checking.hash_audit import MIN_AUDITED, audit, replay_new_state, verify

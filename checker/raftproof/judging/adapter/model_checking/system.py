@@ -36,7 +36,7 @@ from raftproof.judging.adapter.model_checking.process import (
 )
 from raftproof.judging.adapter.protocol import ClusterEvent
 from raftproof.model import FORBID, Deferral, Deliver, Property, Step, System, sometimes
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 from raftspec import properties
 
 MAX_SYMMETRIC_SERVERS = 4

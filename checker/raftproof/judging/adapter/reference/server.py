@@ -8,12 +8,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache, partial
 from typing import Any, ClassVar
 
-from raftimpl.common import trace
+from raftimpl.common import trace_encoding
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.checking.raft.process import applied_after, saved, whole
-from raftproof.checking.raft.rules import variant_name, variant_named, variant_text
+from raftproof.checking.raft.rules_loader import variant_name, variant_named, variant_text
 from raftproof.common.errors import RaftproofError
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.reference.timers import CLOCK, ReferenceTimers
@@ -33,8 +33,8 @@ NOT_PROMISED = (
 PROMISES = tuple(name for name in DUTIES if name not in NOT_PROMISED)
 
 # The kit looks at the whole log after each step.
-entry_record = lru_cache(10_000)(trace.entry_record)
-configuration_record = lru_cache(1_000)(trace.configuration_record)
+entry_record = lru_cache(10_000)(trace_encoding.entry_record)
+configuration_record = lru_cache(1_000)(trace_encoding.configuration_record)
 
 
 class ReferenceServer(Server):
@@ -151,7 +151,7 @@ class ReferenceServer(Server):
 
     def state(self) -> Json:
         members = configuration_record(self.names, self.raft.configuration(self.server))
-        return trace.state_record(self.names, self.server) | {"configuration": members}
+        return trace_encoding.state_record(self.names, self.server) | {"configuration": members}
 
     def log(self) -> Sequence[Json]:
         return [entry_record(self.names, entry) for entry in whole(self.server.log)]
@@ -160,7 +160,7 @@ class ReferenceServer(Server):
         return [entry_record(self.names, entry) for entry in self.machine]
 
     def describe(self, message: Any) -> Json:
-        kind, fields = trace.message_fields(self.names, message)
+        kind, fields = trace_encoding.message_fields(self.names, message)
         return {"type": kind, "term": message.term} | fields
 
 

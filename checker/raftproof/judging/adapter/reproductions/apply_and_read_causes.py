@@ -11,7 +11,7 @@ from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep
 from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.trace.guards import UNCONFIRMED_READ
-from raftproof.oracle.steps import InstallSnapshot, LogChange, Other, ReadAnswer
+from raftproof.oracle.trace_format import InstallSnapshot, LogChange, Other, ReadAnswer
 
 UNGUARDED = "Unguarded"
 """The placeholder for `Violation.requirement` in these causes, which belong to no action of the specification."""

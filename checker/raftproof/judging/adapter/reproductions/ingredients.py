@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from raftproof.judging.adapter.cluster import Executed
 from raftproof.judging.adapter.protocol import MODES, ClusterSetup, EventKind
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.oracle.steps import Other
+from raftproof.oracle.trace_format import Other
 
 RESTART = "a restart"
 

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from raftproof.judging.adapter.cluster import NEW_SERVER, AdapterCluster, Executed
 from raftproof.judging.adapter.liveness import Stall
 from raftproof.judging.judgement import Deviation
-from raftproof.oracle.steps import InstallSnapshot, Message, TracedEntry, TraceState, TraceStep
+from raftproof.oracle.trace_format import InstallSnapshot, Message, TracedEntry, TraceState, TraceStep
 
 Log = tuple[TracedEntry, ...]
 

@@ -21,7 +21,7 @@ from raftproof.judging.adapter.reproductions.root_causes import causes_of
 from raftproof.judging.adapter.reproductions.saved_schedules import Mark, SavedSchedule, saved_schedule
 from raftproof.judging.adapter.shrinking import complexity, shrunk, without_clocks
 from raftproof.judging.findings.budget import LimitReachedError
-from raftproof.judging.findings.merging import Finding
+from raftproof.judging.findings.deduplication import Finding
 from raftproof.judging.findings.proof_layers import DeviatingStep, may_affect
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom, without_values
 from raftproof.judging.judgement import Deviation, Violation, unmet_requirement

@@ -19,8 +19,8 @@ from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep
 from raftproof.judging.findings.proof_layers import DeviatingStep, ProofLayer, layer_of
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.trace.guards import PENDING_WRITES, UNCONFIRMED_READ
-from raftproof.oracle import steps as msg
-from raftproof.oracle.inference import FROM_LEADER
+from raftproof.oracle import trace_format as msg
+from raftproof.oracle.action_inference import FROM_LEADER
 from raftspec import properties
 
 Causes = list[DeviatingStep]

@@ -15,11 +15,11 @@ from raftproof.judging.adapter.cluster import PAUSE_EVENTS, AdapterCluster
 from raftproof.judging.adapter.protocol import NO_OPTIONS, ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.replay import FinishedRun, Schedule
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps, steps_until
-from raftproof.judging.adapter.step_descriptions import describe_input, describe_result, describe_step
+from raftproof.judging.adapter.schedule_labels import describe_input, describe_result, describe_step
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
 from raftproof.judging.judgement import Violation
 from raftproof.model import Network
-from raftproof.oracle.steps import TraceHeader, TraceStep
+from raftproof.oracle.trace_format import TraceHeader, TraceStep
 from raftspec.properties import NO_PANIC
 
 FORMAT = FileKind.ADAPTER_SCHEDULE.format

@@ -15,7 +15,7 @@ library evades the schedule.
 from raftproof.judging.adapter.schedules.macro_steps import pass_interval
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
 from raftproof.oracle.errors import InconclusiveError
-from raftproof.oracle.steps import AppendEntries, Fetch, Message, acknowledged_index
+from raftproof.oracle.trace_format import AppendEntries, Fetch, Message, acknowledged_index
 
 SERVERS = "12345"
 FOLLOWERS = "234"

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import EventKind
-from raftproof.oracle.steps import Fetch, Message, TracedEntry
+from raftproof.oracle.trace_format import Fetch, Message, TracedEntry
 
 ELECTION_ATTEMPTS = 4
 """One timeout may not be enough: the server may first have to step down, or learn the current term."""

@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
+from raftproof.judging.adapter.child_process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.protocol import (
     NO_OPTIONS,
     Adapter,
@@ -24,7 +24,7 @@ from raftproof.judging.adapter.schedules import macro_steps
 from raftproof.judging.adapter.startup import AdapterOrCommand, running
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
-from raftproof.oracle.steps import Message
+from raftproof.oracle.trace_format import Message
 from raftspec import properties
 
 

@@ -25,7 +25,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     replicate,
     split,
 )
-from raftproof.oracle.steps import InstallSnapshot, Message
+from raftproof.oracle.trace_format import InstallSnapshot, Message
 
 THIRD = "3"
 

@@ -2,7 +2,7 @@
 
 from raftproof.judging.adapter.schedules.macro_steps import complete, deliver_until_quiet
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
-from raftproof.oracle.steps import Message, RequestVote, RequestVoteResponse
+from raftproof.oracle.trace_format import Message, RequestVote, RequestVoteResponse
 
 SERVERS = "12345"
 

@@ -7,6 +7,6 @@ Read `scheduler` first: it divides the budget into batches, each a few seconds o
 - `run_collector` keeps the failures of one batch, and `triage` chooses among the failures of all batches.
 - `stall_confirmation` tells a stalled cluster from a slow one.
 - `escalation` tries to turn deviations into violations.
-- `saved_findings` replays the findings of earlier runs.
-- `activity` and `capability_checks` make sure that the adapter does not simply ignore requests.
+- `save_folder_replay` replays the findings of earlier runs.
+- `run_statistics` and `capability_checks` make sure that the adapter does not simply ignore requests.
 """

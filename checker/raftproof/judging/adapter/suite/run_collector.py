@@ -22,12 +22,12 @@ from raftproof.judging.adapter.reproductions.reproduction import (
     failures_in,
     violation_symptom,
 )
-from raftproof.judging.adapter.suite.activity import statistics_of
 from raftproof.judging.adapter.suite.results import BatchResult, SuiteBatch
+from raftproof.judging.adapter.suite.run_statistics import statistics_of
 from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall, confirm_stall
 from raftproof.judging.adapter.suite.triage import MAX_VARIANTS
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom
-from raftproof.judging.trace.validator import TraceValidator
+from raftproof.judging.trace.spec_validator import TraceValidator
 
 MAX_LIVENESS_TESTS_PER_DEVIATION = 3
 """How many deviations of each kind in a batch get liveness tests. Even a safe deviation may block progress."""

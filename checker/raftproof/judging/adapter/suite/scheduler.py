@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Literal, get_args
 
 from raftproof.common.randomness import Rng, seed_of_walk
-from raftproof.common.tasks import BEFORE_WORKER_EXITS, Tasks
+from raftproof.common.worker_pool import BEFORE_WORKER_EXITS, Tasks
 from raftproof.judging.adapter.baseline.comparison import (
     CheckedEntry,
     check_entries,
@@ -25,9 +25,9 @@ from raftproof.judging.adapter.baseline.comparison import (
 )
 from raftproof.judging.adapter.baseline.file_format import Baseline
 from raftproof.judging.adapter.capabilities import Capabilities
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.coverage.recording import CoverageRecording
 from raftproof.judging.adapter.duties.monitor import DutyCounts
-from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
@@ -48,11 +48,11 @@ from raftproof.judging.adapter.suite.batches import BatchRunner
 from raftproof.judging.adapter.suite.capability_checks import needed_checks
 from raftproof.judging.adapter.suite.results import BatchResult, Knowledge, SuiteBatch
 from raftproof.judging.adapter.suite.run_collector import RunCollector
-from raftproof.judging.adapter.suite.saved_findings import EarlierFinding, replay_earlier_finding
+from raftproof.judging.adapter.suite.save_folder_replay import EarlierFinding, replay_earlier_finding
 from raftproof.judging.adapter.suite.triage import FailureTriage
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus, to_saved
 from raftproof.judging.findings.budget import OUT_OF_TIME, SuiteProgress
-from raftproof.judging.findings.merging import Finding, merge_findings
+from raftproof.judging.findings.deduplication import Finding, merge_findings
 from raftproof.judging.findings.symptoms import VIOLATIONS
 from raftproof.oracle.errors import NoResponseError
 

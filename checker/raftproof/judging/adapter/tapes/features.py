@@ -26,7 +26,13 @@ from raftproof.judging.adapter.cluster import AdapterCluster, Executed
 from raftproof.judging.adapter.liveness import find_blocked_set, last_position
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.judging.adapter.tapes.operations import Tape
-from raftproof.oracle.steps import AppendEntries, AppendEntriesResponse, InstallSnapshot, Message, TraceConfiguration
+from raftproof.oracle.trace_format import (
+    AppendEntries,
+    AppendEntriesResponse,
+    InstallSnapshot,
+    Message,
+    TraceConfiguration,
+)
 
 FAMILIES = 5
 INPUTS, IGNORANCE, RELATIONS, MEMBERSHIPS, DEVIATIONS = range(FAMILIES)

@@ -26,7 +26,7 @@ from raftproof.judging.adapter.tapes.operations import (
     Tape,
     TapeOperation,
 )
-from raftproof.oracle.steps import Fetch, Message, Other, PreVote, RequestVote, TraceConfiguration
+from raftproof.oracle.trace_format import Fetch, Message, Other, PreVote, RequestVote, TraceConfiguration
 
 MAX_WAITING = 64
 """Before each operation, the oldest messages above this number are lost."""

@@ -5,7 +5,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from raftproof.judging.adapter.protocol import ClusterSetup
-from raftproof.oracle import steps as msg
+from raftproof.oracle import trace_format as msg
 
 OPERATION_BYTES = 4
 

@@ -14,7 +14,7 @@ from io import BytesIO
 from typing import Any, NamedTuple
 
 from raftproof.common.errors import FormatError
-from raftproof.common.lines import Lines
+from raftproof.common.line_reader import Lines
 from raftproof.judging.history.values import Name, distinct, number_of, to_hashable
 
 TOKEN = re.compile(

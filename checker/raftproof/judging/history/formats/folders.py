@@ -6,7 +6,7 @@ from pathlib import Path
 
 from raftproof.common.errors import FormatError
 from raftproof.common.wording import listed
-from raftproof.judging.history.formats import robustness
+from raftproof.judging.history.formats import etcd_robustness
 from raftproof.judging.judgement import OpenCondition
 
 HISTORY_FILES = {
@@ -59,7 +59,7 @@ def unread_files(run: Path) -> list[OpenCondition]:
 
 def is_run(folder: Path) -> bool:
     has_other_files = any(os.path.isfile(folder / name) for name in OTHER_RUN_FILES)
-    return has_other_files or bool(history_files(folder)) or robustness.is_report(folder)
+    return has_other_files or bool(history_files(folder)) or etcd_robustness.is_report(folder)
 
 
 def find_runs(source: str) -> list[str]:

@@ -26,12 +26,12 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import Any, NamedTuple
 
-from raftproof.common.lines import INVALID_BYTE, Lines
+from raftproof.common.line_reader import INVALID_BYTE, Lines
 from raftproof.common.wording import counted, listed
 from raftproof.judging.history.events import EVENT_TYPES, NO_OPERATIONS, SILENT, ClientEvent, ClientHistory, EventType
+from raftproof.judging.history.failure_reasons import refusal_of
 from raftproof.judging.history.formats.edn import EdnReader, PlainMap, edn_value
 from raftproof.judging.history.formats.unknown_fields import UnknownFields
-from raftproof.judging.history.refusals import refusal_of
 from raftproof.judging.history.values import (
     Name,
     json_object,

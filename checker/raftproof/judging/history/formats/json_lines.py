@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import Meta
 
-from raftproof.common.lines import Lines
+from raftproof.common.line_reader import Lines
 from raftproof.judging.history.events import UNKNOWN, ClientEvent, ClientHistory
 from raftproof.judging.history.formats.unknown_fields import UnknownFields
 from raftproof.judging.history.values import ResultAtRevision, from_hashable, json_object, number_of, to_hashable

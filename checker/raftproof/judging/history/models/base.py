@@ -10,8 +10,8 @@ from raftproof.judging.history.events import (
     ClientHistory,
     Operation,
 )
+from raftproof.judging.history.failure_reasons import Refusal
 from raftproof.judging.history.models.anomaly import Anomaly
-from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.unique_values import UniqueValues
 from raftproof.judging.history.values import distinct, short_text, text_of
 

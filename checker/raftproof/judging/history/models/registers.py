@@ -14,8 +14,8 @@ from raftproof.judging.history.events import (
     with_deadlines,
     with_unseen_alike,
 )
+from raftproof.judging.history.failure_reasons import Refusal
 from raftproof.judging.history.models.base import Model, State
-from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.unique_values import UniqueValues
 from raftproof.judging.history.values import ResultAtRevision, distinct, same, text_of, to_hashable
 

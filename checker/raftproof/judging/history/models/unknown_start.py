@@ -10,11 +10,11 @@ from enum import Enum
 from typing import Any
 
 from raftproof.judging.history.events import UNKNOWN, ClientCall, Operation
+from raftproof.judging.history.failure_reasons import Refusal
 from raftproof.judging.history.models.base import Model, State
 from raftproof.judging.history.models.registers import KeyValue, Register, SingleValueModel
 from raftproof.judging.history.models.transactions.stores import MultiRegister, actions
 from raftproof.judging.history.models.workloads import Bank
-from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.values import distinct, same, text_of
 
 

@@ -6,17 +6,17 @@ from typing import Any, cast
 from raftproof.checking.raft.process import CrashWithin
 from raftproof.checking.report.behaviour import ExecutedEvent, SentEnvelope
 from raftproof.checking.report.labels import PlainLabels
-from raftproof.checking.report.narrator import Narrator
-from raftproof.checking.report.raft_narrator import values_of
+from raftproof.checking.report.model_narrator import Narrator
+from raftproof.checking.report.raft_model_narrator import values_of
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.model_checking.library_states import ReportedSteps
 from raftproof.judging.adapter.model_checking.process import LibraryMessage, LibraryNode, LibrarySteps, ViolationError
 from raftproof.judging.adapter.model_checking.system import node_of
-from raftproof.judging.adapter.step_descriptions import describe_result
-from raftproof.judging.trace.server_validator import ServerValidator
+from raftproof.judging.adapter.schedule_labels import describe_result
+from raftproof.judging.trace.single_server_validator import ServerValidator
 from raftproof.model import Deliver, Property, Send
+from raftproof.narration.english_sentences import add_sentence, message_text
 from raftproof.narration.records import NarratedStep, Note, ShownEntry, ShownMessage, ShownState
-from raftproof.narration.sentences import add_sentence, message_text
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import UnknownStateError
 from raftspec import properties

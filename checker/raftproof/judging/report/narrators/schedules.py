@@ -7,11 +7,11 @@ from msgspec.structs import replace
 from raftproof.common.wording import counted, listed, server_phrase
 from raftproof.judging.adapter.reproductions.numbered_steps import Log, logs_after
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule, SavedStep
-from raftproof.judging.adapter.step_descriptions import describe_result, short_data
+from raftproof.judging.adapter.schedule_labels import describe_result, short_data
 from raftproof.judging.report.narrators.traces import MAX_ENTRIES, MAX_STEPS, NEW_SERVER, MessageMatcher, add_violation
+from raftproof.narration.english_sentences import add_sentence, message_text
 from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownState
-from raftproof.narration.sentences import add_sentence, message_text
-from raftproof.oracle.steps import Message, TraceState, TraceStep
+from raftproof.oracle.trace_format import Message, TraceState, TraceStep
 from raftspec.properties import NO_PANIC
 
 

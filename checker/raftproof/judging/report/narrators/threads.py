@@ -13,9 +13,9 @@ from raftproof.judging.threads.reproductions import RunReproduction
 from raftproof.judging.threads.schedules import MILLISECOND, SECOND
 from raftproof.judging.threads.server_steps import ObservedState, ServerStep, request_of, traced
 from raftproof.judging.threads.step_selection import OF_THE_NETWORK
+from raftproof.narration.english_sentences import add_sentence, entries_text, message_text
 from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownMessage, ShownState
-from raftproof.narration.sentences import add_sentence, entries_text, message_text
-from raftproof.oracle import steps as trace
+from raftproof.oracle import trace_format as trace
 
 WAITS = {
     "call": "in a call",

@@ -16,7 +16,8 @@ from raftproof.judging.trace.api import judge_trace
 from raftproof.judging.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
 from raftproof.judging.trace.etcd.validator import EtcdTraceValidator
 from raftproof.judging.trace.formats import FormatName
-from raftproof.judging.trace.validator import STEP, TraceValidator, without_id
+from raftproof.judging.trace.spec_validator import STEP, TraceValidator, without_id
+from raftproof.narration.english_sentences import add_sentence, message_text
 from raftproof.narration.records import (
     NarratedStep,
     Narration,
@@ -26,8 +27,7 @@ from raftproof.narration.records import (
     ShownMessage,
     ShownState,
 )
-from raftproof.narration.sentences import add_sentence, message_text
-from raftproof.oracle import steps as trace
+from raftproof.oracle import trace_format as trace
 from raftproof.oracle.log import LogEntry, SpecLog
 
 MAX_STEPS = 300

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import RunEvent, server_name
 from raftproof.judging.threads.server_steps import ServerStep, is_snapshot
-from raftproof.oracle import steps as trace
+from raftproof.oracle import trace_format as trace
 
 DELIVERIES = ("apply", "restore")
 

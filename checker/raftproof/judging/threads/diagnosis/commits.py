@@ -6,7 +6,7 @@ from raftproof.common.wording import listed
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import RunEvent, command_name, server_name
 from raftproof.judging.threads.server_steps import ServerStep, is_snapshot
-from raftproof.oracle import steps as trace
+from raftproof.oracle import trace_format as trace
 
 
 def explain_index(run: RunEvidence) -> Iterator[RunCause]:

@@ -10,8 +10,8 @@ from raftproof.judging.judgement import Deviation
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import NOBODY, server_name
 from raftproof.judging.threads.server_steps import ServerStep
-from raftproof.judging.trace.validator import TraceValidator
-from raftproof.oracle import steps as trace
+from raftproof.judging.trace.spec_validator import TraceValidator
+from raftproof.oracle import trace_format as trace
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError
 
 EXPLANATIONS = {

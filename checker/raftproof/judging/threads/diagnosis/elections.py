@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import NOBODY, server_name
 from raftproof.judging.threads.server_steps import ServerStep
-from raftproof.oracle import steps as trace
+from raftproof.oracle import trace_format as trace
 
 
 def votes_in(run: RunEvidence, server: int, term: int) -> dict[str, ServerStep]:

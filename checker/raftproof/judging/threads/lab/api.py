@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from pathlib import Path
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import unknown_name
 from raftproof.judging.threads.api import Progress, judge_program, replay_program
 from raftproof.judging.threads.lab.solution import build_lab

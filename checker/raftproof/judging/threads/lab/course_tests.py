@@ -11,12 +11,12 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from raftproof.common.arguments import checks_arguments
+from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
-from raftproof.common.tasks import Tasks, tasks_on
 from raftproof.common.wording import counted
+from raftproof.common.worker_pool import Tasks, tasks_on
 from raftproof.judging.findings.budget import SuiteProgress
-from raftproof.judging.findings.merging import Finding
+from raftproof.judging.findings.deduplication import Finding
 from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.findings.suite_judgement import SkippedPart, SuiteJudgement
 from raftproof.judging.findings.symptoms import Symptom, without_values

@@ -5,11 +5,11 @@ from typing import Any, Literal, NamedTuple
 
 import msgspec
 
-from raftproof.common.lines import Lines
+from raftproof.common.line_reader import Lines
 from raftproof.common.saved_files import FileKind, parse_signature
 from raftproof.judging.trace.formats import require_no_history
-from raftproof.oracle.server import SpecServer
-from raftproof.oracle.steps import Number, TraceConfiguration
+from raftproof.oracle.server_state import SpecServer
+from raftproof.oracle.trace_format import Number, TraceConfiguration
 
 NO_VOTE = "0"
 """The value of the field `vote` when a server has not voted."""

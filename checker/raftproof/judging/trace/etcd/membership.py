@@ -16,11 +16,11 @@ from raftproof.common.wording import counted
 from raftproof.judging.trace.etcd.events import FOLLOWER, NO_VOTE, EtcdEvent, SingleChange
 from raftproof.judging.trace.etcd.possible_states import Alternative, EtcdServer, StartPhase, apply_to_each
 from raftproof.judging.trace.properties import violation
+from raftproof.oracle.action_sequence import ActionSequence
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.log import LogEntry, SpecLog
-from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
-from raftproof.oracle.steps import TraceConfiguration
+from raftproof.oracle.server_state import AppliedConfiguration, SpecServer, TermIndex
+from raftproof.oracle.trace_format import TraceConfiguration
 from raftspec import properties
 
 

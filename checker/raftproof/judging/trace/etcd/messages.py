@@ -5,8 +5,8 @@ from typing import NamedTuple
 from raftproof.common.wording import counted
 from raftproof.judging.trace.etcd.events import NO_VOTE, EtcdMessage
 from raftproof.judging.trace.etcd.possible_states import PendingMessage
+from raftproof.oracle.action_sequence import ActionSequence
 from raftproof.oracle.actions import Append, Fact, StepViolation
-from raftproof.oracle.sequence import ActionSequence
 
 
 def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | None:

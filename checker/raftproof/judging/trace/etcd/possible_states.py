@@ -17,11 +17,11 @@ import msgspec
 from msgspec.structs import replace
 
 from raftproof.judging.trace.etcd.events import BECOME_FOLLOWER, PRE_CANDIDATE, EtcdEvent, EtcdMessage, SingleChange
+from raftproof.oracle.action_sequence import ActionSequence
 from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import SpecLog
-from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import SpecServer, TermIndex
+from raftproof.oracle.server_state import SpecServer, TermIndex
 
 T = TypeVar("T")
 

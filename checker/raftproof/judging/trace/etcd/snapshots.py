@@ -7,7 +7,7 @@ from raftproof.judging.trace.etcd.events import EtcdEvent, EtcdMessage
 from raftproof.oracle.actions import Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import SpecLog
-from raftproof.oracle.server import SpecServer
+from raftproof.oracle.server_state import SpecServer
 
 INITIAL_TERM = 1
 """A placeholder for the term of the initial snapshot, which the trace reveals only in later messages.

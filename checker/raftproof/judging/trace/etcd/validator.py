@@ -16,7 +16,7 @@ from itertools import groupby
 import msgspec
 from msgspec.structs import replace
 
-from raftproof.common.lines import Lines
+from raftproof.common.line_reader import Lines
 from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation, OpenCondition, Violation
 from raftproof.judging.trace.etcd.events import (
@@ -48,12 +48,12 @@ from raftproof.judging.trace.network import NETWORKS
 from raftproof.judging.trace.properties import SafetyProperties
 from raftproof.judging.trace.statistics import EtcdTraceDetails
 from raftproof.model import Network
+from raftproof.oracle.action_sequence import ActionSequence
 from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import LogEntry, SpecLog
-from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
-from raftproof.oracle.steps import TraceConfiguration
+from raftproof.oracle.server_state import AppliedConfiguration, SpecServer, TermIndex
+from raftproof.oracle.trace_format import TraceConfiguration
 
 STORAGE = "servers fsync their votes and entries before they acknowledge them"
 COMPLETE = "no events are missing from the trace, and server ids are never reused"

@@ -17,8 +17,8 @@ from typing import Any, NamedTuple, NoReturn
 
 import z3
 
-from raftproof.proving.queries import Query, ask
 from raftproof.proving.quorum.formulas.symbolic_int import SymbolicInt, floor_quotient
+from raftproof.proving.z3_queries import Query, ask
 
 MAX_PATHS = 100
 MAX_COMPARISONS_PER_PATH = 60

@@ -10,8 +10,14 @@ from typing import Any, NamedTuple
 from raftimpl.node import AlreadyAppliedError, RequestRefusedError
 from raftproof.serving.torture.checks import FailedCheckError
 from raftproof.serving.torture.library.ledger import DiskLedger, InjectedError, MemoryLedger, Observations
-from raftproof.serving.torture.simulated.nodes import REQUEST_FAILURES, NodeCluster, NodeHost, NodeSetup, Request
-from raftproof.serving.torture.simulated.server import TIMING
+from raftproof.serving.torture.simulated.etcd_host import TIMING
+from raftproof.serving.torture.simulated.library_cluster import (
+    REQUEST_FAILURES,
+    NodeCluster,
+    NodeHost,
+    NodeSetup,
+    Request,
+)
 
 LEDGER_TIMING = TIMING._replace(heartbeat_interval=0.1)
 """Fewer heartbeats make the simulation cheaper."""

@@ -8,15 +8,15 @@ import asyncio
 from collections.abc import Sequence
 from random import Random
 
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.etcd.server.process import Build
 from raftproof.serving.torture.library.cluster import LEDGER_TIMING, LedgerCluster
-from raftproof.serving.torture.library.disputes import check_disputes
 from raftproof.serving.torture.library.faults import FAULT_KINDS, MINORITY_FAULTS, TOLERATED_FAULTS
 from raftproof.serving.torture.library.repairs import LedgerImage, check_repairs, take_images
+from raftproof.serving.torture.library.replica_divergence import check_disputes
 from raftproof.serving.torture.nemesis import Fault, schedule
+from raftproof.serving.torture.simulated.library_cluster import PATIENCE_S, NodeSetup
 from raftproof.serving.torture.simulated.limits import draw_file_sizes, draw_limits
-from raftproof.serving.torture.simulated.nodes import PATIENCE_S, NodeSetup
 
 PHASES = 4
 PHASE_S = 2.0

@@ -12,10 +12,10 @@ from raftimpl.node.storage import data_dir
 from raftproof.serving.torture.checks import FailedCheckError
 from raftproof.serving.torture.library.cluster import LedgerBackup, LedgerCluster
 from raftproof.serving.torture.nemesis import Fault, FaultKind, FaultKinds
-from raftproof.serving.torture.simulated.disk import DATA_DIR
 from raftproof.serving.torture.simulated.faults import BASIC_FAULT_KINDS
-from raftproof.serving.torture.simulated.file_system import MemoryFileSystem
-from raftproof.serving.torture.simulated.nodes import NodeHost
+from raftproof.serving.torture.simulated.library_cluster import NodeHost
+from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
+from raftproof.serving.torture.simulated.slow_failing_disk import DATA_DIR
 from raftproof.serving.torture.simulated.virtual_time import THREAD_START_S
 
 MAX_MACHINE_CALL_S = 0.5

@@ -11,7 +11,7 @@ from pathlib import Path
 from random import Random
 
 from raftproof.serving.torture.checks import FailedCheckError
-from raftproof.serving.torture.simulated.disk import ProcessSystem
+from raftproof.serving.torture.simulated.slow_failing_disk import ProcessSystem
 
 WITH_ID = "r"
 WITHOUT_ID = "c"

@@ -10,20 +10,20 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.node import ConfigurationError, DiskError, restore_backup
 from raftimpl.node.salvage import salvage
 from raftimpl.node.storage import data_dir
 from raftimpl.node.storage.inspection import inspected
 from raftproof.serving.torture.checks import FailedCheckError, TortureViolation
 from raftproof.serving.torture.library.cluster import LedgerCluster
-from raftproof.serving.torture.library.damage import DirectoryDamager, entries_of
+from raftproof.serving.torture.library.disk_damage import DirectoryDamager, entries_of
 from raftproof.serving.torture.library.faults import delete
 from raftproof.serving.torture.library.ledger import Observations
-from raftproof.serving.torture.simulated.disk import DATA_DIR, ProcessSystem, offline_system
 from raftproof.serving.torture.simulated.faults import interrupt_write
-from raftproof.serving.torture.simulated.file_system import Inode, MemoryFileSystem
-from raftproof.serving.torture.simulated.nodes import NodeHost
+from raftproof.serving.torture.simulated.library_cluster import NodeHost
+from raftproof.serving.torture.simulated.power_loss_filesystem import Inode, MemoryFileSystem
+from raftproof.serving.torture.simulated.slow_failing_disk import DATA_DIR, ProcessSystem, offline_system
 
 IMAGE_INTERVAL_S = 0.25
 REPAIRS = 3

@@ -22,12 +22,12 @@ from raftimpl.node.driver.snapshotter import replica_from_disk
 from raftimpl.node.replica import Replica
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.storage.wal import decode_position
-from raftproof.common.imports import interpreter_command
+from raftproof.common.safe_imports import interpreter_command
 from raftproof.serving.launcher import local_url, server_options
 from raftproof.serving.torture.checks import POLL_INTERVAL_S, TortureViolation, poll_until_gone
 from raftproof.serving.torture.nemesis import LEADER, Fault, FaultKinds, Link
 from raftproof.serving.torture.processes.disk import ServerDisk
-from raftproof.serving.torture.processes.gateway import GatewayClient
+from raftproof.serving.torture.processes.gateway_client import GatewayClient
 from raftproof.serving.torture.processes.ports import free_ports
 from raftproof.serving.torture.processes.proxies import Proxy
 from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError

@@ -10,7 +10,7 @@ from raftimpl.etcd.store.requests import Put, Txn, Write
 from raftimpl.etcd.store.store import Store
 from raftimpl.node.driver.trace_recorder import StepRecorder
 from raftproof.serving.torture.checks import TortureViolation, changes_at
-from raftproof.serving.torture.simulated.server import NAMES
+from raftproof.serving.torture.simulated.etcd_host import NAMES
 
 CHECK = "abandoned writes"
 

@@ -4,13 +4,13 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from random import Random
 
-from raftimpl.common.logs import logger
+from raftimpl.common.json_logging import logger
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.data_dir import DataDir, is_new_directory, recorded_members
 from raftproof.serving.torture.checks import FailedCheckError, TortureViolation
-from raftproof.serving.torture.simulated.disk import DATA_DIR, offline_system
+from raftproof.serving.torture.simulated.etcd_host import VirtualHost
 from raftproof.serving.torture.simulated.network import VirtualNetwork
-from raftproof.serving.torture.simulated.server import VirtualHost
+from raftproof.serving.torture.simulated.slow_failing_disk import DATA_DIR, offline_system
 
 RESTART_DELAY_S = 1.0
 """Seconds until a server restarts after an error."""

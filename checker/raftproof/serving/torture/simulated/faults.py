@@ -1,7 +1,7 @@
 """The faults of a simulated cluster. Each is a coroutine that starts the fault, waits, and ends it.
 
-To add a fault, write its coroutine, and take random choices only from `fault.amount` or `cluster.random`, so that a
-seed reproduces them. List it with a weight in `FAULT_KINDS`, or in `BASIC_FAULT_KINDS` if it needs only a
+To add a fault, write its coroutine, and take random choices only from `fault.amount` or `cluster.random`, so that
+a seed reproduces them. List it with a weight in `FAULT_KINDS`, or in `BASIC_FAULT_KINDS` if it needs only a
 `SimulatedCluster`; this changes the schedule of every seed. A fault may still be active when the faults of a run end,
 so `SimulatedCluster.end_faults` must reset any setting that it changes. If the fault can cause a new kind of bug, add a
 server with that bug to `raftproof.serving.torture.mutants`, and a row to
@@ -17,14 +17,14 @@ from itertools import count
 
 from raftproof.serving.torture.checks import POLL_INTERVAL_S
 from raftproof.serving.torture.nemesis import Fault, FaultKind, FaultKinds
-from raftproof.serving.torture.simulated import operators
+from raftproof.serving.torture.simulated import admin_operations
 from raftproof.serving.torture.simulated.base_cluster import SimulatedCluster
-from raftproof.serving.torture.simulated.cluster import VirtualCluster
-from raftproof.serving.torture.simulated.disk import MAX_SYNC_S, SYNC_CALLS
-from raftproof.serving.torture.simulated.file_system import error
+from raftproof.serving.torture.simulated.etcd_cluster import VirtualCluster
+from raftproof.serving.torture.simulated.etcd_host import TIMING, VirtualHost, host_links
 from raftproof.serving.torture.simulated.foreign_server import foreign_server
 from raftproof.serving.torture.simulated.network import JITTER_S
-from raftproof.serving.torture.simulated.server import TIMING, VirtualHost, host_links
+from raftproof.serving.torture.simulated.power_loss_filesystem import error
+from raftproof.serving.torture.simulated.slow_failing_disk import MAX_SYNC_S, SYNC_CALLS
 
 POWER_LOSS_ABOVE = 0.3
 """A crash with a greater `amount` is a loss of power. The others only kill the process."""
@@ -321,7 +321,7 @@ async def isolation_and_slow_clock(cluster: SimulatedCluster, fault: Fault) -> N
 
 async def crash_within_change(cluster: VirtualCluster, fault: Fault) -> None:
     """Crash the leader when it has appended a change."""
-    operator = asyncio.create_task(operators.any_change(cluster, fault))
+    operator = asyncio.create_task(admin_operations.any_change(cluster, fault))
     if await are_appended(cluster, 1) and cluster.leader:
         await keep_down(cluster, cluster.leader, fault)
     await operator
@@ -330,7 +330,7 @@ async def crash_within_change(cluster: VirtualCluster, fault: Fault) -> None:
 async def crash_within_join(cluster: VirtualCluster, fault: Fault) -> None:
     """Add a server. At any step of that join, crash the leader, the newest server, or another one."""
     random = cluster.random
-    operator = asyncio.create_task(operators.addition(cluster, fault))
+    operator = asyncio.create_task(admin_operations.addition(cluster, fault))
     if await are_appended(cluster, random.randint(1, CHANGES_PER_JOIN)):
         await asyncio.sleep(random.randrange(MESSAGES_PER_CHANGE) * (cluster.network.delay_s() + MAX_SYNC_S / 2))
         victim = random.choice((cluster.leader, cluster.leader, cluster.active[-1], None))
@@ -353,7 +353,9 @@ async def missed_changes(cluster: VirtualCluster, fault: Fault) -> None:
     server = cluster.active[fault.victim]
     if server.process:
         server.process.pause()
-    changes = cluster.random.choice((operators.concurrent_changes, operators.migration, operators.migration))
+    changes = cluster.random.choice(
+        (admin_operations.concurrent_changes, admin_operations.migration, admin_operations.migration)
+    )
     operator = asyncio.create_task(changes(cluster, fault._replace(victim=fault.other)))
     await asyncio.sleep(fault.seconds / 2)
     await keep_down(cluster, server, fault._replace(seconds=2 + fault.seconds / 2))
@@ -397,17 +399,17 @@ BASIC_FAULT_KINDS: FaultKinds[SimulatedCluster] = {
 
 FAULT_KINDS: FaultKinds[VirtualCluster] = {
     **BASIC_FAULT_KINDS,
-    "leadership transfer": FaultKind(2, operators.transfer),
-    "addition": FaultKind(3, operators.addition),
-    "removal": FaultKind(3, operators.removal),
-    "replacement": FaultKind(3, operators.replacement),
-    "migration": FaultKind(2, operators.migration),
-    "joint change": FaultKind(4, operators.joint_change),
-    "new address": FaultKind(2, operators.move),
-    "concurrent changes": FaultKind(2, operators.concurrent_changes),
+    "leadership transfer": FaultKind(2, admin_operations.transfer),
+    "addition": FaultKind(3, admin_operations.addition),
+    "removal": FaultKind(3, admin_operations.removal),
+    "replacement": FaultKind(3, admin_operations.replacement),
+    "migration": FaultKind(2, admin_operations.migration),
+    "joint change": FaultKind(4, admin_operations.joint_change),
+    "new address": FaultKind(2, admin_operations.move),
+    "concurrent changes": FaultKind(2, admin_operations.concurrent_changes),
     "crash within a change": FaultKind(6, crash_within_change),
     "crash within a join": FaultKind(4, crash_within_join),
     "foreign server": FaultKind(2, foreign_server),
     "missed changes": FaultKind(5, missed_changes),
-    "backup": FaultKind(3, operators.backup),
+    "backup": FaultKind(3, admin_operations.backup),
 }

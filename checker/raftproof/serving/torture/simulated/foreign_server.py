@@ -7,13 +7,13 @@ network.
 import asyncio
 from contextlib import suppress
 
-from raftimpl.etcd.server.backend import NodeBackend
+from raftimpl.etcd.server.node_backend import NodeBackend
 from raftproof.serving.torture.checks import POLL_INTERVAL_S
 from raftproof.serving.torture.nemesis import Fault
-from raftproof.serving.torture.simulated.cluster import VirtualCluster
-from raftproof.serving.torture.simulated.file_system import Inode
+from raftproof.serving.torture.simulated.etcd_cluster import VirtualCluster
+from raftproof.serving.torture.simulated.etcd_host import VirtualServer, initial_member_options, options_for
 from raftproof.serving.torture.simulated.network import VirtualNetwork
-from raftproof.serving.torture.simulated.server import VirtualServer, initial_member_options, options_for
+from raftproof.serving.torture.simulated.power_loss_filesystem import Inode
 from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
 
 ATTEMPTS = 100

@@ -13,14 +13,14 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.node import ConfigurationError, StateMachineError
-from raftproof.common.arguments import checks_arguments, shown
+from raftproof.common.argument_checks import checks_arguments, shown
 from raftproof.common.errors import UsageError
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.common.wording import counted, listed_briefly
 from raftproof.judging.judgement import with_gaps
 from raftproof.serving.torture.checks import TortureViolation, conclusion_of
 from raftproof.serving.torture.simulated import virtual_time
-from raftproof.serving.torture.simulated.server import logging_to
+from raftproof.serving.torture.simulated.etcd_host import logging_to
 from raftproof.serving.torture.state_machine.cluster import MachineCluster
 from raftproof.serving.torture.state_machine.on_disk import DiskChecker, checker_for
 from raftproof.serving.torture.state_machine.replica_checker import ReplicaChecker, describe

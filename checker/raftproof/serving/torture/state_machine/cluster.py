@@ -14,8 +14,8 @@ from raftproof.common.errors import UsageError
 from raftproof.serving.torture.checks import POLL_INTERVAL_S, FailedCheckError, TortureViolation
 from raftproof.serving.torture.nemesis import schedule
 from raftproof.serving.torture.simulated.faults import BASIC_FAULT_KINDS
+from raftproof.serving.torture.simulated.library_cluster import REQUEST_FAILURES, NodeCluster, NodeHost, NodeSetup
 from raftproof.serving.torture.simulated.limits import LIMITS
-from raftproof.serving.torture.simulated.nodes import REQUEST_FAILURES, NodeCluster, NodeHost, NodeSetup
 from raftproof.serving.torture.state_machine.on_disk import DiskChecker, NodeFiles, ObservedDiskMachine
 from raftproof.serving.torture.state_machine.replica_checker import ObservedMachine, ReplicaChecker
 

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from raftimpl.common.codec import ENCODER
-from raftimpl.common.steps import Steps
+from raftimpl.common.time_slicing import Steps
 from raftimpl.node import StateMachineError
 from raftimpl.node.replica import Replica
 from raftproof.common.errors import UsageError

@@ -6,7 +6,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from raftimpl.common.steps import result_of
+from raftimpl.common.time_slicing import result_of
 from raftimpl.node import RequestRefusedError
 from raftimpl.node.machine import CommandEncoder
 from raftproof.common.delta_debugging import shrink

@@ -9,7 +9,7 @@ from collections.abc import Generator, Iterable
 from contextlib import closing
 from typing import Any
 
-from raftimpl.common.steps import result_of
+from raftimpl.common.time_slicing import result_of
 from raftimpl.node.checksums import pieces_of_hash
 from raftimpl.node.machine import failure
 from raftimpl.node.replica import Replica

@@ -19,9 +19,9 @@ from typing import Any
 
 import time_machine
 
-from raftimpl.common.steps import result_of
+from raftimpl.common.time_slicing import result_of
 from raftproof.common.errors import UsageError
-from raftproof.common.imports import environment_with_import_path, interpreter_command
+from raftproof.common.safe_imports import environment_with_import_path, interpreter_command
 from raftproof.serving.torture.checks import TortureViolation
 from raftproof.serving.torture.state_machine.on_disk import DiskChecker, NodeFiles, ObservedDiskMachine, checker_for
 from raftproof.serving.torture.state_machine.replica_checker import CommandOutcome, ObservedMachine, ReplicaChecker

@@ -11,13 +11,13 @@ import msgspec
 import yaml
 from msgspec.structs import replace
 
-from raftimpl.common.logs import LEVELS
+from raftimpl.common.json_logging import LEVELS
 from raftimpl.common.net.tls import TlsFiles
-from raftimpl.etcd.server.compactor import Retention
+from raftimpl.etcd.api_methods import DEFAULTS, ApiOptions
+from raftimpl.etcd.server.auto_compaction import Retention
 from raftimpl.etcd.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, duration_s, flattened, lookup
-from raftimpl.etcd.service import DEFAULTS, ApiOptions
 from raftimpl.etcd.store.validation import MAX_OPERATIONS
-from raftimpl.etcd.wire.browsers import BrowserPolicy
+from raftimpl.etcd.wire.browser_protection import BrowserPolicy
 from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.limits import Limits, Timing

@@ -33,8 +33,8 @@ from raftproof.checking.engine.abstraction.steps import ClockReading
 from raftproof.checking.engine.abstraction.voting import permits_vote, voting_cases
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.symmetry import AsymmetryError
-from raftproof.common.budget import LimitError, SearchLimits
 from raftproof.common.errors import UsageError
+from raftproof.common.resource_limits import LimitError, SearchLimits
 from tests.conftest import cases
 
 LAST_EPOCH = 2

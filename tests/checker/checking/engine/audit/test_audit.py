@@ -20,7 +20,7 @@ from raftproof import (
     describe,
 )
 from raftproof.checking.engine import Unused
-from raftproof.checking.engine.audit.unused import group_name
+from raftproof.checking.engine.audit.unused_inputs import group_name
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.report import PlainLabels, result_document
 from raftproof.common.errors import ModelError

@@ -31,14 +31,14 @@ from raftproof.checking.engine import Event, Faults, shrinking
 from raftproof.checking.engine.counterexamples import counterexample, execute, first_violation
 from raftproof.checking.engine.execution import Execution, kind_of
 from raftproof.checking.engine.interface import SearchOptions
-from raftproof.checking.engine.reference import ReferenceSearch
+from raftproof.checking.engine.reference_search import ReferenceSearch
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.engine.simulation.scheduler import Scheduler
 from raftproof.checking.engine.simulation.walks import RandomWalk
-from raftproof.common.budget import SearchLimits
 from raftproof.common.errors import UsageError
 from raftproof.common.randomness import Rng, seed_of_walk
+from raftproof.common.resource_limits import SearchLimits
 from raftproof.model import Property
 from tests.conftest import cases
 from tests.support.models import tables
@@ -372,7 +372,7 @@ def interrupt(*_: Any) -> bool:
 
 
 def test_ctrl_c_ends_the_walks_with_the_statistics_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys.modules["raftproof.common.budget"], "PROGRESS_SECONDS", 0.0)
+    monkeypatch.setattr(sys.modules["raftproof.common.resource_limits"], "PROGRESS_SECONDS", 0.0)
     seen = []
 
     def progress(statistics: Any) -> None:

@@ -10,8 +10,8 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Expiry, Timers, TimerState
 from raftproof.checking.raft.liveness import markov_chain
-from raftproof.checking.raft.liveness.faults import LastingFault
 from raftproof.checking.raft.liveness.forecast import FaultScenario, Forecaster
+from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 
 OWN_RANDOM = Random(0)
 

@@ -8,7 +8,7 @@ import pytest
 
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft.liveness import markov_chain
-from raftproof.checking.raft.liveness.faults import LastingFault, all_topologies, draw_fault
+from raftproof.checking.raft.liveness.lasting_faults import LastingFault, all_topologies, draw_fault
 from raftproof.checking.raft.liveness.markov_chain import RecoveryChains, solve_component
 from raftproof.checking.raft.liveness.sampling import sample_run
 from raftproof.checking.raft.liveness.timed_cluster import ModelDriver, Servers, TimedCluster

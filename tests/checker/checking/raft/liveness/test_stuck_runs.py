@@ -20,7 +20,7 @@ from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.cli.check.explorer.pages import counterexample_page
 from raftproof.cli.main import main
 from raftproof.common.report.wrapping import wrapped
-from raftproof.narration.page import to_json
+from raftproof.narration.html_page import to_json
 
 
 class NeverVotes(Raft):

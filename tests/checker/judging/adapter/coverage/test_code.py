@@ -13,10 +13,10 @@ from raftproof.judging.adapter.coverage.recording import CoverageRecording
 from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.report.adapters import adapter_report
+from raftproof.judging.report.coverage_sections import unseen_code_section
+from raftproof.judging.report.html_page import listing_html, report_page
 from raftproof.judging.report.json_and_junit import report_document
-from raftproof.judging.report.page import listing_html, report_page
 from raftproof.judging.report.text import report_text
-from raftproof.judging.report.unreached import unseen_code_section
 from tests.checker.judging.adapter.adapters import COMMAND, by_scripts, sampled
 from tests.support.toolchains import missing
 

@@ -8,9 +8,9 @@ from raftproof.checking.raft.bounds import Bounds
 from raftproof.judging.adapter import check_adapter
 from raftproof.judging.adapter.reproductions.numbered_steps import number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
-from raftproof.judging.adapter.step_descriptions import describe_difference
+from raftproof.judging.adapter.schedule_labels import describe_difference
 from raftproof.kit import ObservedVote
-from raftproof.oracle.steps import Other
+from raftproof.oracle.trace_format import Other
 from tests.checker.judging.adapter.designs.catalogue import DESIGNS, Design
 from tests.checker.judging.adapter.designs.clients import ForwardsReads, ReadAdapter, ReadsFromAQuorum
 from tests.checker.judging.adapter.designs.templates import Durable, PlainAdapter

@@ -15,7 +15,7 @@ from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServe
 from raftproof.judging.adapter.suite.capability_checks import CAPABILITY_CHECKS, run_capability_checks
 from raftproof.judging.findings.symptoms import DeviationKind
 from raftproof.judging.report.adapters import adapter_report
-from raftproof.judging.report.duties import promises_text
+from raftproof.judging.report.duties_section import promises_text
 from raftproof.judging.report.text import report_text
 from raftproof.testing import assert_follows_raft, script
 from tests.checker.judging.adapter.adapters import replayed, sampled, schedule_of

@@ -7,7 +7,7 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.common.randomness import Rng
-from raftproof.common.tasks import Tasks
+from raftproof.common.worker_pool import Tasks
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter

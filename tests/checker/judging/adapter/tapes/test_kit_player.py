@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from raftimpl.core.raft import Raft
-from raftproof.judging.adapter import process
+from raftproof.judging.adapter import child_process
+from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.process import AdapterProcess
 from raftproof.judging.adapter.protocol import AdapterError, ClusterSetup, StoppedError
 from raftproof.judging.adapter.reference import ReferenceServer
 from raftproof.judging.adapter.suite.tape_search import JUDGING_CANDIDATES
@@ -215,7 +215,7 @@ def test_an_invalid_response_is_an_error_of_the_adapter(response: dict[str, Any]
 @pytest.mark.thorough
 @pytest.mark.parametrize(("way", "suspicion"), [("exits", CRASH), ("leaks", CRASH), ("hangs", HANG)])
 def test_a_real_process_is_replaced(way: str, suspicion: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(process, "MAX_GROWTH_BYTES", 2**28)
+    monkeypatch.setattr(child_process, "MAX_GROWTH_BYTES", 2**28)
     with closing(AdapterProcess(dying(way), timeout=5)) as adapter:
         kit = KitPlayer(adapter)
         assert [played.suspicion for played in kit.play([HARMLESS, FATAL])] == ["", suspicion]
@@ -232,8 +232,8 @@ def test_the_suite_reports_the_schedule_of_a_crash_or_a_hang_and_goes_on(way: st
 
 @pytest.mark.thorough
 def test_a_process_that_has_grown_is_replaced_before_it_plays_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(process, "RENEWAL_BYTES", 0)
-    monkeypatch.setattr(process, "MEMORY_CHECK_S", 0)
+    monkeypatch.setattr(child_process, "RENEWAL_BYTES", 0)
+    monkeypatch.setattr(child_process, "MEMORY_CHECK_S", 0)
     with closing(AdapterProcess(dying("exits"))) as adapter:
         first = adapter._process
         KitPlayer(adapter).play([HARMLESS])

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftproof.common.errors import FormatError
-from raftproof.common.lines import Lines
+from raftproof.common.line_reader import Lines
 from raftproof.judging.history import judge_history
 from raftproof.judging.history.formats.edn import EdnReader
 from raftproof.judging.history.values import MappingItems, Name, to_hashable

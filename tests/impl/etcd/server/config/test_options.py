@@ -12,7 +12,7 @@ from raftimpl.etcd.server.config.options import (
     options_in,
     options_of,
 )
-from raftimpl.etcd.wire.browsers import ALLOW_ALL
+from raftimpl.etcd.wire.browser_protection import ALLOW_ALL
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.limits import Timing
 

@@ -15,6 +15,7 @@ from raftproof.judging.history.events import (
     with_deadlines,
     with_unseen_alike,
 )
+from raftproof.judging.history.failure_reasons import Refusal
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import LINEARIZABLE, KeyAccess, Model, SearchHints, State, StepCounter
 from raftproof.judging.history.models.etcd.anomalies import first_anomaly
@@ -41,7 +42,6 @@ from raftproof.judging.history.models.etcd.messages import (
 )
 from raftproof.judging.history.models.etcd.record_spans import RecordSpans
 from raftproof.judging.history.models.etcd.store import EtcdExecution, EtcdStore
-from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.values import ResultAtRevision, text_of, to_hashable
 from raftspec import keyvalue as spec
 

@@ -9,13 +9,13 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from raftproof.judging.history.events import UNKNOWN, ClientHistory, Operation
+from raftproof.judging.history.failure_reasons import Refusal
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import INVARIANTS, Model, State, StepCounter, require
 from raftproof.judging.history.models.workloads.base import (
     Workload,
     answered,
 )
-from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.values import MappingItems, name_of
 
 

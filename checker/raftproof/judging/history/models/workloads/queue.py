@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 from raftproof.common.wording import counted
 from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, with_deadlines
+from raftproof.judging.history.failure_reasons import Refusal
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import (
     INVARIANTS,
@@ -36,7 +37,6 @@ from raftproof.judging.history.models.workloads.base import (
     has_final_answer,
     in_order_of_events,
 )
-from raftproof.judging.history.refusals import Refusal
 from raftproof.judging.history.values import ResultAtRevision, distinct, same, short_text
 
 MAX_COMPARED = 32

@@ -1,0 +1,179 @@
+"""Load user-defined rules: a subclass of `Raft`, specified as "module:Class" or "file.py:Class".
+
+A variant is identified by a mutant's name, by "module:Class" for user-defined rules, or by "mutant+module:Class" for a
+mutant applied to user-defined rules.
+"""
+
+import inspect
+import re
+import sys
+import sysconfig
+from importlib import import_module
+from importlib.util import find_spec
+from inspect import getmembers, isfunction
+from itertools import accumulate
+from pathlib import Path
+from types import ModuleType
+from typing import NamedTuple
+
+from raftimpl.core.raft import Raft
+from raftimpl.timers import Timers, timers_of
+from raftproof.checking.engine.semantics import describe
+from raftproof.checking.raft.mutants import MUTANTS, mutant_named
+from raftproof.common.errors import UsageError
+from raftproof.common.safe_imports import allow_user_module, is_module_name
+from raftproof.common.wording import find_name
+from raftproof.common.worker_pool import PACKAGES, digest_of, source_digest
+
+Variant = str | type[Raft] | None
+"""A set of rules, given by name or as a class. Workers need a name. None stands for the standard rules."""
+
+DIGESTS: dict[ModuleType, str] = {}
+"""The hashes of modules as they were at their import."""
+
+AUDITED_CORE = "a77420f7a66ee0866f4b6f0126b6e83e21c371c84afc0edf1929b661d3668034"
+"""The `core_digest` of the core whose symmetry the thorough tests verify under all permutations.
+
+Checks of that core try fewer permutations. Any edit changes the digest, and checks then make the full audit themselves.
+"""
+
+
+def core_digest() -> str:
+    return digest_of(sorted(Path(inspect.getfile(Raft)).parent.glob("*.py")))
+
+
+def needs_full_audit(variant: Variant) -> bool:
+    """Return whether rules may be asymmetric in a way that only the audit of all permutations reveals."""
+    return variant is not None or core_digest() != AUDITED_CORE
+
+
+def variant_name(mutant: str | None, rules: str | None) -> str | None:
+    """Return the name for the options --mutant and --rules. Raises UsageError for invalid rules."""
+    if rules is not None:
+        own = import_rules(rules)
+        has_same_methods = all(getattr(own, rule) is method for rule, method in getmembers(Raft, isfunction))
+        if has_same_methods and timers_of(own) is Timers:
+            print(f"raftproof: warning: {rules} overrides no method of Raft", file=sys.stderr)
+        if "+" in rules and not rules.startswith((".", "/")):
+            rules = f"./{rules}"  # otherwise the start of the path would be read as a mutant
+    mutant = mutant and (find_name(mutant, MUTANTS) or mutant)  # `torture` has further mutants
+    return "+".join(filter(None, (mutant, rules))) or None
+
+
+def split_name(name: str | None) -> tuple[str | None, str | None]:
+    """Split the name of a variant into the name of its mutant and the name of its custom rules."""
+    parts = re.fullmatch(r"(?:(?P<mutant>[^+./:]+)\+)?(?P<rules>.*:.*)", name or "", re.DOTALL)
+    return (parts["mutant"], parts["rules"]) if parts else (name, None)
+
+
+def variant_options(name: str | None) -> list[str]:
+    """Return the options that choose a variant."""
+    mutant, rules = split_name(name)
+    options = ["--mutant", mutant] if mutant else []
+    return [*options, "--rules", rules] if rules else options
+
+
+def variant_text(name: str | None) -> str:
+    """Return a variant as the end of a list, such as ", mutant forget-log"."""
+    return f", {describe_variant(name)}" if name else ""
+
+
+def describe_variant(name: str) -> str:
+    """Return a variant in words, such as "mutant forget-log"."""
+    mutant, rules = split_name(name)
+    return ", ".join(f"{kind} {value}" for kind, value in (("mutant", mutant), ("rules", rules)) if value)
+
+
+def variant_named(name: Variant) -> type[Raft]:
+    """Return the class of a variant. Raises UsageError. It imports a module: never pass it a name from a file."""
+    if isinstance(name, type):
+        return name
+    mutant, rules = split_name(name)
+    own = import_rules(rules) if rules else Raft
+    broken = mutant_named(mutant).variant if mutant else Raft
+    if issubclass(own, broken):
+        return own
+    return broken if own is Raft else type(broken.__name__, (broken, own), {"__doc__": broken.__doc__})
+
+
+def code_of(variant: Variant) -> str:
+    """Return a hash of the code of raftproof and of a variant. Raises UsageError."""
+    _, rules = split_name(None if isinstance(variant, type) else variant)
+    if not rules:
+        return source_digest()
+    import_rules(rules)
+    _, digest = import_with_digest(locate_rules(rules).module)
+    return source_digest() + digest
+
+
+def import_with_digest(name: str) -> tuple[ModuleType, str]:
+    """Import a module; also return a hash of its file and of those that it imports, except installed libraries."""
+    before = set(sys.modules)
+    module = import_module(name)
+    if module not in DIGESTS:
+        libraries = tuple(sysconfig.get_path(kind) for kind in ("stdlib", "purelib", "platlib"))
+        # A worker imports the enclosing packages anew, so they count even if this process had already imported them.
+        enclosing = accumulate(name.split("."), lambda package, part: f"{package}.{part}")
+        files = []
+        for imported in sorted({*enclosing, *sys.modules.keys() - before}):
+            file = getattr(sys.modules.get(imported), "__file__", None) or ""
+            package = imported.partition(".")[0]
+            is_own = package == name.partition(".")[0] or not file.startswith(libraries)
+            if is_own and package not in PACKAGES and Path(file).is_file():
+                files.append(Path(file))
+        DIGESTS[module] = digest_of(files)
+    return module, DIGESTS[module]
+
+
+class RulesLocation(NamedTuple):
+    """Where a class of custom rules is defined. `file` is None if the user has named a module."""
+
+    module: str
+    attribute: str
+    file: Path | None = None
+
+
+def locate_rules(name: str) -> RulesLocation:
+    """Read "module:Class" or "file.py:Class". Raises UsageError for any other form."""
+    source, _, attribute = name.rpartition(":")
+    file = Path(source)
+    if attribute.isidentifier() and file.suffix == ".py" and "." not in file.stem:
+        return RulesLocation(file.stem, attribute, file.absolute())
+    if attribute.isidentifier() and is_module_name(source):
+        return RulesLocation(source, attribute)
+    raise UsageError(f"invalid --rules {name!r}: expected FILE.py:CLASS or MODULE:CLASS, such as my_rules.py:MyRaft")
+
+
+def require_importable(file: Path, name: str) -> None:
+    """Raise UsageError unless importing a module by its name would load this file, and not some other module."""
+    if not file.is_file():
+        raise UsageError(f"cannot load --rules {name}: there is no file {file}")
+    loaded = sys.modules.get(file.stem)
+    origin = getattr(loaded, "__file__", None) if loaded else getattr(find_spec(file.stem), "origin", None)
+    if not origin or Path(origin).resolve() != file.resolve():
+        raise UsageError(f"cannot load --rules {name}: another module is called {file.stem}; rename the file")
+
+
+def import_rules(name: str) -> type[Raft]:
+    """Import a class from a file, an installed module, or a module in the current directory. Raises UsageError."""
+    module, attribute, source_file = locate_rules(name)
+    allow_user_module(module, source_file.parent if source_file else Path.cwd())
+    if source_file:
+        require_importable(source_file, name)
+    try:
+        loaded, _ = import_with_digest(module)
+        found = getattr(loaded, attribute, None)
+        if isinstance(found, type) and issubclass(found, Raft):
+            raft = found(3, 1, 1, spares=0, pre_vote=False)  # all commands call the constructor like this
+            timers = timers_of(found)
+            if not (isinstance(timers, type) and issubclass(timers, Timers)):
+                raise TypeError(f"its attribute `timers` is {timers!r}: expected a subclass of raftimpl.timers.Timers")
+            timers(raft, 1, 10)
+            return found
+    except (Exception, SystemExit) as error:
+        raise UsageError(f"cannot load --rules {name}: {describe(error)}") from error
+    if not isinstance(found, type):
+        file = getattr(loaded, "__file__", None)  # it shows if another module of that name was imported
+        place = f" (imported from {file})" if file else ""
+        raise UsageError(f"invalid --rules {name!r}: {module} has no class {attribute}{place}")
+    raise UsageError(f"invalid --rules {name!r}: expected a subclass of raftimpl.core.raft.Raft")

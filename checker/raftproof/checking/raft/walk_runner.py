@@ -1,0 +1,137 @@
+"""Run random walks of a cluster, with one task per walk."""
+
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import chain
+
+from raftproof.checking.engine import SimulatedProperty, Simulation, simulate
+from raftproof.checking.engine.simulation.walks import joined, refuse_unless_valid
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.properties import raft_properties
+from raftproof.checking.raft.properties.refinement import NAME
+from raftproof.checking.raft.property_selection import select_properties
+from raftproof.checking.raft.rules_loader import variant_named
+from raftproof.checking.raft.stages.deviations import consequence_of, is_deviation
+from raftproof.checking.raft.system import raft_system
+from raftproof.checking.raft.walk_setup import RATES, WalkRecorder, statistics
+from raftproof.common.randomness import seed_of_walk
+from raftproof.common.resource_limits import (
+    INTERRUPTED,
+    Budget,
+    Limit,
+    LimitError,
+    LimitKind,
+    SearchLimits,
+    SearchProgress,
+)
+from raftproof.common.worker_pool import Tasks
+from raftproof.model import Property, PropertyKind
+
+
+@dataclass(frozen=True)
+class RaftWalks:
+    """The parameters of a simulation. They are names and numbers, so that they can be sent to a worker."""
+
+    bounds: Bounds
+    variant: str | None
+    """The name of a mutant or of own rules; None for Raft."""
+    only: Sequence[str] | None
+    """The names of the properties to check; None for all."""
+    steps: int
+    """The maximum number of steps in a walk."""
+    max_seconds: float | None
+
+    def properties(self) -> list[Property]:
+        return select_properties(raft_properties(self.bounds, variant_named(self.variant)), self.only)
+
+    def validate(self, seed: int, walks: int) -> None:
+        """Raise UsageError for invalid parameters, before any worker is started."""
+        refuse_unless_valid(self.properties(), seed, self.steps, walks)
+
+    def run(
+        self,
+        seed: int,
+        walks: int,
+        tasks: Tasks,
+        progress: Callable[[SearchProgress], None],
+        recorder: WalkRecorder | None,
+    ) -> Simulation:
+        """Walk. After a deviation, try its continuations, and then walk again without the refinement."""
+        budget = Budget(SearchLimits(max_seconds=self.max_seconds), None)
+        first = self._run_walks(seed, walks, tasks, progress, recorder)
+        names = [checked.name for checked in self.properties() if checked.kind is PropertyKind.ALWAYS]
+        deviation = first.counterexample
+        if not (deviation and is_deviation(deviation)) or names == [NAME]:
+            return first
+        with suppress(LimitError):  # the next walks report the limit
+            if found := consequence_of(deviation, self.bounds, variant_named(self.variant), names, budget):
+                violated = SimulatedProperty(found.counterexample.violated, PropertyKind.ALWAYS, "violated")
+                bounds = found.bounds.to_dict()
+                return replace(first, counterexample=found.counterexample, bounds=bounds, properties=(violated,))
+        names.remove(NAME)
+        others = replace(self, only=names, max_seconds=budget.remaining_limits().max_seconds)
+        result = others._run_walks(seed, walks, tasks, progress, None)
+        if result.verdict == "violated":
+            return result
+        if result.limit and result.limit.kind is LimitKind.TIME:  # these walks had only the time that was left
+            result = replace(result, limit=Limit.at(LimitKind.TIME, self.max_seconds))
+        return replace(result, deviation=deviation)
+
+    def _run_walks(
+        self,
+        seed: int,
+        walks: int,
+        tasks: Tasks,
+        progress: Callable[[SearchProgress], None],
+        recorder: WalkRecorder | None,
+    ) -> Simulation:
+        """Run each walk as a task. They are joined in their order, so the result does not depend on the workers."""
+        budget = Budget(SearchLimits(max_seconds=self.max_seconds), progress)
+        # A task may wait for a worker, or run on another machine. So it gets a time of day, not a duration.
+        deadline = None if self.max_seconds is None else time.time() + self.max_seconds
+        walk = partial(self.walk, deadline)
+        seeds = (seed_of_walk(seed, number) for number in range(walks))
+        # Callbacks work only in this process.
+        here = [walk(next(seeds), progress, recorder)] if recorder or walks == 1 else []
+        total: Simulation | None = None
+        try:
+            for result in chain(here, tasks.map(walk, seeds)):
+                if total is not None and result.verdict == "inconclusive" and result.limit != INTERRUPTED:
+                    total = replace(total, limit=result.limit)  # the time was up before its first step
+                else:
+                    total = result if total is None else joined(total, result)
+                out_of_time = budget.limit_reached(total.steps, total.changes, 0, walks - total.walks)
+                if total.limit and total.limit != INTERRUPTED:  # the walk knows only the time that was left for it
+                    total = replace(total, limit=out_of_time or total.limit)
+                if total.limit or total.verdict != "not violated":
+                    break
+        except KeyboardInterrupt:
+            if total is None:  # no walk has ended, so report one without steps
+                total = self.walk(deadline=0, seed=seed)
+            total = replace(total, limit=INTERRUPTED)
+        assert total is not None
+        return replace(total, seconds=budget.seconds)
+
+    def walk(
+        self,
+        deadline: float | None,
+        seed: int,
+        progress: Callable[[SearchProgress], None] | None = None,
+        recorder: WalkRecorder | None = None,
+    ) -> Simulation:
+        return simulate(
+            raft_system(self.bounds, variant_named(self.variant)),
+            self.properties(),
+            seed=seed,
+            steps=self.steps,
+            walks=1,
+            rates=RATES,
+            measure=statistics,
+            bounds=self.bounds.to_dict(),
+            max_seconds=None if deadline is None else max(0.0, deadline - time.time()),
+            progress=progress,
+            record=recorder,
+        )

@@ -1,0 +1,263 @@
+"""Narrates the Raft model: steps as sentences, the evidence of a violation, and its cause.
+
+A property often breaks many steps after the mistake. The mistake is the first step that the specification does not
+allow, so the narrator judges every step against the specification, whichever property was checked.
+"""
+
+from collections.abc import Sequence
+from functools import lru_cache, partial
+from typing import Any, cast
+
+import msgspec
+from msgspec.structs import replace
+
+from raftimpl.common import trace_encoding
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.checking.engine import Counterexample, GlobalState
+from raftproof.checking.engine.property_monitor import ARGUMENTS
+from raftproof.checking.raft import Bounds, RaftLabels, raft_properties
+from raftproof.checking.raft.liveness.changed_rules import ChangedRules
+from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES, lifting_text
+from raftproof.checking.raft.notation import PER_SERVER_FIELDS
+from raftproof.checking.raft.process import (
+    Crash,
+    ExtraRequest,
+    ModelNode,
+    NondeterministicChoice,
+    RaftProcess,
+    core_input,
+)
+from raftproof.checking.raft.properties.refinement import NAME, refinement
+from raftproof.checking.raft.rules_loader import variant_named, variant_text
+from raftproof.checking.raft.system import BoundsConstraint, HistoryVariables
+from raftproof.checking.report.behaviour import Behaviour, ExecutedEvent, SentEnvelope
+from raftproof.checking.report.evidence import EVIDENCE, FaultContext
+from raftproof.checking.report.labels import labels_for
+from raftproof.checking.report.model_narrator import Narrator, note_if_false
+from raftproof.common.errors import ModelError
+from raftproof.common.wording import requirement_text, sentence
+from raftproof.model import Property, Step, System, always_step
+from raftproof.narration.english_sentences import add_sentence, message_text
+from raftproof.narration.records import (
+    Cause,
+    NarratedStep,
+    Narration,
+    Note,
+    ShownEntry,
+    ShownMessage,
+    ShownState,
+)
+from raftproof.oracle.action_sequence import USUAL_ACTION_OF
+from raftproof.oracle.actions import GuardViolation, StepViolation
+from raftproof.oracle.trace_format import Message, TraceStep
+from raftproof.proving.flexible_quorums import flexible_quorums
+from raftspec.proof import RAFT
+
+LABELS = RaftLabels()
+
+
+class RaftNarrator(Narrator):
+    """Narrates a cluster within some bounds. `variant` names its rules; `properties` replace those of the bounds."""
+
+    def __init__(
+        self,
+        bounds: Bounds,
+        variant: str | None = None,
+        properties: Sequence[Property] | None = None,
+        ghost: bool = False,
+    ) -> None:
+        rules = variant_named(variant)
+        super().__init__(raft_properties(bounds, rules) if properties is None else properties, LABELS, ghost=ghost)
+        self._bounds = bounds
+        self._rules = rules
+        self._names = [LABELS.process(pid) for pid in range(bounds.all_servers)]
+        self._refinement = refinement(bounds.servers, bounds.spares, flexible_quorums(rules))
+        change = (rules.__doc__ or "").partition("\n")[0] if variant else ""
+        self.footer = f"Bounds: {bounds.in_words()}{variant_text(variant)}. {change}"
+
+    def counterexample(
+        self, found: Counterexample, source: str = "", first_steps: Sequence[tuple[int, Step]] = ()
+    ) -> Narration:
+        try:
+            narration = super().counterexample(found, source, first_steps)
+        except (ModelError, msgspec.ValidationError):
+            # Custom rules can reach states that the other properties cannot judge. That must not hide the violation.
+            narration = Narrator(labels=LABELS).counterexample(found, source, first_steps)
+        if found.violated in CONTINUING_PROPERTIES and found.explanation:
+            self._add_stuck_run(narration, found.violated, found.explanation, Behaviour.of(found).transitions)
+        return narration
+
+    def conclude(self, narration: Narration, behaviour: Behaviour) -> None:
+        super().conclude(narration, behaviour)
+        for invariant in self.invariants:
+            if invariant.name in CONTINUING_PROPERTIES:
+                narration.remarks = [remark.partition("\n")[0] for remark in narration.remarks]
+                if note := note_if_false(invariant, list(ARGUMENTS[invariant.over](behaviour.state))):
+                    narration.remarks = [remark for remark in narration.remarks if invariant.name not in remark]
+                    self._add_stuck_run(narration, invariant.name, note.text, behaviour.transitions)
+
+    def _add_stuck_run(
+        self, narration: Narration, name: str, explanation: str, transitions: Sequence[ExecutedEvent]
+    ) -> None:
+        """Present a liveness violation. Its steps only lead to the state from which the stuck run starts."""
+        summary, *narration.stuck_run = explanation.splitlines()
+        start = f"after step {len(transitions)}" if transitions else "from its initial state"
+        narration.title = f"{name} is violated: the cluster can get stuck {start}"
+        narration.explanation = f"{'Then' if transitions else 'From the start'}, {summary.rstrip('.:')}."
+        narration.stuck_run += self._earlier_changes(transitions, explanation)
+        if lifting := lifting_text(self._bounds, [name]):
+            narration.remarks.append(lifting)
+
+    def _earlier_changes(self, transitions: Sequence[ExecutedEvent], explanation: str) -> list[str]:
+        """Describe the changed rules that act before the stuck run. The property sees only the state they leave."""
+
+        def take_step(transition: ExecutedEvent, rules: Raft) -> core.Step:
+            node = cast(ModelNode, transition.before.processes[transition.event.pid])
+            step: Any = RaftProcess(rules, self._bounds).step(
+                replace(node, crash_after=None), cast(Any, transition.event.input)
+            )
+            return core.Step(step.state.server, step.outputs)
+
+        changed = ChangedRules(self._bounds.raft(self._rules), self._bounds.raft())
+        by_rule = {}
+        for number, transition in enumerate(transitions, 1):
+            effect = transition.step and changed.effect_on(partial(take_step, transition))
+            if effect and not all(changed.locate(name) in explanation for name in effect.names):
+                occasion = f"Earlier, in step {number}, s{transition.event.pid} {LABELS.input(transition.event.input)}"
+                by_rule[effect.names] = changed.describe_effect(effect, occasion)
+        return [line for lines in by_rule.values() for line in lines]
+
+    def values(self, state: ModelNode) -> dict[str, Any]:
+        return values_of(self.state(state))
+
+    def state(self, state: ModelNode) -> ShownState:
+        server = state.server
+        return ShownState(
+            server.role.value,
+            server.current_term,
+            vote="" if server.voted_for is None else LABELS.process(server.voted_for),
+            log=tuple(map(shown_entry, server.log.entries)),
+            offset=server.log.snapshot.last_included_index,
+            commit=server.commit_index,
+        )
+
+    def message(self, sent: SentEnvelope) -> ShownMessage:
+        to, sender, _ = sent.envelope
+        message = cast(core.Message, sent.envelope.message)
+        record = trace_encoding.message_record(self._names, sender, to, message)
+        try:
+            text = message_text(msgspec.convert(record, Message))
+        except msgspec.ValidationError:  # wrong rules may send anything
+            return ShownMessage(sender, to, sent.step, term=0, text=LABELS.value(message))
+        return ShownMessage(sender, to, sent.step, message.term, f"{text} (term {message.term})")
+
+    def add_details(self, told: NarratedStep, transition: ExecutedEvent) -> None:
+        history = cast(HistoryVariables, transition.after.ghost)
+        told.committed = tuple(shown_entry(committed.entry) for committed in history.committed)
+        if transition.step is None:
+            return
+        node = cast(ModelNode, transition.before.processes[told.lane])
+        input: Any = transition.event.input
+        step: Any = transition.step
+        told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
+        forbidden = next((note for note in told.notes if note.property == NAME), None)
+        if forbidden and (violation := self._refinement.violation(node, input, step)):
+            forbidden.text = deviation_text(violation)
+        # Every new leader initializes these fields in the same way, so they matter only if Raft forbids the step.
+        if not forbidden and told.state.role == core.Role.LEADER.value != node.server.role.value:
+            told.changes = [change for change in told.changes if change.partition(":")[0] not in PER_SERVER_FIELDS]
+        if isinstance(input, Crash):
+            told.kind = "crash"
+        elif node.crash_after is not None:
+            told.kind = "crash"
+            told.text += ", but crashes during the step"
+        elif not isinstance(input, NondeterministicChoice | ExtraRequest):
+            # The sentences are about traces, so that other implementations get the same words.
+            given = core_input(node, input)
+            record = trace_encoding.step_record(self._names, node.server, given, step.state.server, step.outputs)
+            add_sentence(told, self.state(node), msgspec.convert(record, TraceStep))
+            is_stale = isinstance(given, core.Receive) and given.message.term < node.server.current_term
+            if is_stale and step.state == node and not told.notes:
+                told.is_minor = True
+        for output in step.outputs:
+            if isinstance(output, core.ReadReady):
+                told.text += f"; it answers read {output.request_id}"
+
+    def add_evidence(self, note: Note, state: GlobalState, earlier: Sequence[NarratedStep]) -> None:
+        if note.property == NAME:
+            note.title = "Raft forbids this"
+            note.text += "."
+        elif note.property in CONTINUING_PROPERTIES:
+            note.title = "From here, the cluster can get stuck"
+            note.text = note.text.partition("\n")[0]
+        elif note.property in EVIDENCE:
+            context = FaultContext(
+                cast(Sequence[ModelNode], state.processes), cast(HistoryVariables, state.ghost), earlier
+            )
+            evidence = EVIDENCE[note.property](context)
+            if evidence is not None:
+                note.text = evidence.text
+                note.places = evidence.places
+
+    def add_verdict(self, narration: Narration, number: int) -> None:
+        """Name the cause too: the first step that the specification does not allow."""
+        super().add_verdict(narration, number)
+        is_only_forbidden = narration.steps[number - 1].notes[0].property == NAME
+        for first, step in enumerate(narration.steps, 1):
+            note = next((note for note in step.notes if note.property == NAME), None)
+            if note is None:
+                continue
+            if is_only_forbidden:
+                narration.title = f"Raft forbids step {first}"
+                narration.explanation = note.text
+            else:
+                narration.cause = Cause(first, f"Raft forbids step {first}. {note.text}")
+            return
+
+
+def deviation_text(violation: StepViolation) -> str:
+    """Return a sentence that says how a step differs from the specification."""
+    if isinstance(violation, GuardViolation):
+        return f"{requirement_text(violation.action, violation.guard)}."
+    if violation.guard in USUAL_ACTION_OF:  # the reason for a wrong value already names the actions
+        return sentence(violation.reason)
+    return f"The server does not follow {violation.action}: {violation.reason}."
+
+
+def values_of(shown: ShownState) -> dict[str, Any]:
+    """Return the values of a server that conditions can compare."""
+    return {
+        "role": shown.role,
+        "term": shown.term,
+        "vote": shown.vote or None,
+        "last": shown.last,
+        "commit": shown.commit,
+    }
+
+
+@lru_cache(20_000)  # every step shows whole logs, so a long behaviour must share their entries
+def shown_entry(entry: core.Entry) -> ShownEntry:
+    command = LABELS.entry_content(entry)
+    return ShownEntry(entry.term, command.replace(", ", ","))
+
+
+def narrator_for(system: System, properties: Sequence[Property]) -> Narrator:
+    """Return the narrator for the system in a model file. If `raft_system` built it, it is narrated as Raft's."""
+    process = system.processes[0]
+    if isinstance(process, RaftProcess) and isinstance(system.constraint, BoundsConstraint):
+        return RaftNarrator(process.bounds, properties=properties)
+    return Narrator(properties, labels_for(system))
+
+
+def narrator_without_bounds(servers: int, ghost: bool = False) -> RaftNarrator:
+    """Return a narrator for a cluster of which only the number of servers is known.
+
+    The states do not say how many of them began as spares, and the quorums depend on that. So a step counts as
+    forbidden only if it is forbidden for every number of spares.
+    """
+    judges = [refinement(servers - spares, spares) for spares in range(servers)]
+    refines = always_step(
+        NAME, lambda *step: any(judge.holds(*step) for judge in judges), explain=judges[0].explanation
+    )
+    return RaftNarrator(Bounds(servers=servers), properties=[refines], ghost=ghost)

@@ -1,0 +1,68 @@
+"""Count the elections, writes and restarts of runs.
+
+An adapter that ignores a request violates no property, so a clean run is meaningful only if these events really
+happened.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.oracle.trace_format import InstallSnapshot, Other, TimeoutNow, TraceState, TraceStep
+
+WRITES_FAILED = "writes failed"
+"""The only statistic that may be 0 without making the verdict inconclusive, because it depends on chance."""
+
+NEEDED_REQUESTS: Mapping[str, str] = {
+    "elections won": "timeout",
+    "writes appended": "propose",
+    "entries committed": "propose",
+    "logs truncated": "propose",
+    "restarts": "restart",
+    "membership changes": "change",
+    "joint changes": "change_voters",
+    "transfers": "transfer",
+    "lost quorums": "check_quorum",
+    "snapshots installed": "compact",
+    "reads answered": "read",
+    "writes completed late": "pending_writes",
+    WRITES_FAILED: "pending_writes",
+}
+"""For each statistic, the request or capability that an adapter must support for it to be counted."""
+
+WRITE_STATISTICS = {"complete": "writes completed late", "fail": WRITES_FAILED}
+
+
+def statistics_of(cluster: AdapterCluster) -> Counter[str]:
+    statistics = Counter({"entries committed": len(cluster.committed_log)})
+    for executed in cluster.executed:
+        before = executed.before
+        if executed.event.do in WRITE_STATISTICS:
+            statistics[WRITE_STATISTICS[executed.event.do]] += 1
+        for step in executed.steps:
+            for name in activities_of(step, before):
+                statistics[name] += 1
+            before = step.state
+        if executed.event.do == "change_voters" and any(step.log for step in executed.steps):
+            statistics["joint changes"] += 1
+    return statistics
+
+
+def activities_of(step: TraceStep, before: TraceState) -> Iterator[str]:
+    state = step.state
+    if state.role == "leader" and (before.role != "leader" or before.term != state.term):
+        yield "elections won"
+    if step.event == "start":
+        yield "restarts"
+    elif step.log is not None and step.log.keep < before.last:
+        yield "logs truncated"
+    elif step.log is not None and step.event == "propose":
+        yield "membership changes" if any(entry.configuration for entry in step.log.entries) else "writes appended"
+    if step.event == "check_quorum" and before.role == "leader" and state.role != "leader":
+        yield "lost quorums"
+    if type(step.message) in (TimeoutNow, Other) and before.role == "follower" and state.role != "follower":
+        yield "transfers"
+    if step.answers:
+        yield "reads answered"
+    if type(step.message) is InstallSnapshot and state.commit > before.commit:
+        yield "snapshots installed"

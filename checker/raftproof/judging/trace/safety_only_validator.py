@@ -1,0 +1,329 @@
+"""Check the safety properties in a trace, from the reported states alone.
+
+This is the fast half of the judge: it finds every safety violation that `TraceValidator` finds, at the same step, but
+no deviations from the specification.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from raftproof.common.wording import counted
+from raftproof.judging.judgement import Deviation, Violation
+from raftproof.judging.trace.late_messages import ServerPast, may_be_undone, undo_step
+from raftproof.judging.trace.linearizable_reads import LinearizableReads
+from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
+from raftproof.judging.trace.properties import SafetyProperties, check_installed
+from raftproof.model import Network
+from raftproof.oracle import trace_format as msg
+from raftproof.oracle.action_inference import FROM_LEADER, Content, content_of
+from raftproof.oracle.actions import Append, StepViolation
+from raftproof.oracle.errors import InconclusiveError, MalformedStepError, UnknownStateError
+from raftproof.oracle.log import SpecLog
+from raftproof.oracle.server_state import AppliedConfiguration, SpecServer
+
+NO_MEMBERS = msg.TraceConfiguration()
+
+DURABILITY = {
+    False: "servers write to disk before sending messages, but a leader may send entries before they reach its disk",
+    True: "data that is reported to be on disk survives every crash",
+}
+"""The durability assumption that the verdict states, keyed by whether the trace has pending writes."""
+
+
+class SafetyValidator:
+    """Checks the safety properties after each step of a cluster. `network` replaces the one in the header.
+
+    Attributes:
+        checked: The number of steps that were judged and not rejected.
+        deviations: The guards violated so far, by name. Only `TraceValidator` detects deviations.
+        queue_steps: For traces with pending writes, how many steps the queue model covers (under the key True) and does
+            not cover (under False).
+        assumptions: The premises under which an accepted trace is safe.
+    """
+
+    def __init__(self, header: msg.TraceHeader, network: Network | None = None) -> None:
+        members = msg.TraceConfiguration(frozenset(header.servers), learners=frozenset(header.learners))
+        self.checked = 0
+        self.deviations: dict[str, Deviation] = {}
+        self.queue_steps = Counter[bool]()
+        self.assumptions = (NETWORKS[network or header.network].meaning, DURABILITY[header.pending_writes])
+        self._has_pending_writes = header.pending_writes
+        self._when_appended = header.configuration_from == "appended"
+        self._servers: dict[str, SpecServer] = {}
+        self._initial = SpecServer(configuration=members, configurations=(AppliedConfiguration(0, members),))
+        self._properties = SafetyProperties()
+        self._reads = LinearizableReads()
+        self._snapshots = DuplicatingNetwork()
+        self._pasts = defaultdict[str, ServerPast](ServerPast)
+        self._remembers_past = True
+        self._first_term = 0
+        self._line = 0
+
+    @property
+    def step_deviations(self) -> Sequence[Deviation]:
+        """The deviations of the last step, in order.
+
+        The list includes allowed deviations, and is available even if the step was rejected.
+        """
+        return []
+
+    def log_of(self, server: str) -> SpecLog:
+        """Return the log of a server after its last judged step."""
+        return self._servers[server].log if server in self._servers else SpecLog()
+
+    def step(self, step: msg.TraceStep) -> Violation | None:
+        """Judge a step; return a violation or None. Do not call it after a violation.
+
+        Raises MalformedStepError and InconclusiveError.
+        """
+        before = self._servers.get(step.server)
+        try:
+            self._judge(step, before)
+        except StepViolation as violation:
+            return described(violation, step, before, self.checked + 1, self._line)
+        self.checked += 1
+        return None
+
+    def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
+        """Check one step, and raise StepViolation if it is wrong. `before` is None for a server's first step."""
+        require_fields(step)
+        if (step.disk or step.pending or step.event in msg.WRITE_EVENTS) and not self._has_pending_writes:
+            raise MalformedStepError(
+                'a step has "disk" or "pending", or ends a write: expected "pending_writes" in the header'
+            )
+        known = before or self._state_before_first_start(step)
+        if step.event == "start":
+            known = self._state_at_crash(step, known)
+        members = step.state.configuration
+        if members is not None and not members.voters:
+            step = self._with_first_members(step)
+        after = self._server_after(step, known)
+        properties = self._properties
+        if step.log is not None:  # checked after `_server_after`, so that deviations are recorded first
+            self._check_content(step, step.log.keep, step.log.entries, is_sent=False)
+        starts = step.event == "start"
+        if self._has_pending_writes:
+            self._check_with_pending_writes(step, known, after)
+        else:
+            properties.check(step.server, known, after, self._without_old_promises(step, after), starts)
+        if type(step.message) is msg.InstallSnapshot:
+            check_installed(step.message, known, after, step.state.configuration)
+        if starts or step.applied is not None or step.read is not None or step.answers:
+            properties.check_applied(step, after)
+            self._check_reads(step)
+        for message in step.sends:
+            if type(message) is msg.AppendEntries and message.entries:
+                self._check_content(step, message.prev_index, message.entries, is_sent=True)
+        self._servers[step.server] = after
+
+    def _state_at_crash(self, start: msg.TraceStep, reported: SpecServer) -> SpecServer:
+        """Return the state in which a server crashed, which may be earlier than the last `reported` one."""
+        fallback = self._pasts[start.server].fallback
+        if fallback is None:
+            return reported
+        server = undo_step(fallback, reported, start.state, self._log_after(reported.log, start, None))
+        self._properties.lose_unsynced(start.server, kept=server.log.common_with(reported.log))
+        return server
+
+    def _without_old_promises(self, step: msg.TraceStep, after: SpecServer) -> Sequence[msg.Message]:
+        """Return the sent messages without late votes and acknowledgements, which say nothing about the new state."""
+        for message in step.sends:
+            if message.term < after.current_term:
+                return [sent for sent in step.sends if not self._pasts[step.server].is_old_promise(sent, after)]
+        return step.sends
+
+    def _remember(self, step: msg.TraceStep, before: SpecServer, log: SpecLog) -> None:
+        """Remember the state `before` if it may be needed to explain a late message or a crash.
+
+        This is mainly the case when `step` changes the term or the role, or truncates the log. `log` is the log after
+        the step.
+        """
+        if not self._remembers_past:
+            return
+        state = step.state
+        past = self._pasts[step.server]
+        has_new_role = before.leader != (state.role == "leader") or before.candidate != (state.role == "candidate")
+        is_disk_unchanged = log is before.log and before.current_term == state.term and before.voted_for == state.vote
+        if is_disk_unchanged and not has_new_role and past.fallback is None and step.event != "start":
+            return  # most steps end here
+        kept = log.last if log is before.log else log.common_with(before.log)
+        if has_new_role or before.current_term != state.term or kept < before.log.last:
+            past = past.with_state(before, kept, self._has_pending_writes)
+        if log is not before.log and log.changes != before.log.changes:
+            past = replace(past, closed_term=max(past.closed_term, state.term))
+        fallback = before if not self._has_pending_writes and may_be_undone(step, before, log) else None
+        if fallback is not past.fallback:
+            past = replace(past, fallback=fallback)
+        self._pasts[step.server] = past.after_crash(self._has_pending_writes) if step.event == "start" else past
+
+    def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
+        """Check that each entry that a step stores or sends has the same content as everywhere else in the trace."""
+        self._properties.check_entries(prev, entries)
+
+    def _check_with_pending_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
+        """Check the safety properties for a step with pending writes.
+
+        The check ignores two kinds of messages. The first is vote requests, which a candidate may send before its own
+        vote is durable. The second is responses that have been waiting since an earlier term. Sending such a message
+        promises nothing in itself, so only its effects are checked.
+        """
+        starts = step.event == "start"
+        if step.disk and step.disk.log:
+            self._properties.check_entries(step.disk.log.keep, step.disk.log.entries)
+        if starts:
+            before = self._properties.lose_pending_writes(step.server, before, after)
+        binding = []
+        for message in step.sends:
+            if type(message) is msg.AppendEntries:
+                self._properties.note_sent(message)
+            is_late = message.term < after.current_term and type(message) not in FROM_LEADER
+            if not (is_late or type(message) is msg.RequestVote):
+                binding.append(message)
+        self._properties.check(step.server, before, after, binding, starts)
+
+    def _state_before_first_start(self, step: msg.TraceStep) -> SpecServer:
+        """Return the state before a server's first step. Raises InconclusiveError if the trace begins too late."""
+        if step.event != "start":
+            raise MalformedStepError('the first event of a server must be "start"')
+        state = step.state
+        elects_itself = self._initial.configuration.voters == {step.server} and state.role in ("candidate", "leader")
+        self._first_term = self._first_term or state.term
+        if elects_itself:
+            entries = step.log.entries if step.log else ()
+            is_new = state.term <= 1 or (
+                state.last == len(entries) and all(entry.term == state.term for entry in entries)
+            )
+        else:
+            is_new = state.last == 0 and (state.term == 0 or (state.term, state.vote) == (self._first_term, None))
+        if not is_new:
+            raise InconclusiveError(
+                f"server {step.server} does not start with an empty log and no vote, in term 0 or in the first term "
+                "of the other servers"
+            )
+        return replace(self._initial, current_term=max(0, state.term - 1) if elects_itself else state.term)
+
+    def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
+        """Return the reported state of a server."""
+        state = step.state
+        message = step.message
+        content = self._snapshot_content(message) if type(message) is msg.InstallSnapshot else None
+        log = before.log if step.log is None and content is None else self._log_after(before.log, step, content)
+        if state.last != log.last:
+            require_known(step, log)
+            log = log.cut(state.last)
+        self._remember(step, before, log)
+        members = before.configuration
+        if self._when_appended and log.changes is not before.log.changes:
+            members = log.changes[-1].change if log.changes else before.first_configuration
+        role = state.role
+        after = SpecServer(
+            state.term,
+            state.vote,
+            log,
+            role == "candidate",
+            role == "leader",
+            state.commit,
+            configuration=members,
+            configurations=before.configurations,
+        )
+        # Of the sent messages, only snapshots matter later: for all others, the receiver's step shows the entries.
+        for sent in step.sends:
+            if type(sent) is msg.InstallSnapshot:
+                origin = self._pasts[step.server].origin_of(sent, after).server
+                has_entries = after.log.contains(sent.index, sent.index_term)
+                content = content_of(sent, after if has_entries else origin)
+                self._snapshots.send((sent.sender, sent.to), without_id(sent), content)
+        return after
+
+    def _snapshot_content(self, message: msg.InstallSnapshot) -> Content:
+        try:
+            content: Content = self._snapshots.receive((message.sender, message.to), without_id(message))
+        except StepViolation:
+            return self._content_if_sent_now(message)
+        return content
+
+    def _content_if_sent_now(self, message: msg.Message) -> Content:
+        """Return the best guess for the content of a message that was never sent."""
+        return content_of(message, self._servers.get(message.sender, self._initial))
+
+    def _check_reads(self, step: msg.TraceStep) -> None:
+        self._reads.check(step, self._properties.applied_by(step.server))
+
+    def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
+        """Return `step`, with the initial members filled in if a joining server reports an empty configuration.
+
+        In the specification, every server begins with the initial members.
+        """
+        first = self._initial.configuration
+        if step.state.configuration != NO_MEMBERS or step.server in first.voters | first.learners:
+            return step
+        return replace(step, state=replace(step.state, configuration=first))
+
+    def _log_after(self, log: SpecLog, step: msg.TraceStep, content: Content) -> SpecLog:
+        """Return the server's log after `step`.
+
+        If the step installs a snapshot, the entries may come from `content`.
+        """
+        change = step.log
+        if change is None:
+            if type(step.message) is msg.InstallSnapshot and isinstance(content, Append):
+                sent = content.entries
+                has_new_entries = log.first_difference(sent) <= sent.last
+                if has_new_entries and step.state.commit >= sent.last:
+                    return sent
+            return log
+        if change.keep > log.last:
+            raise MalformedStepError(
+                f"a step keeps {counted(change.keep, 'entry', 'entries')} of a log that ends at {log.last}"
+            )
+        if not all(entry.term for entry in change.entries):  # no log can hold such an entry
+            self._properties.check_entries(change.keep, change.entries)
+        return log.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
+
+
+def require_fields(step: msg.TraceStep) -> None:
+    """Raise MalformedStepError if a step contradicts itself."""
+    if (step.event == "receive") != (step.message is not None):
+        raise MalformedStepError('a step must have a message if, and only if, its event is "receive"')
+    if (step.event == "read") != (step.read is not None):
+        raise MalformedStepError('a step must have the field "read" if, and only if, its event is "read"')
+    if step.message is not None and step.message.to != step.server:
+        raise MalformedStepError(f"{step.server} receives a message for {step.message.to}")
+    for message in step.sends:
+        if message.sender != step.server:
+            raise MalformedStepError(f"{step.server} sends a message from {message.sender}")
+    if step.state.match and step.state.role != "leader":
+        raise MalformedStepError(f"{step.server} reports match indexes but is not a leader")
+
+
+def require_known(step: msg.TraceStep, log: SpecLog) -> None:
+    """Raise UnknownStateError if a server reports more entries than the trace has shown."""
+    if step.state.last > log.last:
+        raise UnknownStateError(f"the log of {step.server} is unknown: it ends at {step.state.last}, not at {log.last}")
+
+
+def without_id(message: msg.Message) -> msg.Message:
+    """Return a message without its id, which may differ between sending and receiving."""
+    return message if message.id is None else replace(message, id=None)
+
+
+def described(
+    violation: StepViolation, step: msg.TraceStep, before: SpecServer | None, number: int, line: int
+) -> Violation:
+    """Turn a StepViolation into a `Violation` for the report. `line` is 0 if the step is not from a file."""
+    where = f"step {number:,}" + (f" (line {line:,})" if line else "")
+    known = before.described() if before else {}
+    return Violation(where, str(step), violation.action, violation.reason, known, reported(step))
+
+
+def reported(step: msg.TraceStep) -> dict[str, Any]:
+    """Return the state and the messages in a step, for the report."""
+    known = step.state.described()
+    if step.log:
+        known["log"] = f"{step.log.keep} kept, then terms {[entry.term for entry in step.log.entries]}"
+    if step.sends:
+        known["sends"] = "; ".join(map(str, step.sends))
+    return known

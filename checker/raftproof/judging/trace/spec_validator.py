@@ -1,0 +1,477 @@
+"""Judge traces in raftproof's own format, step by step.
+
+Each step shows the whole state of one server after an event. So there is nothing to search for: the validator takes the
+actions of the specification that the step suggests, and compares their result with the reported state.
+
+A step can be wrong in two ways. If no actions explain it, it deviates from the specification; many safe libraries
+deviate, so the judgement goes on from the reported state. If it violates a safety property, it is rejected:
+`SafetyValidator` checks only that.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace as with_fields
+from functools import partial
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from raftproof.common.errors import FormatError
+from raftproof.common.line_reader import Lines
+from raftproof.common.saved_files import FileKind, parse_signature
+from raftproof.common.wording import counted
+from raftproof.judging.judgement import Deviation, OpenCondition, Violation
+from raftproof.judging.trace.deviations import ObservedStep
+from raftproof.judging.trace.formats import SUPPORTED_FORMATS, require_no_history
+from raftproof.judging.trace.guards import Guard, allowed_guards, guard_of
+from raftproof.judging.trace.late_messages import find_unsent, is_timely
+from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
+from raftproof.judging.trace.pending_writes import DiskPromises, own_count
+from raftproof.judging.trace.properties import SafetyMonitorState, Vote
+from raftproof.judging.trace.read_quorums import ReadConfirmations
+from raftproof.judging.trace.safety_only_validator import SafetyValidator, described, without_id
+from raftproof.judging.trace.statistics import TraceDetails
+from raftproof.judging.trace.voters import last_change_of_voters
+from raftproof.model import Network
+from raftproof.oracle import trace_format as msg
+from raftproof.oracle.action_inference import (
+    PRE_VOTES,
+    Content,
+    LeaderNotice,
+    check_sent,
+    content_of,
+    infer_actions,
+    is_refusal,
+    unexplained_counts,
+)
+from raftproof.oracle.action_sequence import ActionSequence
+from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
+from raftproof.oracle.errors import MalformedStepError
+from raftproof.oracle.log import SpecLog
+from raftproof.oracle.server_state import SpecServer
+from raftspec import properties
+
+__all__ = ["STEP", "SafetyValidator", "TraceValidator", "read_header", "without_id"]
+
+HEADER = msgspec.json.Decoder(msg.TraceHeader)
+STEP = msgspec.json.Decoder(msg.TraceStep)
+
+NO_MATCHES: dict[str, int] = {}
+
+
+class ReportedMatches(msgspec.Struct):
+    """The match indexes that a leader has last reported in a term. They must not go back in this term."""
+
+    term: int
+    by_server: dict[str, int]
+
+
+class FalseGuard(NamedTuple):
+    """A deviation in one step. Its description is built only on demand, because most callers never read it."""
+
+    guard: Guard
+    violation: StepViolation
+    step: msg.TraceStep
+    before: SpecServer | None
+    number: int
+
+
+class TraceValidator(SafetyValidator):
+    """Checks each step against the specification as well as the safety properties. See `judge_trace` for arguments."""
+
+    unit = "steps"
+    against = "the specification (raftspec.raft) and the safety properties in Figure 3 of the Raft paper"
+    allowable_conditions: tuple[OpenCondition, ...] = ()
+    """Always empty: this format reports the whole state, so the validator never has to guess."""
+
+    def __init__(
+        self,
+        header: msg.TraceHeader,
+        network: Network | None = None,
+        *,
+        allow: Collection[str] = (),
+        strict: bool = False,
+        confirmations: ReadConfirmations | None = None,
+    ) -> None:
+        super().__init__(header, network)
+        network = network or header.network
+        self._network = NETWORKS[network]()
+        # This second network keeps delivered messages. It distinguishes a message that arrives too often or too late
+        # (harmless) from a message that was never sent (unsafe).
+        self._all_sent = None if network is Network.DUPLICATING else DuplicatingNetwork()
+        self._actions = ActionEvaluator(when_appended=self._when_appended, changed_at=last_change_of_voters)
+        self._matches: dict[str, ReportedMatches] = {}
+        self._step: msg.TraceStep
+        self._false_guards: list[FalseGuard] = []
+        self._action_counts = defaultdict[str, int](int)
+        self._writes: dict[str, DiskPromises] = {}
+        self._allowed = allowed_guards(allow)
+        self._is_strict = strict
+        self._confirmations = confirmations
+        for server in (*header.servers, *header.learners):
+            self._actions.add_server(server)
+
+    @property
+    def details(self) -> TraceDetails:
+        actions = dict(sorted(self._action_counts.items()))
+        return TraceDetails(len(self._servers), actions, self.queue_steps[True], self.queue_steps[False])
+
+    @property
+    def gaps(self) -> tuple[str, ...]:
+        gaps = list(self._properties.find_gaps(set(self._actions.servers) - self._servers.keys()))
+        if beyond := self.queue_steps[False]:
+            gaps.append(f"the proof does not cover the pending writes of {counted(beyond, 'step')}")
+        return tuple(gaps)
+
+    @property
+    def step_deviations(self) -> Sequence[Deviation]:
+        return [self._deviation(false_guard) for false_guard in self._false_guards]
+
+    def judge_step(
+        self, server: msg.TraceState, log: Sequence[msg.TracedEntry], step: msg.TraceStep
+    ) -> Violation | None:
+        """Judge a single step without the trace that has led to it. Use a new validator for each call.
+
+        The step's server is assumed to have reached the state `server` with the entries `log` legally, and the received
+        message is assumed to have been sent legally. The result and `step_deviations` are the same as for `step`.
+        """
+        name = step.server
+        self._remembers_past = False
+        before = replace(
+            self._initial,
+            current_term=server.term,
+            voted_for=server.vote,
+            log=SpecLog().followed_by(map(msg.term_and_change, log)),
+            candidate=server.role == "candidate",
+            leader=server.role == "leader",
+            commit_index=server.commit,
+        )
+        self._servers[name] = with_reported_counts(before, server)
+        self._matches[name] = ReportedMatches(server.term, server.match or {})
+        vote = Vote(server.term, server.vote) if server.vote else None
+        self._properties.restore(name, SafetyMonitorState(vote, must_keep=server.commit))
+        self._properties.check_entries(0, log)
+        if message := step.message:
+            self._actions.reached.add(message.term)
+            self._send(message, content_of(message, self._initial))
+            if type(message) is msg.AppendEntries:
+                self._properties.check_entries(message.prev_index, message.entries)
+        return self.step(step)
+
+    def members(self, server: str) -> frozenset[str]:
+        """Return the members of the cluster, as a server knows them."""
+        configuration = self._newest_configuration(self._servers[server])
+        return configuration.voters | configuration.learners
+
+    def _newest_configuration(self, server: SpecServer) -> msg.TraceConfiguration:
+        """Return the newest configuration that may be in effect. A trace need not show when a change is applied."""
+        if self._actions.when_appended:
+            return server.configuration
+        return server.configuration_at(server.log.last_change(server.commit_index)) or server.configuration
+
+    def line(self, lines: Lines, text: str) -> Violation | None:
+        """Judge the step in a line. Raises FormatError if it is invalid."""
+        self._line = lines.number
+        try:
+            return self.step(STEP.decode(text))
+        except (msgspec.DecodeError, MalformedStepError, RecursionError) as error:
+            raise lines.error(f"invalid step in format {msg.FORMAT}: {error}") from error
+
+    def _deviation(self, false_guard: FalseGuard) -> Deviation:
+        guard, violation, step, before, number = false_guard
+        first = described(violation, step, before, number, self._line)
+        return Deviation(first, guard.name, guard.is_needed, 1, guard.name in self._allowed)
+
+    def _note_deviation(self, violation: StepViolation) -> None:
+        """Record a deviation. In strict mode, raise the violation unless its guard is allowed."""
+        guard = guard_of(violation)
+        if any(earlier.guard == guard for earlier in self._false_guards):
+            return  # a guard counts once per step, even if the message to each follower violates it
+        step = self._step
+        false_guard = FalseGuard(guard, violation, step, self._servers.get(step.server), self.checked + 1)
+        self._false_guards.append(false_guard)
+        if self._is_strict and guard.name not in self._allowed:
+            raise violation
+        known = self.deviations.get(guard.name)
+        self.deviations[guard.name] = (
+            with_fields(known, count=known.count + 1) if known else self._deviation(false_guard)
+        )
+
+    def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
+        """Take the actions that explain `step`, record its deviations, and return the server's reported state."""
+        self._step = step
+        self._false_guards.clear()
+        content = None if step.message is None else self._receive(step.message)
+        log = before.log if step.log is None and content is None else self._log_after(before.log, step, content)
+        self._remember(step, before, log)
+        if self._has_pending_writes:
+            sequence = self._explained_with_pending_writes(step, before, content, log)
+        else:
+            sequence = self._explained_with_sends(step, before, content, log)
+        for action in sequence.taken:
+            self._action_counts[action] += 1
+        if self._confirmations:
+            self._confirmations.note_step(step, sequence.now)
+            for answer in step.answers:
+                if violation := self._confirmations.check_answer(step.server, answer):
+                    self._note_deviation(violation)
+        return sequence.now
+
+    def _state_before_first_start(self, step: msg.TraceStep) -> SpecServer:
+        server = super()._state_before_first_start(step)
+        self._actions.reached.add(server.current_term)
+        self._writes[step.server] = DiskPromises(server.current_term)
+        return server
+
+    def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
+        """Check the content of entries. If the check fails, also record a deviation from the action that is at fault.
+
+        The guards alone would miss a step that changes only an entry's data, because the specification's logs contain
+        no data.
+        """
+        try:
+            super()._check_content(step, prev, entries, is_sent)
+        except StepViolation as violation:
+            before = self._servers.get(step.server, self._initial)
+            blamed = None
+            if is_sent:
+                blamed = ("AppendEntries", "append_entry")
+            elif type(step.message) is msg.AppendEntries:
+                blamed = ("HandleAppendEntries", "log")
+            elif before.leader and step.state.role == "leader" and prev < before.log.last:
+                blamed = (properties.LEADER_APPEND_ONLY.name, "log")
+            if blamed and not self._is_strict:
+                self._note_deviation(StepViolation(blamed[0], violation.reason, blamed[1]))
+            raise
+
+    def _explained(self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog) -> ObservedStep:
+        """Return the actions that lead to the reported state."""
+        may_have_crashed = step.event == "other" and step.log is not None and not step.sends
+        if may_have_crashed and step.state.role == "candidate" and log.term_at(log.last) == step.state.term:
+            step = replace(step, state=replace(step.state, role="follower"))  # it has won, so its campaign is over
+        sequence = ObservedStep(self._actions, step, before, log, self._note_deviation)
+        state = step.state
+        if may_have_crashed and state.role == "follower":
+            sequence.store_part_of(content for _, content in self._deliverable_to(step.server))
+            sequence.count_unreported_vote(message for message, _ in self._deliverable_to(step.server))
+            sequence.delete_divergent_entries(content for _, content in self._deliverable_to(step.server))
+        elif type(content) is LeaderNotice:
+            sequence.delete_divergent_entries([content])
+        if step.event != "start":
+            infer_actions(sequence, step, content, log)
+        else:
+            self._start(sequence, step.server)
+        if not sequence.is_explained():
+            sequence.compare(self._properties.log_of_leader(state.term))
+        if type(content) is Append:
+            sequence.note_commit(content)
+        if state.match is not None or state.votes is not None:
+            self._check_counts(sequence, state)
+        if sequence.led is not None and sequence.led is not before:
+            self._remember(step, sequence.led, log)
+        return sequence
+
+    def _deliverable_to(self, server: str) -> Iterable[tuple[msg.Message, Content]]:
+        """Return the messages that `server` may have been handling when it crashed.
+
+        The trace does not report which message that was, so any message sent to the server qualifies.
+        """
+        sent = (self._all_sent or self._network).all_sent()
+        return ((message, content) for message, content in sent if message.to == server)
+
+    def _explained_with_sends(
+        self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog
+    ) -> ObservedStep:
+        """Return the actions that explain a step without pending writes, and check the messages that it sends."""
+        late_contents = {}
+        for position, message in enumerate(step.sends):
+            if origin := self._earlier_origin(message, before):
+                late_contents[position] = self._content_of(message, origin)
+        own_step = step
+        if late_contents:  # a late response says nothing about how the server handles the present request
+            own_sends = (message for position, message in enumerate(step.sends) if position not in late_contents)
+            own_step = replace(step, sends=tuple(own_sends))
+        sequence = self._explained(own_step, before, content, log)
+        for position, message in enumerate(step.sends):
+            if position in late_contents:
+                self._send(message, late_contents[position])
+            else:
+                self._check_sent(sequence, message)
+        if self._remembers_past and (unsent := list(find_unsent(own_step, sequence.now))):
+            self._pasts[step.server] = self._pasts[step.server].with_unsent(unsent)
+            if type(content) is Append:
+                sequence.note_matching_entries(content)
+        return sequence
+
+    def _earlier_origin(self, message: msg.Message, before: SpecServer) -> SpecServer | None:
+        """Return an earlier state in which the server may have built `message`, or None if the message is new."""
+        if not self._remembers_past or self._step.event == "start":
+            return None
+        past = self._pasts[message.sender]
+        is_held = bool(past.unsent) and past.may_hold(message)
+        if not is_held and is_timely(message, self._step.state):
+            return None
+        if not getattr(message, "commit", 0) and (type(message) in PRE_VOTES or is_refusal(message)):
+            return before if is_held else None
+        origin = past.origin_of(message, before).server
+        trial = ActionSequence(self._actions, message.sender, origin)
+        return origin if trial.allows(partial(check_sent, message=message)) else None
+
+    def _check_sent(self, sequence: ActionSequence, message: msg.Message) -> None:
+        content = self._content_of(message, sequence.now)
+        check_sent(sequence, message, content)
+        self._send(message, content)
+
+    def _content_of(self, message: msg.Message, sender: SpecServer) -> Content:
+        if type(message) is msg.Other and self._remembers_past:
+            is_current = message.term == sender.current_term
+            leader = sender if sender.leader and is_current else self._pasts[message.sender].leader_of(message.term)
+            # An announced commit index must keep the term in which the sender has learned it.
+            if leader is not None and (is_current or not message.commit):
+                return LeaderNotice.from_leader(leader)
+        return content_of(message, sender)
+
+    def _explained_with_pending_writes(
+        self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog
+    ) -> ObservedStep:
+        """Return the actions that explain a step of a server with pending writes.
+
+        The actions explain the change in memory. Each sent message is checked against the state that created it, and
+        each vote, acknowledgement and commit is checked against the disk.
+        """
+        writes = self._writes[step.server]
+        writes.begin_step(step)
+        start = before
+        if step.event == "start":
+            for violation in writes.invented_state(before):
+                self._note_deviation(violation)
+            start = self._actions.configured(writes.after_crash(before))
+        elif step.event == "fail":
+            start = self._actions.configured(writes.after_rollback(before, log))
+        # The sent messages are checked separately below, because they may answer messages of earlier steps.
+        sequence = self._explained(replace(step, sends=()), start, content, log)
+        if type(content) is Append:
+            sequence.note_matching_entries(content)
+        now = sequence.now
+        writes.leave(before, sequence.led or now)
+        writes.leave(sequence.led or now, now)
+        if step.event == "start":
+            writes.forget_past()
+        for violation in writes.invented_state(start, before, now):
+            self._note_deviation(violation)
+        past = self._pasts[step.server]
+        for message in step.sends:
+            origin = past.origin_of(message, now).server
+            self._check_sent(ActionSequence(self._actions, step.server, origin, self._note_unless_pre_vote), message)
+        leader = now if now.leader else sequence.led
+        counted_itself = own_count(step.server, start, leader) if leader else 0
+        for violation in writes.broken_promises(step, now, past, counted_itself):
+            self._note_deviation(violation)
+        self.queue_steps[writes.is_within_queue_model(step)] += 1
+        return sequence
+
+    def _note_unless_pre_vote(self, violation: StepViolation) -> None:
+        """Record a deviation, unless it concerns a pre-vote message.
+
+        A pre-vote promises nothing, and the log for which a delayed pre-vote was created is no longer known.
+        """
+        if violation.action not in ("RequestPreVote", "HandleRequestPreVote"):
+            self._note_deviation(violation)
+
+    def _start(self, sequence: ObservedStep, server: str) -> None:
+        self._actions.add_server(server)
+        self._matches.pop(server, None)
+        closed_term = self._pasts[server].closed_term if self._remembers_past else self._step.state.term
+        sequence.start(server not in self._servers, closed_term)
+
+    def _send(self, message: msg.Message, content: Content) -> None:
+        link = (message.sender, message.to)
+        message = without_id(message)
+        self._network.send(link, message, content)
+        if self._all_sent is not None:
+            self._all_sent.send(link, message, content)
+
+    def _receive(self, message: msg.Message) -> Content:
+        """Take a message from the network; return its content."""
+        message = without_id(message)
+        try:
+            content: Content = self._network.receive((message.sender, message.to), message)
+        except StepViolation:
+            return self._receive_unexpected(message)
+        return content
+
+    def _receive_unexpected(self, message: msg.Message) -> Content:
+        """Record a deviation for a message that should not have arrived, and return its likely content.
+
+        The message was either never sent, or was duplicated or reordered by a network that should not do so.
+        """
+        self._actions.add_server(message.sender)
+        try:
+            content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)
+        except StepViolation:
+            self._note_deviation(StepViolation("Network", "the sender has sent no such message", "never sent"))
+            return self._content_if_sent_now(message)
+        self._note_deviation(
+            StepViolation("Network", "the message has already arrived, or a later one has", "delivery")
+        )
+        return content
+
+    def _check_counts(self, sequence: ActionSequence, state: msg.TraceState) -> None:
+        """Check the match indexes of a leader and the votes of a candidate."""
+        now = sequence.now
+        earlier = NO_MATCHES
+        if state.match is not None:
+            last = self._matches.get(sequence.n)
+            if last is None or last.term != now.current_term or last.by_server != state.match:
+                earlier = self._earlier_matches(sequence.n, now)
+                self._matches[sequence.n] = ReportedMatches(now.current_term, earlier | state.match)
+        for violation in unexplained_counts(sequence, state, earlier):
+            self._note_deviation(violation)
+            sequence.now = with_reported_counts(now, state)
+            for server in (*(state.votes or ()), *(state.match or ())):
+                self._actions.add_server(server)
+
+    def _earlier_matches(self, name: str, server: SpecServer) -> dict[str, int]:
+        """Return the match indexes that a server has reported in its current term."""
+        matches = self._matches.get(name)
+        if matches is None or matches.term != server.current_term:
+            return {}
+        # A server that is removed and added again starts at 0, so its old index is dropped.
+        members = self._newest_configuration(server)
+        return {
+            follower: index
+            for follower, index in matches.by_server.items()
+            if members.is_voter(follower) or follower in members.learners
+        }
+
+
+def with_reported_counts(server: SpecServer, state: msg.TraceState) -> SpecServer:
+    """Return `server` with the reported votes and match indexes added, even if no message justifies them."""
+    match_index = dict(server.match_index)
+    for follower, index in (state.match or {}).items():
+        match_index[follower] = max(index, match_index.get(follower, 0))
+    votes = server.votes_granted | (state.votes or frozenset())
+    return replace(server, votes_granted=votes, match_index=tuple(match_index.items()))
+
+
+def read_header(lines: Lines) -> msg.TraceHeader:
+    """Read the first line of a trace. Raises FormatError if it is missing or invalid."""
+    text = next(iter(lines), None)
+    if text is None:
+        raise FormatError(lines.name, 0, "the trace has no steps")
+    try:
+        header = HEADER.decode(text)
+    except (msgspec.DecodeError, RecursionError) as error:
+        if parse_signature(text).file_kind is FileKind.ETCD_TRACE:
+            raise lines.error("this is a trace of etcd's raft: omit --format raftproof") from error
+        require_no_history(lines, text)
+        advice = "" if msg.FORMAT in text else f"; {SUPPORTED_FORMATS}"
+        raise lines.error(f"invalid header in format {msg.FORMAT}: {error}{advice}") from error
+    if header.format != msg.FORMAT:
+        raise lines.error(f"the format is {header.format!r}, expected {msg.FORMAT!r}")
+    if not header.servers:
+        raise lines.error("the header names no servers")
+    if len({*header.servers, *header.learners}) < len(header.servers) + len(header.learners):
+        raise lines.error("the header names a server twice")
+    return header

@@ -1,0 +1,138 @@
+"""Tasks in other processes."""
+
+import os
+import pickle
+import sys
+import tempfile
+import time
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from raftproof.common.errors import FormatError, ModelError, RaftproofError, UsageError
+from raftproof.common.files import read_file
+from raftproof.common.resource_limits import OUT_OF_MEMORY, MemoryLimitError
+from raftproof.common.worker_pool import ErrorParts, LocalTasks, call, pack_error, tasks_on
+
+
+def test_a_worker_refuses_other_code() -> None:
+    assert "another version" in str(call(lambda: "old", "new", abs, 1).error)
+
+
+def test_a_worker_that_always_dies_has_no_result() -> None:
+    with closing(LocalTasks(1)) as tasks:
+        assert list(tasks.completed(os._exit, [9], 1)) == [(9, None)]
+
+
+def process_id(_: int) -> int:
+    return os.getpid()
+
+
+def test_workers_are_reused_unless_a_task_needs_a_new_process() -> None:
+    reused = set(LocalTasks(2).map(process_id, range(10)))
+    assert len(reused) <= 2
+    assert os.getpid() not in reused
+    assert len(set(LocalTasks(1).map(process_id, range(2), in_new_process=True)) - {os.getpid()}) == 2
+
+
+@pytest.mark.parametrize(("width", "count"), [(1, 3), (2, 1)])
+def test_no_worker_starts_if_nothing_could_run_in_parallel(width: int, count: int) -> None:
+    assert list(LocalTasks(width).map(process_id, range(count))) == [os.getpid()] * count
+
+
+def die_once(marker: Path) -> str:
+    if not marker.exists():
+        marker.touch()
+        os._exit(9)
+    return marker.name
+
+
+def test_the_task_of_a_dead_worker_is_repeated(tmp_path: Path) -> None:
+    assert list(LocalTasks(2).map(die_once, [tmp_path / "a", tmp_path / "b"])) == ["a", "b"]
+
+
+def leave_a_directory(seconds: float) -> str:
+    directory = tempfile.mkdtemp()
+    time.sleep(seconds)
+    return directory
+
+
+def test_cancelled_workers_leave_no_temporary_files() -> None:
+    tasks = LocalTasks(2)
+    results = tasks.map(leave_a_directory, [0, 3600])
+    directory = Path(next(results))
+    assert directory.exists()
+    tasks.close()
+    assert not directory.parent.exists()
+
+
+def give_up(status: int) -> None:
+    sys.exit(status)
+
+
+@pytest.mark.parametrize("status", [0, 3])
+def test_system_exit_in_a_task_is_an_error_with_its_line(status: int) -> None:
+    line = give_up.__code__.co_firstlineno + 1
+    with pytest.raises(RaftproofError, match=rf"raised SystemExit\({status}\) at .*test_worker_pool.py:{line}: "):
+        list(LocalTasks(1).completed(give_up, [status], 1))
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+def test_the_number_of_workers_does_not_change_the_exception_type(workers: int, tmp_path: Path) -> None:
+    with pytest.raises(UsageError, match="cannot read"), tasks_on(workers) as tasks:
+        list(tasks.map(read_file, [tmp_path / "missing", tmp_path / "missing too"]))
+
+
+class PortError(UsageError):
+    """Pickle would pass the finished message to this constructor, which would then repeat the prefix."""
+
+    def __init__(self, port: int) -> None:
+        super().__init__(f"invalid port {port}")
+        self.port = port
+
+
+def send_from_a_worker(error: Exception) -> Exception:
+    packed: Exception | ErrorParts = pickle.loads(pickle.dumps(pack_error(error)))
+    return packed.rebuild() if isinstance(packed, ErrorParts) else packed
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        PortError(7),
+        FormatError("file", 3, "bad"),
+        MemoryLimitError(OUT_OF_MEMORY),
+        FileNotFoundError(2, "missing", "file"),
+    ],
+)
+def test_an_exception_keeps_its_type_message_and_attributes(error: Exception) -> None:
+    received = send_from_a_worker(error)
+    assert (type(received), str(received), vars(received)) == (type(error), str(error), vars(error))
+
+
+def test_an_exception_of_a_local_class_arrives_as_its_base_class() -> None:
+    class LocalError(ModelError):
+        pass
+
+    error = LocalError(lambda: None)
+    received = send_from_a_worker(error)
+    assert (type(received), str(received)) == (ModelError, str(error))
+
+
+class CallbackError(ModelError):
+    """The message depends on an attribute that cannot be pickled."""
+
+    def __init__(self) -> None:
+        self.describe = lambda: "the callback failed"
+
+    def __str__(self) -> str:
+        return self.describe()
+
+
+@pytest.mark.parametrize(
+    ("error", "base"), [(CallbackError(), ModelError), (ExceptionGroup("several", [CallbackError()]), Exception)]
+)
+def test_an_exception_that_cannot_be_rebuilt_keeps_its_message(error: Exception, base: type[Exception]) -> None:
+    received = send_from_a_worker(error)
+    assert (type(received), str(received)) == (base, str(error))
