@@ -65,9 +65,8 @@ nav:
       - Broken links and failures: guides/fault-tolerance.md
       - Call the reference from Python: guides/raft-in-python.md
       - Change Raft, and prove it: guides/change-raft.md
-      - Check your etcd cluster: guides/inventory.md
+      - Check and change your etcd cluster: guides/inventory.md
       - How many servers, and where?: guides/placement.md
-      - Run a plan on etcd: guides/run-a-plan.md
       - Prove a quorum rule: guides/quorums.md
       - Find the bugs of another Raft: guides/adapter.md
       - Fail only for new bugs: guides/baseline.md
@@ -75,13 +74,11 @@ nav:
       - Replicate your state machine: guides/library.md
       - Operate a cluster: guides/operations.md
       - Replace a failed server: guides/replace.md
-      - Recover from a lost majority: guides/recover.md
-      - Back up and restore: guides/backup.md
+      - Back up and recover a cluster: guides/recover.md
       - Kubernetes on raftproof: guides/kubernetes.md
       - Test servers under faults: guides/torture.md
   - Reference:
       - Commands: reference/commands.md
-      - Further options: reference/options.md
       - What check checks: reference/suite.md
       - Glossary: reference/glossary.md
       - Python API: reference/python.md
@@ -104,12 +101,8 @@ nav:
       - How exploration works: design/exploration.md
       - How the server works: design/server.md
       - Disks: design/disks.md
-      - The runtime for Go: design/go-runtime.md
       - The proof: design/proof.md
       - The proof of liveness: design/liveness.md
-      - How the timers are checked: design/timers.md
-      - The scheduler of judge adapter: design/scheduler.md
-      - How a kit owns time and calls: design/event-loops.md
       - Claims: design/claims.md
       - What you must trust: design/trust.md
       - Dependencies: design/dependencies.md
@@ -121,13 +114,8 @@ nav:
       - dragonboat: findings/dragonboat.md
       - openraft: findings/openraft.md
       - raft-rs: findings/raft-rs.md
-      - noraft: findings/noraft.md
-      - simple-raft: findings/simple-raft.md
-      - little_raft: findings/little-raft.md
       - Kafka: findings/kafka.md
       - MicroRaft: findings/microraft.md
       - jgroups-raft: findings/jgroups-raft.md
       - SOFAJRaft: findings/sofa-jraft.md
-      - liferaft: findings/liferaft.md
-      - gaggle: findings/gaggle.md
-      - raftos: findings/raftos.md
+      - Smaller libraries: findings/smaller-libraries.md

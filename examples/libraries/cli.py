@@ -23,7 +23,7 @@ Without NAME, list the libraries.
 JUDGE OPTIONS are passed to `raftproof judge adapter` (see its --help), or to
 `raftproof judge threads` for a library that uses goroutines. With --check, they
 are passed to `raftproof check`. ADAPTER OPTIONS replace the `options` in
-NAME/adapter.toml; NAME/README.md lists them.
+NAME/adapter.toml; NAME/README.md or docs/findings lists them.
 """
 
 EPILOG = """\

@@ -10,6 +10,7 @@ from examples.libraries import catalogue, toolchains
 from examples.libraries.catalogue import CASE_STUDIES, describe, library_names
 from examples.libraries.cli import main
 from raftproof.kit.projects import TEMPLATES
+from tests.conftest import ROOT
 from tests.support import toolchains as support
 
 QUICK = ("--only", "random", "--servers", "3", "--effort", "0.001", "--workers", "1")
@@ -30,9 +31,8 @@ def mine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 def test_a_library_is_listed_and_documented(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([]) == 0
     assert f"\n{name} " in capsys.readouterr().out
-    readme = (CASE_STUDIES / name / "README.md").read_text(encoding="utf-8")
-    assert f"python -m examples.libraries {name}" in readme
-    assert describe(name).version in readme
+    findings = (ROOT / "docs/findings/README.md").read_text(encoding="utf-8")
+    assert describe(name).version.removeprefix("v") in findings
     assert f"]({name})" in (CASE_STUDIES / "README.md").read_text(encoding="utf-8")
 
 

@@ -60,12 +60,11 @@ def test_an_example_output_counts_the_checked_properties(document: str) -> None:
 
 
 @pytest.mark.thorough  # it imports every command
-def test_every_option_is_documented() -> None:
-    text = " ".join(path.read_text(encoding="utf-8") for path in (ROOT / "README.md", *(ROOT / "docs").rglob("*.md")))
-    documented = set(re.findall(r"--[a-z-]+", text))
-    parameters = [each for command in catalogue.COMMANDS.values() for each in parser_of(command).params]
-    options = {name for each in parameters if not getattr(each, "hidden", False) for name in each.opts}
-    assert {name for name in options if name.startswith("--")} - documented == set()
+def test_every_option_has_help_text() -> None:
+    for name, command in catalogue.COMMANDS.items():
+        for option in parser_of(command).params:
+            if option.param_type_name == "option" and not getattr(option, "hidden", False):
+                assert getattr(option, "help", None), f"{name} {option.opts[0]}"
 
 
 def resolves(dotted: str) -> bool:

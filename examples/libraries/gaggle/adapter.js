@@ -1,4 +1,4 @@
-// An adapter for gaggle: see docs/findings/gaggle.md. The library's indexes begin at 0.
+// An adapter for gaggle: see docs/findings/smaller-libraries.md. The library's indexes begin at 0.
 "use strict";
 
 const { EventLoopServer, serialized, serve } = require("../../../checker/raftproof/kit/javascript/kit");

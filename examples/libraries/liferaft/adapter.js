@@ -1,4 +1,4 @@
-// An adapter for liferaft: see docs/findings/liferaft.md.
+// An adapter for liferaft: see docs/findings/smaller-libraries.md.
 "use strict";
 
 const { EventLoopServer, serialized, serve } = require("../../../checker/raftproof/kit/javascript/kit");

@@ -1,4 +1,4 @@
-"""An adapter for raftos: see README.md."""
+"""An adapter for raftos: see docs/findings/smaller-libraries.md."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""gaggle: the verdict, and each finding of docs/findings/gaggle.md without the judge."""
+"""gaggle: the verdict, and each finding of docs/findings/smaller-libraries.md without the judge."""
 
 from collections.abc import Sequence
 

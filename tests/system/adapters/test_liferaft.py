@@ -1,4 +1,4 @@
-"""liferaft: the verdict, and each finding of docs/findings/liferaft.md without the judge."""
+"""liferaft: the verdict, and each finding of docs/findings/smaller-libraries.md without the judge."""
 
 from collections.abc import Sequence
 

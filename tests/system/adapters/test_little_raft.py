@@ -1,4 +1,4 @@
-"""little_raft, judged: docs/findings/little-raft.md."""
+"""little_raft, judged: docs/findings/smaller-libraries.md."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""noraft, judged: docs/findings/noraft.md."""
+"""noraft, judged: docs/findings/smaller-libraries.md."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""raftos: the verdict, and each finding of docs/findings/raftos.md without the judge."""
+"""raftos: the verdict, and each finding of docs/findings/smaller-libraries.md without the judge."""
 
 from collections.abc import Sequence
 

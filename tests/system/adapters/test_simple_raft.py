@@ -1,4 +1,4 @@
-"""simple-raft, judged: docs/findings/simple-raft.md."""
+"""simple-raft, judged: docs/findings/smaller-libraries.md."""
 
 import pytest
 

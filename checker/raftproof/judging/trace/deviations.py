@@ -67,7 +67,7 @@ class ObservedStep(ActionSequence):
 
     Some steps deviate from the action that they resemble, although other actions of the specification have the same
     effect. The methods below take those other actions, and report a harmless deviation under a separate guard name.
-    Common designs are not reported at all; docs/reference/guards.md explains why each is safe.
+    Common designs are not reported at all; docs/reference/designs.md explains why each is safe.
     """
 
     __slots__ = ("_before", "_consequences", "_log", "_step")

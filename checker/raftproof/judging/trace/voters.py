@@ -1,6 +1,6 @@
 """Membership conditions under which a step is safe even though a guard of the specification is false.
 
-docs/reference/guards.md gives the reasoning, under "Designs that are no deviation".
+docs/reference/designs.md gives the reasoning.
 """
 
 from raftproof.oracle.server_state import SpecServer

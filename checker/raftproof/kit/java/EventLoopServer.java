@@ -10,7 +10,7 @@ import java.util.function.Predicate;
  * You connect the library's transport and report its state, but name no timer. Every thread pool that the library or the
  * adapter creates runs in one thread, on the server's simulated clock. When raftproof asks for an election timeout or a
  * heartbeat, the kit fires whichever timers are next, until the server campaigns or sends heartbeats.
- * docs/design/event-loops.md explains how. The kits for Python and JavaScript work in the same way.
+ * docs/reference/kits.md explains how. The kits for Python and JavaScript work in the same way.
  *
  * Define start, propose, state, entry and describe, and connect the transport in one of two ways, or both:
  *

@@ -1,6 +1,6 @@
 // Drive an `EventLoopServer`: derive the requests "timeout", "heartbeat" and "tick" from its own timers.
 //
-// docs/design/event-loops.md explains how. The kits for Python and Java work in the same way.
+// docs/reference/kits.md explains how. The kits for Python and Java work in the same way.
 "use strict";
 
 const { isDeepStrictEqual } = require("node:util");

@@ -1,6 +1,6 @@
 """Execute the requests "timeout", "heartbeat" and "tick" on an asyncio server, by firing its own timers.
 
-docs/design/event-loops.md explains how. The kits for JavaScript and Java work in the same way.
+docs/reference/kits.md explains how. The kits for JavaScript and Java work in the same way.
 """
 
 import math
