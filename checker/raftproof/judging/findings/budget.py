@@ -17,7 +17,7 @@ class SuiteProgress(NamedTuple):
 
 
 class LimitReachedError(Exception):
-    """Stops a shrinker that has spent its budget. The shrinker then returns the simplest schedule so far."""
+    """Raised to stop shrinking a failing schedule when the budget is spent. The simplest schedule so far is kept."""
 
 
 def require_valid_budget(effort: float, seed: int, max_seconds: float | None) -> None:

@@ -1,4 +1,4 @@
-"""Merge reproductions into one finding per cause, since one bug can fail many runs and violate several properties."""
+"""Group failed runs by their cause, so that a report shows each bug once, as one finding."""
 
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Sequence
@@ -33,7 +33,7 @@ MOST_HARMFUL = [
 
 
 class AnyReproduction(Protocol):
-    """The interface that merging needs from a reproduction. The adapter judge and the threads judge implement it."""
+    """What this module needs to know about a failed run, whether it comes from `judge adapter` or `judge threads`."""
 
     @property
     def symptom(self) -> Symptom: ...
@@ -78,12 +78,12 @@ class Finding(Generic[R]):
 
     @property
     def is_unsafe(self) -> bool:
-        """Whether this finding is a deviation from a guard on which the safety proof relies."""
+        """Whether this finding is a deviation from the specification that could lead to a safety violation."""
         return any(cause.deviation.is_unsafe for cause in self.main.causes if cause.deviation.guard == self.requirement)
 
     @property
     def is_neglect(self) -> bool:
-        """Whether this finding is a neglected duty."""
+        """Whether this finding is that a server omitted an action that Raft requires, such as sending heartbeats."""
         return any(
             cause.deviation.is_neglect for cause in self.main.causes if cause.deviation.guard == self.requirement
         )
@@ -141,7 +141,10 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
 
 
 def hides(main: R, deviation: R) -> bool:
-    """Return whether listing `deviation` as a variant of `main` would hide an unsafe deviation under a harmless one."""
+    """Return whether `deviation` endangers safety while `main` is only a harmless deviation from the specification.
+
+    The two must then be reported separately, or the serious problem would be hidden under a harmless title.
+    """
     return main.symptom.kind == "deviation" and Finding(deviation).is_unsafe and not Finding(main).is_unsafe
 
 
@@ -161,11 +164,13 @@ def severity(reproduction: AnyReproduction) -> tuple[int, bool, bool, int, int]:
 
 
 def cause_key(reproduction: AnyReproduction, others: Sequence[AnyReproduction]) -> Hashable:
-    """Return the key by which a reproduction is grouped: reproductions with equal keys form one finding.
+    """Return a key that stands for the bug behind a failed run. Runs with equal keys are reported as one finding.
 
-    A safety violation is grouped by the smallest set of its false guards that is known to cause a safety violation. A
-    panic is grouped in the same way, but only if every run with that panic contains such a set. All other reproductions
-    are grouped by their symptom, and stalls also by what blocks the cluster.
+    For a safety violation, the key is the set of the specification's preconditions (guards) that the run broke. If
+    another run violates safety by breaking only some of them, that smaller set is used, so that both runs share a key.
+
+    A panic gets such a key too, if every run with that panic can be traced to the cause of a safety violation. All
+    other runs are grouped by what went wrong, and stalls also by what blocks the cluster.
     """
     known = [other for other in others if other.symptom.kind == "safety" and other.guards]
 
@@ -180,11 +185,14 @@ def cause_key(reproduction: AnyReproduction, others: Sequence[AnyReproduction]) 
 
 
 def explains(cause: AnyReproduction, effect: AnyReproduction, others: Sequence[AnyReproduction]) -> bool:
-    """Return whether the bug behind the violation `cause` also accounts for the violation `effect`.
+    """Return whether the failed run `effect` can be attributed to the same bug as the failed run `cause`.
 
-    The caller has checked that all false guards of `cause` are false in `effect`, too. That is enough, unless merging
-    would hide a second bug. We assume a second bug if `effect` has a different symptom, and has an additional false
-    guard that also occurs independently of `cause`, but that no independent safety violation reports.
+    Call this only if `effect` breaks every precondition of the specification that `cause` breaks. The answer is then
+    normally yes.
+
+    The exception keeps a second bug from being hidden. Suppose that `cause` breaks precondition A, while `effect`
+    breaks A and B and fails in a different way. If one of the `others` breaks B without A, then B is a separate bug. So
+    the answer is no, unless such a run already reports B as the cause of a safety violation.
     """
     if cause.symptom == effect.symptom:
         return True

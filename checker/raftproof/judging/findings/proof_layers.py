@@ -1,8 +1,8 @@
-"""Determine which deviations from the specification can cause each property to be violated.
+"""Determine which deviations from the specification can be blamed when a safety property is violated.
 
-The safety proof has layers, and a property depends only on the guards of its own layer and of the layers below it.
-Elections come first. Log Matching relies on elections, and the safety of committed entries relies on both. Reads
-rely on all of these, and nothing relies on reads.
+Raft's safety proof is built in layers: elections, then Log Matching, then committed entries, then reads. Each layer
+relies only on the earlier ones. So a mistake in an election can cause a stale read, but a mistake in serving a read
+cannot cause two leaders.
 """
 
 from enum import IntEnum
@@ -13,7 +13,7 @@ from raftspec import properties
 
 
 class ProofLayer(IntEnum):
-    """A part of the safety argument (section 5.4.3)."""
+    """A stage of Raft's safety argument (section 5.4.3 of the paper). Each stage relies only on the earlier ones."""
 
     ELECTIONS = 0
     LOGS = 1
@@ -72,9 +72,10 @@ class DeviatingStep(NamedTuple):
 
 
 def may_affect(deviation: Deviation, requirement: str) -> bool:
-    """Return whether a deviation could have contributed to breaking `requirement`, a property or a guard.
+    """Return whether a deviation from the specification could have helped to violate `requirement`.
 
-    Only a wrongly answered read can be ruled out: it changes no state, so it affects nothing but reads.
+    A mistake in serving a read changes no state, so it can violate only requirements about reads. Any other deviation
+    might affect anything.
     """
     return layer_of(deviation) is not ProofLayer.READS or requirement in (
         properties.LINEARIZABLE_READS.name,

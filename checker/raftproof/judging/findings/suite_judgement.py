@@ -1,4 +1,4 @@
-"""The base class for the results of the adapter judge, the threads judge and the course's tests."""
+"""The base class for the result of testing a Raft library or a solution of the MIT Raft lab."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping

@@ -30,7 +30,7 @@ MessageTerm = Literal["older", "same", "newer", "none"]
 
 
 class DeviationKind(NamedTuple):
-    """Classifies a deviation by its false guard and by the kind of step in which it occurs."""
+    """Classifies a deviation from the specification: which precondition (`guard`) was broken, and in what situation."""
 
     guard: str
     role: Role
@@ -58,7 +58,7 @@ class Symptom(NamedTuple):
 
     @property
     def broad(self) -> "Symptom":
-        """This symptom without the server's role and input, so that all deviations from one guard compare equal."""
+        """This symptom without the server's role and input, to recognize the same deviation in other situations."""
         return self._replace(deviation=None)
 
     def __str__(self) -> str:
@@ -67,7 +67,7 @@ class Symptom(NamedTuple):
 
 
 def without_values(text: str) -> str:
-    """Make error messages comparable between runs: keep the first line, and remove numbers, lists and records."""
+    """Make error messages comparable between runs: keep the first line, and remove numbers, lists and structs."""
     parts = [""]
     depth = 0
     for character in text.partition("\n")[0][:MAX_ERROR_CHARACTERS]:
@@ -81,7 +81,10 @@ def without_values(text: str) -> str:
 
 
 def is_bracketed_value(text: str) -> bool:
-    """Return whether a text is a list or a record, rather than the condition of an assertion or a quoted message."""
+    """Return whether a bracketed part of an error message is data that varies between runs, such as `[1, 2]`.
+
+    An assertion's condition, such as `(commit <= last)`, is not data, and neither is a quoted message.
+    """
     if not (text.startswith(OPENING_BRACKETS) and text.endswith(CLOSING_BRACKETS)):
         return False
     is_record = not text.startswith("(") or re.search(r"\w=\w", text) is not None

@@ -1,4 +1,4 @@
-"""Baselines: the known findings of a library, for which `raftproof judge adapter --baseline FILE` does not fail.
+"""A baseline file lists a library's known bugs, so that `raftproof judge adapter --baseline` fails only on new ones.
 
 Read `file_format` first: it reads and extends the file. `comparison` decides which findings are known, new or fixed.
 """

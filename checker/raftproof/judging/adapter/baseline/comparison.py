@@ -1,4 +1,4 @@
-"""Compare a library with its baseline: which entries still fail, which failures are new, and what to add for them."""
+"""Compare a library's failures with its baseline, the list of its known bugs, to see which are new or fixed."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -20,7 +20,7 @@ ENTRY_SHRINK_REQUESTS = 10_000
 
 
 class CheckedEntry(NamedTuple):
-    """A known finding, after its schedule has been replayed.
+    """A known bug from the baseline, with the result of replaying its schedule to see whether it is still there.
 
     Attributes:
         number: Its position in the baseline, from 1.
@@ -76,9 +76,9 @@ def new_failures_in(
 ) -> Iterator[ObservedFailure]:
     """Yield the failures of a run that the baseline neither accepts nor lists as known.
 
-    A new bug can resemble a known one by coincidence: for example, the known bug needs a restart, and this run happens
-    to contain one. So a matching run is replayed without each thing that the known bug needs. If the failure persists,
-    or another new violation appears, the failure of that replay is yielded.
+    A new bug can resemble a known one by coincidence. Suppose that the known bug needs a restart, and this run happens
+    to contain one. We then replay the run without its restarts. If it still fails, the known bug cannot be the reason,
+    so the failure of that replay is examined in the same way, and yielded if it is new.
     """
     waiting = list(failures_in(run))
     tried: set[Schedule] = set()
@@ -111,7 +111,8 @@ def ends_in_known_violation(adapter: Adapter, known: Sequence[FailurePattern], s
 def new_entries(adapter: Adapter, findings: Iterable[Reproduction], baseline: Baseline) -> list[Reproduction]:
     """Return the shrunk reproductions that must be added to a baseline so that it covers all of `findings`.
 
-    Replaying a new entry may reveal further failures. These get entries too, because they would fail the next run.
+    The judge replays every baseline entry each time it runs. If a new entry's schedule also shows a second failure, the
+    judge would report that one as new, so it gets an entry too.
     """
     known = patterns_of(checked for checked, _ in check_entries(adapter, baseline.known))
     added: list[Reproduction] = []

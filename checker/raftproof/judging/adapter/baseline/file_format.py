@@ -1,7 +1,7 @@
 """Read and extend a *baseline*: a TOML file of reviewed findings that should not fail a library's CI job.
 
-A table `[[known]]` is one known finding, like an expected failure in pytest. A table `[[accept]]` accepts a deviation
-that is part of the library's design, under any circumstances.
+Each `[[known]]` table describes one known bug, like an expected failure in pytest. Each `[[accept]]` table describes a
+deliberate deviation from the specification, which is tolerated in every run.
 """
 
 import json
@@ -29,7 +29,7 @@ HEADING = """\
 
 
 def severity_of(name: str) -> str:
-    """Return "unsafe", "harmless" or "neglected duty" for the name of a guard or a duty."""
+    """Return how serious it is to break the named requirement: "unsafe", "harmless" or "neglected duty"."""
     return "neglected duty" if name in DUTIES else "unsafe" if GUARDS[name].is_needed else "harmless"
 
 

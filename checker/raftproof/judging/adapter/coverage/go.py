@@ -23,7 +23,7 @@ FAILURE = re.compile(r"[\s{]*(//.*\s+)*[\w.()]*\b(panic|fatal)\w*\(", re.IGNOREC
 
 
 def read_go_functions(recording: CoverageRecording, command: str) -> list[MeasuredFunction]:
-    """Return the functions of the library. Raises NoCoverageError."""
+    """Return the library's functions, each with the blocks that did and did not run. Raises NoCoverageError."""
     if not recording.files(GO_COUNTERS):
         raise NoCoverageError("the adapter wrote no counters; it must exit by itself when its stdin ends")
     inputs = "-i=" + ",".join(sorted({file.parent.name for file in recording.files(GO_METADATA)}))
@@ -57,10 +57,10 @@ def run_covdata(directory: Path, *arguments: str) -> str:
 
 
 def source_directories(command: str) -> list[Path]:
-    """Return the directories from which the adapter was compiled.
+    """Return the directories from which the adapter was compiled, so that a report can quote uncovered code.
 
-    Coverage data contains only import paths, and `go list` would need the adapter's module, which we do not know. But
-    the program stores the real paths for its stack traces, including those of replaced and vendored modules.
+    Go's coverage data names files only by import path. But a Go binary contains the real paths for its stack traces, so
+    we extract them from the binary.
     """
     directories = {Path.cwd()}
     for program in filter(None, map(shutil.which, shlex.split(command))):
@@ -90,10 +90,10 @@ def is_declared(name: str, lines: Sequence[str]) -> bool:
 
 
 def library_files(sources: Mapping[str, Sequence[str]], packages: Sequence[str]) -> list[str]:
-    """Select the measured files that belong to the library, ignoring generated code.
+    """Select the files whose coverage is reported: those of the Raft library, without generated code.
 
-    If the user named `packages`, these are their files. Otherwise, they are all files outside the kit and the package
-    `main`, or the files of `main` if nothing else was measured.
+    If the user named `packages`, their files are selected. Otherwise, we omit the adapter's code, which is in the
+    packages `kit` and `main`. If that leaves nothing, the library may be part of `main`, so `main` is selected.
     """
     files = [file for file, lines in sources.items() if not any(map(GENERATED.match, lines))]
     if packages:

@@ -70,7 +70,7 @@ class UnseenInput(NamedTuple):
 
 
 def count_inputs(cluster: AdapterCluster) -> InputCounts:
-    """Count the inputs of a run. A mode or an option value counts once for the whole run."""
+    """Count how often each kind of input occurred in a run. Each of the run's settings also counts as one input."""
     classifier = InputClassifier(cluster)
     inputs = [(kind, True) for kind in setup_kinds(cluster)] if cluster.executed else []
     for position, executed in enumerate(cluster.executed):

@@ -11,7 +11,7 @@ GO_ADVICE = "For Go, build the adapter with `go build -cover -coverpkg=.,LIBRARY
 def measure_coverage(recording: CoverageRecording, command: str) -> CodeCoverage:
     """Return the library's code coverage. Call this after all adapter processes have ended.
 
-    If coverage cannot be measured, the result says why. An exception would keep the user from seeing the verdict.
+    If coverage cannot be measured, the result says why. No exception is raised, so that the user still gets a verdict.
     """
     try:
         if recording.files(GO_METADATA):

@@ -12,7 +12,7 @@ from raftproof.judging.adapter.coverage.uncovered_code import CodeBlock, Measure
 
 
 def read_python_functions(recording: CoverageRecording) -> list[MeasuredFunction]:
-    """Return the functions of the packages that the user has named. Raises NoCoverageError."""
+    """Return the coverage of each function in the packages that the user has named. Raises NoCoverageError."""
     import coverage  # only a run with --coverage needs it
 
     measurement = coverage.Coverage(data_file=recording.directory / PYTHON_DATA, config_file=False, branch=True)

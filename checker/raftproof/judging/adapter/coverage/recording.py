@@ -1,7 +1,7 @@
-"""Make adapter processes record which of their code runs, with the coverage tool of their own language.
+"""Make adapter processes record their code coverage, with Go's built-in coverage or with Python's coverage.py.
 
-Both tools are switched on by environment variables and write their data when the process exits, so neither the
-protocol nor the kits are involved. Each process gets its own directory, which shows whether any data was lost.
+Both tools are switched on by environment variables and write their data when the process exits, so an adapter needs no
+code for this. Each process gets its own directory, so that we notice if one exits without writing its data.
 """
 
 import json
@@ -25,7 +25,7 @@ class CoverageRecording(NamedTuple):
 
     @property
     def is_active(self) -> bool:
-        """Whether the adapter may have data to write when it exits."""
+        """Whether the adapter may be recording coverage, and so needs time to write the data when it exits."""
         return bool(self.packages or self.files(GO_METADATA))
 
     def files(self, pattern: str) -> list[Path]:

@@ -112,7 +112,10 @@ def find_gaps(function: MeasuredFunction) -> Iterator[CodeGap]:
 
 
 def excerpt_of(source: Sequence[str], line: int, end_line: int) -> dict[int, str]:
-    """Return the start of some uncovered code by line number, with one line of context and no comments or blanks."""
+    """Return the first few lines of some uncovered code for a report, keyed by line number.
+
+    One line of context is included. Comments and blank lines are omitted.
+    """
 
     def is_code(number: int) -> bool:
         text = source[number - 1].strip() if number <= len(source) else ""

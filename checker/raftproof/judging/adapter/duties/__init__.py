@@ -1,9 +1,9 @@
-"""Check that a server does what it must do. The guards of the specification say only what it may do.
+"""Check that a server does what Raft requires of it. The safety specification only limits what it may do.
 
 A *duty* is an action that the paper or the thesis demands in some situation, such as campaigning at an election
-timeout. Correct libraries depart from those texts in many ways, so a neglected duty counts as a deviation only if the
-adapter has promised that duty. Otherwise, the judge just notes the neglect, and tests whether it can make the cluster
-stall. See docs/reference/duties.md.
+timeout. Correct libraries depart from those texts in many ways, so each adapter lists ("promises") the duties that its
+library should meet. Neglecting a listed duty is reported as a deviation. For any other duty, the judge just notes the
+neglect, and tests whether it can make the cluster stall. See docs/reference/duties.md.
 
 Read `definition` first, and then `elections` for examples.
 

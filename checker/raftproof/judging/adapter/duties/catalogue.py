@@ -1,4 +1,8 @@
-"""The catalogue of all duties, and the step lemmas of the liveness proof that no duty corresponds to."""
+"""The list of all duties: the actions that Raft requires of a server, such as campaigning at an election timeout.
+
+Many duties test a library for something that our liveness proof states as a lemma about our own Raft. This module also
+lists the lemmas that have no such test, with the reasons.
+"""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,7 @@
-"""How a duty is defined: by a function that examines one input to a server, and says whether the server did its job."""
+"""The types for defining a duty: an action that Raft requires of a server, such as answering its leader.
+
+Each duty is a function that examines how a server reacted to one input, and says whether it did what was required.
+"""
 
 import inspect
 from collections.abc import Callable, Collection, Iterator
@@ -13,13 +16,16 @@ from raftproof.judging.adapter.duties.turns import Input, ObservedTurn
 
 @dataclass(kw_only=True)
 class Turn(ObservedTurn):
-    """The argument of every duty check: one input to a server, its effects, and what was known before (`memory`)."""
+    """What a duty's check examines: one input to a server, and how the server reacted to it.
+
+    `memory` adds what we have inferred from the server's earlier inputs, such as which leader it follows.
+    """
 
     memory: ServerMemory
 
     @property
     def leadership(self) -> TermInOffice:
-        """What is known about the server's current term as leader. Only the duties of leaders may use this."""
+        """The leader's replication progress, pending reads and transfer. Use this only if the server is a leader."""
         assert self.memory.leadership is not None
         return self.memory.leadership
 
@@ -30,8 +36,8 @@ class Due(NamedTuple):
     Attributes:
         is_met: Whether the server has done what it had to.
         peer: The other server that is concerned, if there is one.
-        is_met_later: An optional test for later turns. If a turn within the next few heartbeat rounds passes the
-            test, the duty counts as met.
+        is_met_later: Set if the server may also act a little later. For the next few heartbeat rounds, this function is
+            called after each input to see whether it has.
     """
 
     is_met: bool
@@ -50,13 +56,13 @@ class Duty:
     """Something that a server must do, with the function that checks it and the texts for reports.
 
     Attributes:
-        check: A function that yields the occasions on which the duty falls due in a turn. The duty takes its name and
+        check: Examines one input, and yields a `Due` for each action that it required. The duty takes its name and
             its description from this function.
         subject: The servers that have the duty.
-        inputs: The inputs at which the duty can fall due. If empty, it can fall due at any input.
+        inputs: The inputs after which the duty is checked. If empty, it is checked after every input.
         neglect: The text that reports a neglect, completing "Server 1 ...". It may contain "{peer}".
         source: Where the Raft paper or the thesis demands the duty.
-        step_lemmas: The step lemmas of our liveness proof that the duty stands for.
+        step_lemmas: The lemmas of our liveness proof that state the same requirement for our own Raft.
         waits_for_disk: False if the duty is judged right after the input, even if writes are still pending.
     """
 

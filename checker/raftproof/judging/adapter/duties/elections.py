@@ -147,7 +147,7 @@ def deserves_vote(turn: Turn) -> bool:
 
 
 def may_hear_leader(turn: Turn) -> bool:
-    """Return whether the server may ignore candidates because it leads or may have a live leader (thesis 4.2.3)."""
+    """Return whether the server may believe that a leader is alive, and so may ignore vote requests (thesis 4.2.3)."""
     lease_tick, clock = turn.memory.lease_tick, turn.history.clock
     if turn.before.role == "leader" or turn.event.hears_leader:
         return True

@@ -40,7 +40,9 @@ def is_grant(message: msg.Message) -> bool:
 
 @dataclass
 class ServerMemory:
-    """What a server must remember, as inferred from its inputs and outputs since it last started.
+    """The volatile state of a server that its adapter does not report, such as which leader it follows.
+
+    We infer this state from the server's inputs and outputs since it last started.
 
     Attributes:
         leader: The leader that the server certainly follows.
@@ -60,7 +62,10 @@ class ServerMemory:
     leadership: TermInOffice | None = None
 
     def note(self, turn: ObservedTurn) -> None:
-        """Update the memory with a turn. Call this after the turn's duties have been checked."""
+        """Update the inferred state after the server has handled an input.
+
+        Check the duties first, because they need the state from before the input.
+        """
         self._note_campaign(turn)
         self._note_timers(turn)
         if turn.after.role != "leader":

@@ -1,4 +1,4 @@
-"""Track what a leader must know during its term: its followers' progress, its pending reads and its transfer."""
+"""Infer a leader's volatile state: its followers' progress, its pending reads and any leadership transfer."""
 
 from dataclasses import dataclass, field
 from typing import Literal
@@ -22,7 +22,7 @@ TRANSFER_TIMEOUTS = 2
 
 @dataclass
 class MemberLink:
-    """What a leader knows about one other member.
+    """A leader's replication state for one follower or learner, like etcd's `Progress`, inferred from their messages.
 
     Attributes:
         sent_tick: When the leader last sent the member entries or a heartbeat.
@@ -34,7 +34,7 @@ class MemberLink:
         is_waiting: Whether the answer to `last_request` may be outstanding.
         rejected: The `prev_index` of `last_request`, if the member has rejected it.
         has_snapshot: Whether the member was sent a snapshot. The leader may then probe without backing off.
-        round_start: The position of the last heartbeat.
+        round_start: When the leader's heartbeat timer last fired, as an index into the run's events.
         progress: The state of the member's replication at that heartbeat.
         stuck_rounds: The number of consecutive rounds in which no message was lost and `progress` did not change.
     """
@@ -61,7 +61,10 @@ class MemberLink:
         self.is_waiting &= self._awaited_response(turn) is None
 
     def _awaited_response(self, turn: ObservedTurn) -> msg.AppendEntriesResponse | None:
-        """Return the delivered message if it is the member's first response to `last_request`, and otherwise None."""
+        """Return the message just delivered if it answers the latest AppendEntries or snapshot sent to this member.
+
+        Returns None for any other message, and for a duplicate.
+        """
         request = turn.answered_request
         if request and request.message is self.last_request:
             response = turn.message
@@ -123,9 +126,9 @@ class OwedRead:
     """A read that a leader has received, and has yet to answer or refuse.
 
     Attributes:
-        arrival: The position of the turn in which the read reached the leader.
+        arrival: When the read reached the leader, as an index into the run's events.
         kind: "early" if the leader had not committed an entry of its term, "late" if the read is from an older term.
-        round_start: The position of the heartbeat that began the present round.
+        round_start: When the current heartbeat round began, also as an index into the run's events.
         rounds: The number of earlier rounds that a quorum has answered.
     """
 
@@ -139,9 +142,9 @@ class OwedRead:
         return self.request.event.value in turn.history.settled
 
     def ends_round(self, answered: RunTime | None) -> bool:
-        """Return whether a quorum has answered the current heartbeat round.
+        """Return whether a quorum has answered the latest heartbeats, which brings this read closer to its deadline.
 
-        `answered` is the result of `TermInOffice.answered_by_quorum`.
+        `answered` is the time of the leader's last contact with a quorum.
         """
         return self.round_start is not None and answered is not None and answered.position >= self.round_start
 
@@ -150,13 +153,15 @@ class OwedRead:
         if not (is_last_round and self.ends_round(answered) and turn.before.is_idle):
             return False
         reader = self.request.event.server
-        return reader == turn.server if self.request.position == self.arrival else self._has_reached(turn, reader)
+        return (
+            reader == turn.server if self.request.position == self.arrival else self._must_have_answered(turn, reader)
+        )
 
-    def _has_reached(self, turn: ObservedTurn, reader: str) -> bool:
-        """Return whether the follower `reader`, which forwarded this read, should have answered it by now.
+    def _must_have_answered(self, turn: ObservedTurn, reader: str) -> bool:
+        """Return whether the follower `reader`, which forwarded this read, should have answered its client by now.
 
-        The follower must have received the leader's replies and applied all committed entries. It is excused if it may
-        have dropped the read, for example because it restarted or campaigned.
+        That is the case once the follower has received the leader's replies and applied all committed entries. A
+        follower that has since restarted or campaigned may have dropped the read, so it owes no answer.
         """
         history = turn.history
         view = history.views[reader]
@@ -178,7 +183,7 @@ class OngoingTransfer:
 
 @dataclass
 class TermInOffice:
-    """What is known about a leader during one term.
+    """A leader's state during one term: its followers' progress, its pending reads and any leadership transfer.
 
     Attributes:
         inherited: The leader's last log index before its election. All later entries belong to its term.
@@ -215,10 +220,10 @@ class TermInOffice:
         return None
 
     def answered_without_loss(self, turn: ObservedTurn) -> RunTime | None:
-        """Like `answered_by_quorum`, but return None unless a heartbeat round has just ended without message loss.
+        """Return when the leader was last in contact with a quorum, if their last heartbeat round lost no message.
 
-        Only the links to one quorum must be free of loss. Read deadlines use this stricter test, because any lost
-        message might have been the one that confirms a read.
+        A leader must answer a read within a few heartbeat rounds. But any lost message might be the one that confirms
+        the read, so only rounds without loss count. Returns None unless such a round has just ended.
         """
         if not turn.is_heartbeat:
             return None
@@ -228,8 +233,8 @@ class TermInOffice:
     def hears_quorum(self, turn: ObservedTurn) -> bool:
         """Return whether a quorum has answered so recently that the leader has no reason to step down.
 
-        Recently means within half of the shortest election timeout, or one heartbeat interval if that is longer. Taking
-        only half leaves a margin, so that a library that gives up on its quorum early is not accused.
+        Some correct leaders step down before a whole election timeout has passed. So "recently" means within half of
+        the shortest election timeout, or within one heartbeat interval if that is longer.
         """
         clock, answered = turn.history.clock, self.answered_by_quorum(turn)
         if answered is None or turn.input in ("timeout", "check_quorum"):
@@ -313,7 +318,10 @@ class TermInOffice:
                 link.heard_tick = turn.at.tick
 
     def _restart_deadlines(self, turn: ObservedTurn) -> None:
-        """Restart all deadlines, because the leader may have been waiting for its disk."""
+        """Give the leader its full time again to send heartbeats, replicate, answer reads and finish a transfer.
+
+        This is called when the leader may have been blocked on its disk, a delay that must not be blamed on it.
+        """
         for link in self.links.values():
             link.sent_tick = link.heard_tick = turn.at.tick
             link.is_waiting = True

@@ -1,4 +1,4 @@
-"""Check the duties during a run: match each input with its effects, run the duty checks, and count the results."""
+"""Watch a run, and check after each input that the server has done its duties: the actions that Raft requires."""
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
@@ -26,12 +26,12 @@ DutyCounts = Counter[tuple[str, bool, bool]]
 
 
 class Neglect(NamedTuple):
-    """A duty that was not met.
+    """One occasion on which a server failed to do what Raft requires, such as answering its leader.
 
     Attributes:
-        event: The input at which the duty fell due.
+        event: The input that required the server to act.
         position: The position in the run of the event after which the duty was overdue.
-        is_promised: Whether the adapter has promised the duty, which makes the neglect a deviation.
+        is_promised: Whether the adapter declares that its library meets this duty. If so, this is a deviation.
     """
 
     duty: Duty
@@ -57,7 +57,8 @@ class GracePeriod:
     def count_round(self, turn: Turn) -> None:
         """Use up one round of the grace period if a heartbeat round has just ended.
 
-        A round counts only if a quorum has answered it, as well as the member that the duty concerns, if there is one.
+        A leader may be unable to act while it is cut off, so a round counts only if a quorum has answered it. If the
+        duty concerns a particular member, such as a learner to promote, that member must have answered too.
         """
         if turn.is_heartbeat:
             link = turn.leadership.links.get(self.due.peer or "")
@@ -75,11 +76,11 @@ def duties_at(input: Input, is_leader: bool, waits_for_disk: bool) -> list[Duty]
 
 
 class DutyMonitor:
-    """Checks all duties in one run, whether or not they are promised.
+    """Checks all duties during one run, including those that the adapter does not claim its library meets.
 
     Attributes:
-        counts: How often each duty fell due.
-        neglects: All neglects, in their order.
+        counts: How often each duty was met, and how often it was not.
+        neglects: The occasions on which a duty was not met, oldest first.
     """
 
     def __init__(self, history: RunHistory, promises: Collection[str]) -> None:
@@ -115,9 +116,10 @@ class DutyMonitor:
         steps: Sequence[msg.TraceStep],
         view: ReportedServer,
     ) -> None:
-        """Record the event at `position` in the run, and check the duties that fall due.
+        """Check whether a server reacted to `event` as its duties require. Call this for every event of the run.
 
-        `message` is the delivered message, `steps` are the reported steps, and `view` is the server's state after them.
+        `position` is the event's index in the run, and `message` is the message that it delivered, if any. `steps` is
+        the server's reaction as the adapter reported it, and `view` is the server's state afterwards.
         """
         self._position = position
         server, history = event.server, self.history
@@ -165,7 +167,7 @@ class DutyMonitor:
         return Turn(event, at, received, is_repeated, has_arrived, is_unambiguous, history, view, view, memory=memory)
 
     def _forget(self, turn: Turn) -> None:
-        """Reset the memory of a server that crashes, restarts, or may stop because a write has failed."""
+        """Discard the volatile state that we have inferred for a server, after a crash, restart or disk failure."""
         server, history = turn.server, self.history
         self._memories[server] = ServerMemory(lease_tick=turn.at.tick, timer_tick=turn.at.tick)
         self._grace_periods.pop(server, None)
@@ -184,7 +186,7 @@ class DutyMonitor:
             self._check(turn, waits_for_disk=True)
         turn.memory.note(turn)
         if turn.is_unambiguous:
-            self._explain_messages(turn)
+            self._link_messages_to_input(turn)
 
     def _check(self, turn: Turn, waits_for_disk: bool) -> None:
         for duty in duties_at(turn.input, turn.before.role == "leader", waits_for_disk):
@@ -209,8 +211,11 @@ class DutyMonitor:
         if not due.is_met:
             self.neglects.append(Neglect(duty, turn.event, due.peer, self._position, is_promised))
 
-    def _explain_messages(self, turn: Turn) -> None:
-        """Record that the turn's input caused the messages that were sent, and mark the received message as handled."""
+    def _link_messages_to_input(self, turn: Turn) -> None:
+        """Link each message that the server has just sent to the input that caused it, and mark that input as handled.
+
+        Later checks use these links, for example to find the request that a response answers.
+        """
         if turn.received:
             turn.received.is_handled = True
         for message in turn.sends:

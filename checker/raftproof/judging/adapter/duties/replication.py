@@ -139,7 +139,10 @@ def commit_in_time(turn: Turn) -> Iterator[Due]:
 
 
 def tells_waiting_members(turn: Turn) -> Iterator[Due]:
-    """Require a message to each member that has acknowledged the leader's whole log and has no request in flight."""
+    """Check that the leader immediately sends a message to each member that is up to date.
+
+    A member is up to date if it has acknowledged the leader's whole log, and no request to it is in flight.
+    """
     if turn.stays_leader and turn.is_steady_voter(turn.server):
         for peer, link in turn.leadership.links.items():
             if link.is_up_to_date(turn) and turn.after.is_member(peer):

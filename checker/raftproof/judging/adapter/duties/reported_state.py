@@ -1,4 +1,4 @@
-"""A server's current state as its steps have reported it, and the configurations that the server may be using."""
+"""A server's current state as the adapter reports it, and the membership configurations that it may be using."""
 
 from collections.abc import Collection, Sequence
 from functools import lru_cache
@@ -12,7 +12,7 @@ Changes = tuple[tuple[int, TraceConfiguration], ...]
 
 
 class PossibleMembers:
-    """Caches the voters, members and quorums of all the configurations that a server may be using."""
+    """Answers questions about voters and quorums when a server may be using any of several configurations."""
 
     def __init__(self, configurations: tuple[TraceConfiguration, ...]) -> None:
         self.configurations = configurations
@@ -34,7 +34,7 @@ possible_members = lru_cache(1_000)(PossibleMembers)
 
 
 class ReportedServer(NamedTuple):
-    """The reported state of a server between two turns.
+    """The state of a server between two inputs, as the adapter reports it.
 
     Depending on the library, a configuration takes effect when it is appended, committed or applied. So a server may be
     using any of `configurations`. The membership tests named `is_...` must hold in all of these configurations, and
@@ -78,7 +78,10 @@ class ReportedServer(NamedTuple):
 
     @property
     def may_campaign(self) -> bool:
-        """Whether the server is certainly free to campaign. Many libraries first apply committed membership changes."""
+        """Whether the server is a voter and has applied all committed membership changes.
+
+        Many libraries refuse to campaign before that, so only then do we expect a campaign.
+        """
         return self.is_voter(self.name) and not self.has_change_in(self.applied, self.state.commit)
 
     def has_change_in(self, after: int, up_to: int) -> bool:

@@ -108,9 +108,10 @@ def appends_change(turn: Turn) -> bool:
 
 
 def is_plain_change(turn: Turn) -> bool:
-    """Return whether a membership change only adds new servers, promotes learners or removes followers.
+    """Return whether a membership change is so ordinary that we expect a leader to accept it.
 
-    A removal must leave at least two voters. If the library has learners, a new server begins as one (thesis 4.2.1).
+    Such a change only adds new servers, promotes learners or removes followers. A removal must leave at least two
+    voters. If the library has learners, a new server must join as a learner (thesis 4.2.1).
     """
     event, leader = turn.event, turn.before
     (members,) = leader.configurations
@@ -159,7 +160,11 @@ def forward_reads(turn: Turn) -> Iterator[Due]:
 
 
 def settles_reads(turn: Turn, kind: str) -> Iterator[Due]:
-    """Check that the leader answers or refuses its pending reads of the given kind in time (see `OwedRead`)."""
+    """Check that the leader answers or refuses each pending read within a few heartbeat rounds.
+
+    `kind` selects the reads: "early" ones arrived before the leader had committed an entry of its term, "late" ones
+    were forwarded in an earlier term, and all others are "usual".
+    """
     reads = [read for read in turn.leadership.reads if read.kind == kind]
     if reads and turn.stays_leader and turn.is_steady_voter(turn.server):
         answered = turn.leadership.answered_without_loss(turn)

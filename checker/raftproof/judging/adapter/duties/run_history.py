@@ -34,7 +34,7 @@ class TrackedRequest(NamedTuple):
 
 @dataclass(eq=False)
 class SentMessage:
-    """A message, and what is known about it.
+    """A sent message with its origin, so that a response can be traced back to the request that it answers.
 
     Attributes:
         at: When the message was sent.
@@ -43,7 +43,7 @@ class SentMessage:
         cause: The received message that caused this message, or None if that delivery was a duplicate.
         request: The client request that the message forwards.
         reason: For a vote request, why its sender campaigns.
-        is_handled: Whether the message has certainly been processed, in an unambiguous turn (see `turns`).
+        is_handled: Whether we know for certain that the receiver has processed the message.
     """
 
     message: msg.Message
@@ -56,7 +56,7 @@ class SentMessage:
 
 
 class RunHistory:
-    """The facts of a run that do not belong to one server.
+    """What the duty checks need to know about the whole cluster, such as the sent messages and the crashed servers.
 
     Attributes:
         can: The capabilities that the adapter has declared for the run.
@@ -65,7 +65,7 @@ class RunHistory:
         views: The latest reported state of each server.
         down: The servers that are crashed, or may have stopped after a failed write.
         started: For each server, the position of its last crash, restart or failed write.
-        campaigned: For each server, the position of the last turn in which it may have begun a campaign.
+        campaigned: For each server, the position of the last input at which it may have begun a campaign.
         settled: The names of the reads that were answered or refused.
         has_transfers: Whether any server was asked for a transfer.
     """

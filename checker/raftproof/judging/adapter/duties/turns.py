@@ -1,10 +1,11 @@
-"""A *turn* is one input to a server, together with all its effects on that server. Duties are checked turn by turn.
+"""A *turn* is one input to a server, such as a message or a timeout, together with the server's reaction to it.
 
-With pending writes, a turn lasts until the disk has caught up, because a server may hold back its messages until then.
+The judge examines each turn to see whether the server did what Raft requires. A server may hold back its messages until
+its disk writes are complete, so a turn lasts until then.
 
-Most duties are checked only in unambiguous turns, whose effects are known to result from their input. A turn is
-ambiguous if a second input arrives before the disk has caught up, or if the input may have been dropped. A turn in
-which the server crashes is not checked at all.
+Sometimes we cannot tell what a server is reacting to: a second input may arrive while it waits for its disk, or its
+transport may have dropped the input. Such a turn is called ambiguous, and most checks skip it. All checks skip a turn
+in which the server crashes.
 """
 
 from collections.abc import Sequence
@@ -28,13 +29,13 @@ Input = EventKind | type[msg.Message]
 
 @dataclass
 class ObservedTurn:
-    """One input to a server, and the effects of that input.
+    """One input to a server, and the server's reaction: how its state changed, and which messages it sent.
 
     Attributes:
-        at: When the turn began. The time includes the `duration` of the input.
+        at: When the input arrived. If the input advances the server's clock, this is the time afterwards.
         received: The delivered message.
         is_repeated: Whether that message has been delivered before.
-        has_arrived: Whether the input has certainly reached a running library, even if the turn is ambiguous.
+        has_arrived: Whether the input has certainly reached the library, and was not dropped on the way.
         refused: The clients' requests that the server has refused in this turn.
         replicates_to: The servers to which the server sends entries, a snapshot or a heartbeat.
         begins_campaign: Whether the server asks for pre-votes, or becomes a candidate in a new term.
@@ -64,7 +65,7 @@ class ObservedTurn:
         self.duration = duration_of(self.event.do, self.history.clock)
 
     def add(self, steps: Sequence[msg.TraceStep], after: ReportedServer) -> None:
-        """Add newly reported steps to this turn. `after` is the server's state after those steps."""
+        """Add what the adapter has just reported (`steps`) to the server's reaction. `after` is its new state."""
         self.after = after
         for step in steps:
             self.refused += step.refused
@@ -80,7 +81,7 @@ class ObservedTurn:
 
     @property
     def delivery(self) -> SentMessage:
-        """The record of the delivered message. Use this only if the turn's input is a message."""
+        """The message that the server received, with its origin. Use this only if the input is a message."""
         assert self.received is not None
         return self.received
 
@@ -101,7 +102,10 @@ class ObservedTurn:
 
     @property
     def answered_request(self) -> SentMessage | None:
-        """The request to which the delivered message responds. None for a duplicate, or a request of another term."""
+        """If the server received a response, the request that it answers.
+
+        This is None if the response is a duplicate, or if the request is not from the server's current term.
+        """
         request = self.received.cause if self.received and not self.is_repeated else None
         return request if request and request.message.term == self.before.term else None
 
@@ -120,9 +124,10 @@ class ObservedTurn:
 
     @property
     def transfer_targets(self) -> list[str]:
-        """The possible targets of a leadership transfer that this input requests; empty if it requests none.
+        """The servers to which this input may ask the leader to transfer leadership; empty for unrelated inputs.
 
-        A forwarded message of unknown origin might request a transfer to any other server.
+        Usually a request names one target. But followers forward requests in library-specific messages that we cannot
+        read. If we do not know what caused such a message, any other server might be the target.
         """
         if not self.history.has_transfers:
             return []
@@ -132,14 +137,18 @@ class ObservedTurn:
         return self.others if may_be_forwarded else []
 
     def ends_period(self, since_tick: int, ticks: int) -> bool:
-        """Return whether a timer that started at `since_tick` and fires every `ticks` ticks would fire in this turn."""
+        """Return whether this input advances the server's clock far enough to fire a periodic timer.
+
+        The timer was started at `since_tick`, and fires every `ticks` ticks.
+        """
         elapsed = self.at.tick - since_tick
         return elapsed // ticks > (elapsed - self.duration) // ticks
 
     def begins_round_for(self, peer: str) -> bool:
-        """Return whether the leader's heartbeat timer for `peer` expires in this turn.
+        """Return whether this input fires the leader's heartbeat timer for `peer`.
 
-        In a run with ticks, the leader may have a separate timer for each member.
+        A library may have a separate timer for each member, so a tick counts only if it makes the leader send to
+        `peer`.
         """
         return self.event.do == "heartbeat" or (self.event.do == "tick" and peer in self.replicates_to)
 

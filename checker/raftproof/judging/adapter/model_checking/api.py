@@ -1,4 +1,4 @@
-"""`check_adapter`: test the adapter, run the explorations one after another, and shrink their counterexamples."""
+"""The entry point for model checking another Raft library: test its adapter, search, and shrink counterexamples."""
 
 import time
 from collections.abc import Callable, Collection, Sequence
@@ -62,8 +62,8 @@ def check_adapter(
 ) -> AdapterResult:
     """Check the safety of another Raft library in every behaviour of small clusters, like `raftproof check --adapter`.
 
-    The library's adapter must hash the states of its servers. The check ends at the first violation. It covers neither
-    liveness nor duties, so use `judge_adapter` first. After Ctrl-C, the function returns what it has found so far.
+    The library's adapter must hash the states of its servers. The check ends at the first violation. It covers only
+    safety, so use `judge_adapter` first to test liveness. After Ctrl-C, the function returns what it has found so far.
 
     Args:
         command: The command that starts the adapter, or a server class to run in this process; see `judge_adapter`.
@@ -129,7 +129,7 @@ def check_adapter(
 
 
 def prefer_replayable(failures: Collection[Reproduction]) -> Collection[Reproduction]:
-    """Drop the failures that a replay cannot reproduce, provided that at least one violation can be reproduced."""
+    """Choose the failures to report: only the reproducible ones if they include a violation, and otherwise all."""
     replayable = [found for found in failures if found.is_repeated]
     return replayable if any(found.symptom.kind in VIOLATIONS for found in replayable) else failures
 
@@ -149,13 +149,16 @@ class LibraryCheck:
     failures: dict[Symptom, Reproduction] = field(default_factory=dict)
 
     def test_adapter(self, has_spares: bool) -> None:
-        """Run the self-check, because an adapter that misreports its library could cause a wrong "holds"."""
+        """Test the adapter itself, because one that misreports its library could make a buggy library pass."""
         for question in run_self_check(self.adapter, ClusterSetup(), has_spares):
             self.questions.append(question)
             self._require_time_left()
 
     def explore(self, plan: Sequence[Exploration]) -> None:
-        """Run explorations until one finds a violation or an unsound hash. Then shrink the counterexamples."""
+        """Model check the library within each set of bounds, and then shrink the counterexamples.
+
+        Stops early at a violation, or if the adapter's state hashes turn out to be unreliable.
+        """
         for exploration in plan:
             self._require_time_left()
             try:

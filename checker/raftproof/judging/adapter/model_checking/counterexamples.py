@@ -16,7 +16,10 @@ from raftproof.model import Deliver, Network, Step
 
 
 class ModelTransition(NamedTuple):
-    """One event of a counterexample, with the state before it and its effects. `step` is None if the library fails."""
+    """One event of a counterexample, with the cluster's state before it.
+
+    `step` contains the server's new state and sent messages. It is None if the library failed while handling the event.
+    """
 
     before: GlobalState
     event: Event

@@ -1,4 +1,4 @@
-"""Test a library's state hashes. The verdict HOLDS is valid only if states with equal hashes behave alike.
+"""Test a library's state hashes, which the model checker relies on to recognize states that it has already visited.
 
 A hash can be wrong in two ways. If it leaves out too much, the search misses behaviours; only `audit` can notice that.
 If it includes a field that differs between replays, the search never ends. Both mistakes raise UnsoundHashError.
@@ -73,7 +73,10 @@ def audit(library: Library, min_audited: int = MIN_AUDITED) -> int:
 
 
 def inputs_by_outcome(state: LibraryState) -> list[tuple[Outcome, list[LibraryInput]]]:
-    """Group a state's inputs by their effect: the next state and the sent messages. Return (outcome, inputs) pairs."""
+    """Group the inputs tried in `state` by their outcome: the next state and the sent messages.
+
+    Most inputs change nothing, so a random walk gets further by choosing among outcomes than among inputs.
+    """
     groups: dict[Any, list[LibraryInput]] = defaultdict(list)
     examples = {}
     for library_input, outcome in state.outcomes.items():
@@ -85,7 +88,10 @@ def inputs_by_outcome(state: LibraryState) -> list[tuple[Outcome, list[LibraryIn
 
 
 def verify(library: Library, start: LibraryState, walk: Sequence[LibraryInput]) -> None:
-    """Run the inputs of `walk` on the library from `start`. Raises UnsoundHashError if a cached outcome is wrong."""
+    """Run the inputs in `walk` on the library from the state `start`, and compare the results with the cached ones.
+
+    A difference means that the state hashes are unreliable, and raises UnsoundHashError.
+    """
     state: LibraryState | None = start
     for position, (library_input, reply) in enumerate(
         zip_longest(walk, library.replies(start.server, start.history, walk))
@@ -122,7 +128,10 @@ def result_text(reply: LibraryResponse | None) -> str:
 
 
 def replay_new_state(library: Library, state: LibraryState) -> None:
-    """Spot-check that a new state has a reproducible hash, because the search would otherwise never end."""
+    """For a sample of new states, check that replaying the same inputs gives the same hash.
+
+    If a hash included something random, every state would look new, and the search would never end.
+    """
     count = len(library.states)
     if count <= REPLAY_INTERVAL or count % REPLAY_INTERVAL == 0:
         require_repeatable(library, state.server, state.history)

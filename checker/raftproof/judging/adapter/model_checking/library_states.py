@@ -1,7 +1,6 @@
-"""The states of a library's servers, and the steps between them. The adapter is asked for each step once.
+"""Cache the states and transitions of a library's servers, so that the model checker executes each transition once.
 
-The classes here compare by identity, and each value has exactly one object, because a search looks them up millions of
-times.
+A search looks up these objects millions of times, so they are interned and compared by identity.
 """
 
 import time
@@ -28,7 +27,7 @@ Request = Mapping[str, Any]
 
 
 class RunResult(msgspec.Struct, forbid_unknown_fields=True):
-    """The result of one input of the request "run"."""
+    """What a server did with one input. The adapter's response to a "run" request has one of these per input."""
 
     steps: list[Any] | None = None
     hash: str | None = None
@@ -39,7 +38,10 @@ class RunResult(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class RunResponse(msgspec.Struct, forbid_unknown_fields=True):
-    """The response to the request "run". It has an `error` instead of results if the adapter cannot hash a state."""
+    """The adapter's response to a "run" request, which feeds a sequence of inputs to one server.
+
+    If the adapter cannot hash the server's state, the response has an `error` instead of `results`.
+    """
 
     results: list[RunResult] = []
     error: str | None = None
@@ -48,7 +50,10 @@ class RunResponse(msgspec.Struct, forbid_unknown_fields=True):
 
 @dataclass(eq=False, slots=True)
 class LibraryInput:
-    """One input to a server, with the adapter requests that perform it. A crash includes the following restart."""
+    """One input to a server, such as a timeout or a message, with the requests that make the adapter perform it.
+
+    A crash and the following restart count as a single input.
+    """
 
     event: ClusterEvent
     message: Message | None
@@ -60,7 +65,7 @@ class LibraryInput:
 
 @dataclass(eq=False, slots=True)
 class ReportedSteps:
-    """The steps that the adapter reported for one input, and the messages that these steps send."""
+    """How a server reacted to one input, as its adapter reported: the state transitions and the sent messages."""
 
     steps: tuple[TraceStep, ...]
     sends: tuple[Message, ...]
@@ -87,7 +92,7 @@ class LibraryState:
 
 
 class Outcome(NamedTuple):
-    """The next state and the reported steps after one input. If the library fails, only `error` is set."""
+    """The result of giving a server one input: its next state and what it did, or the `error` if the library failed."""
 
     state: LibraryState | None
     report: ReportedSteps | None
@@ -99,7 +104,10 @@ class Outcome(NamedTuple):
 
 
 class UnsoundHashError(Exception):
-    """The hashes cannot be trusted. `summary` is a short reason, `lines` explain it."""
+    """Raised when the adapter's state hashes prove unreliable, for example if equal hashes hide different states.
+
+    `summary` is a short reason, and `lines` give the details.
+    """
 
     def __init__(self, summary: str, lines: Sequence[str]) -> None:
         super().__init__(summary)
@@ -163,7 +171,7 @@ class Library:
         )
 
     def _new_empty_disk(self, pid: int) -> LibraryState:
-        """Return the state before the first start."""
+        """Return the state of a server that has never been started, and so has an empty disk."""
         return LibraryState(self.names[pid], "", self.viewer.empty(pid), ())
 
     def outcome(self, state: LibraryState, library_input: LibraryInput) -> Outcome | None:
@@ -191,7 +199,7 @@ class Library:
         return Outcome(state, reply.report)
 
     def views_after(self, view: ReportedView, report: ReportedSteps) -> tuple[ReportedView, ...]:
-        """Return the server's visible states during a report: first `view`, and then the state after each step."""
+        """Return the states that a server passes through while it handles one input, beginning with `view`."""
         key = (id(view), report)
         if key not in self._views_after:
             views = [view]

@@ -1,6 +1,7 @@
-"""Wrap a library's server as a process for the model checker, and judge each step like a step in a trace.
+"""Let the model checker run a library's server, and validate each transition against the Raft specification.
 
-Inputs are `ClusterEvent`s with an empty server name. For a write or a read, the event's number identifies the value.
+Timeouts, crashes and client requests are represented as `ClusterEvent`s. Their server name is empty, so that the same
+event can be given to any server. Their `number` distinguishes one client write or read from another.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -57,7 +58,11 @@ NO_MONITOR_STATE = MonitorState()
 
 
 class ParentPointer(NamedTuple):
-    """The step that first produced a state or a message. `before` is None if that step is the server's start."""
+    """How a state or a message was first produced: server `pid` received `input` in the state `before`.
+
+    Symmetry reduction uses this to produce the value again with renamed servers. For a server's first start, `before`
+    and `input` are None.
+    """
 
     pid: int
     before: "LibraryNode | None"
@@ -66,10 +71,12 @@ class ParentPointer(NamedTuple):
 
 @dataclass(eq=False, slots=True, repr=False)
 class LibraryNode:
-    """A server's state in the model: the library's state plus the validator's. Equal nodes are one object.
+    """A server's state in the model checker: the library's state, and what the validator remembers about the server.
 
-    `hash_only_steps` counts the steps so far that changed nothing but the hash. If such steps are not limited, the
-    count is not part of the node's identity, and comes from the first input sequence that led here.
+    Nodes are interned, so they compare by identity.
+
+    Some transitions change only the library's internals, such as a message counter. `hash_only_steps` counts them, so
+    that the search can limit them. Without such a limit, nodes that differ only in this count are treated as one.
     """
 
     state: LibraryState
@@ -84,10 +91,10 @@ class LibraryNode:
 
 @dataclass(eq=False, slots=True, repr=False)
 class LibraryMessage:
-    """A message in the model's network, with what the validator knows about it. Equal messages are one object.
+    """A message in the model checker's network. Messages are interned, so they compare by identity.
 
-    If the adapter supports it, each vote request exists in two versions, so that the search covers both cases: the
-    receiver has recently heard from a leader (`hears_leader`), or it has not.
+    A server may ignore a vote request if it has recently heard from a leader, but the model has no clock. To cover both
+    cases, each vote request is sent in two versions, with and without `hears_leader`, if the adapter supports that.
     """
 
     shown: msg.Message
@@ -104,7 +111,10 @@ class LibraryMessage:
 
 
 class StepContext(NamedTuple):
-    """Facts that are needed to count an input against the bounds, but that the reported steps do not show."""
+    """Facts that help to decide whether an input counts towards a bound, such as the maximum number of writes.
+
+    The adapter does not report these facts, so the model supplies them.
+    """
 
     forwarded: EventKind | None = None
     """The kind of the client's request that the delivered message forwards."""
@@ -113,7 +123,11 @@ class StepContext(NamedTuple):
 
 
 class ValidatedInput(NamedTuple):
-    """The cached result of judging one input: the validator's new state, the messages' contents, and action labels."""
+    """The cached result of validating a server's reaction to one input against the specification.
+
+    `monitor` is the validator's new state, and `contents` is what it needs to remember about each sent message.
+    `outputs` says what to count towards the search's bounds, such as one write.
+    """
 
     monitor: MonitorState
     contents: tuple[Content, ...]
@@ -121,7 +135,7 @@ class ValidatedInput(NamedTuple):
 
 
 class ViolationError(Exception):
-    """A step violates a property of a single server."""
+    """Raised when a single transition of a server is wrong, for example because it panics or votes twice."""
 
     def __init__(self, violated: str, reason: str) -> None:
         super().__init__(f"{violated}: {reason}")
@@ -130,9 +144,9 @@ class ViolationError(Exception):
 
 
 class EndlessStateError(Exception):
-    """Raised when a server's hash keeps changing without any visible effect, so that the search would never end.
+    """Raised when a server's state hash keeps changing while its Raft state does not, so the search would never end.
 
-    `states` contains the states before and after the last such step.
+    A message counter is a typical cause. `states` contains the states before and after the last such change.
     """
 
     def __init__(self, *states: LibraryState) -> None:
@@ -141,13 +155,13 @@ class EndlessStateError(Exception):
 
 
 class LibrarySteps:
-    """The transition function of a library's model: lists each server's possible inputs, and executes and judges them.
+    """The model checker's transition function for a library: lists a server's inputs, runs them and validates them.
 
-    Some steps change only a server's hash, and nothing that the specification or a bound can see. A library that
-    numbers its messages can take such hash-only steps forever, so `max_hash_only_steps` limits them for each server. If
-    it is None, EndlessStateError aborts the search after `ENDLESS_HASH_ONLY_STEPS` of them.
+    Some transitions change only the library's internals, such as a message counter, and could produce new states
+    forever. `max_hash_only_steps` limits how many of them each server may take. If it is None, the search is aborted
+    with EndlessStateError once a server has taken suspiciously many.
 
-    `failure` stores the exception that aborted a search. For `remembers_past`, see `ServerValidator`.
+    `failure` stores the exception that aborted a search. `remembers_past` is passed on to `ServerValidator`.
     """
 
     def __init__(
@@ -226,7 +240,11 @@ class LibrarySteps:
             yield from self._joint_changes(members)
 
     def _joint_changes(self, members: core.Configuration) -> Iterator[ClusterEvent]:
-        """Yield the requests that enter joint consensus, or the heartbeat by which a library may leave it."""
+        """Yield the membership changes by joint consensus that a leader may be asked for.
+
+        If the configuration is already joint, no change can begin. A library may need a heartbeat to leave that
+        configuration, so one is offered even if the bounds allow no other heartbeats.
+        """
         if members.outgoing:
             yield from () if self.bounds.heartbeats else [event("heartbeat")]
             return
@@ -239,7 +257,10 @@ class LibrarySteps:
                 yield replace(event("change_voters"), add=add, remove=remove)
 
     def _changes(self, members: core.Configuration, pid: int) -> Iterator[Membership]:
-        """Yield the memberships to which server `pid` may be changed. Nobody is demoted, and the last voter stays."""
+        """Yield what a membership change may turn server `pid` into: "voter", "learner" or "removed".
+
+        A voter is never demoted to a learner, and the last voter is never removed.
+        """
         if self.bounds.replacements_only:
             return
         if self.bounds.promotions_only:
@@ -256,7 +277,10 @@ class LibrarySteps:
     # Steps
 
     def step(self, node: LibraryNode, input: ModelInput) -> Step | Deferral:
-        """Return a step, or DEFER if the bounds exclude it. Raises ViolationError and SearchAborted."""
+        """Give a server one input, and return its new state and sent messages, or DEFER if the search should skip it.
+
+        Raises ViolationError if the server misbehaves, and SearchAborted after any other error.
+        """
         parent = ParentPointer(node.parent.pid, node, input)
         if isinstance(input, CrashWithin):
             return Step(
@@ -389,10 +413,10 @@ class LibrarySteps:
         return tuple(sends)
 
     def _is_cut(self, sender: int, to: int, message: msg.Message) -> bool:
-        """Return whether a message is lost because the bounds cut the link between its sender and its receiver.
+        """Return whether a message is lost because `bounds.cut` disconnects its sender from its receiver.
 
-        As an exception, a vote request still reaches the server that the bounds name as the next term's candidate,
-        which must learn the current term somehow. Our core learns it from refusals, but many libraries send none.
+        There is one exception. The bounds may choose a disconnected server as the candidate of term T + 1. That server
+        can only campaign for T + 1 after it has learned of term T, so the vote requests of term T still reach it.
         """
         if (sender, to) not in self.bounds.cut and (to, sender) not in self.bounds.cut:
             return False
@@ -439,9 +463,10 @@ def require_matching(server: str, library_input: LibraryInput, report: ReportedS
 def label_of(
     library_input: LibraryInput, steps: Sequence[msg.TraceStep], views: Sequence[ReportedView], context: StepContext
 ) -> ActionLabel:
-    """Summarize what an input did, so that the model can count it against the bounds and update its history variables.
+    """Summarize what a server did with an input, such as appending a write, winning an election or applying entries.
 
-    `views` contains the server's visible state before the first of `steps`, and after each of them.
+    The model checker uses this label to enforce its bounds and to check properties that refer to the past. `views`
+    contains the server's state before the first of `steps`, and after each of them.
     """
     do = library_input.event.do
     before = views[0].node

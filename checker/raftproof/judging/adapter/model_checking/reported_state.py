@@ -1,4 +1,4 @@
-"""Convert the visible state of a library's server to our own format, so that the same properties apply to both."""
+"""Convert the state that a library reports to the format of our Raft model, to reuse the model's safety checks."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -11,17 +11,17 @@ from raftproof.oracle.trace_format import InstallSnapshot, LogChange, TracedEntr
 
 
 class ReportedView(NamedTuple):
-    """The visible state of a server: its `log` in the trace format, and its whole state as a `node` of our model."""
+    """A server's state as its adapter reports it. `node` is in our model's format, and `log` in the adapter's."""
 
     log: tuple[TracedEntry, ...]
     node: ModelNode
 
 
 class Viewer:
-    """Tracks the visible state of each server, by applying reported steps to a `ReportedView`.
+    """Reconstructs each server's full state, a `ReportedView`, from the changes that its adapter reports.
 
     Args:
-        names: The name of each pid.
+        names: The servers' names, indexed by their IDs in the model.
         voters: The number of initial voters.
         reports_applied: Whether the steps report the state machine. Otherwise the committed entries count as applied.
         first_term: The library's term before its first election.
@@ -37,7 +37,7 @@ class Viewer:
         return ReportedView((), ModelNode(core.ServerState(pid), core.EMPTY_DISK))
 
     def after(self, before: ReportedView, step: TraceStep) -> ReportedView:
-        """Return the view after a step. Raises MalformedStepError."""
+        """Return a server's state after the change that `step` reports. Raises MalformedStepError."""
         log = before.log if step.log is None else changed(before.log, step.log)
         if isinstance(step.message, InstallSnapshot) and step.log is None and step.state.last > len(log):
             raise MalformedStepError(f'{step}: in "run", expected the field "log" with the entries of the snapshot')

@@ -38,7 +38,7 @@ class AdapterResult(BaseResult):
 
     @property
     def conclusion(self) -> Conclusion:
-        """The claim, what was established, and what remains open."""
+        """What the check set out to show (that the library is safe within the bounds), and how far it succeeded."""
         claim = f"{self.capabilities.library} is safe in every behaviour within the bounds"
         complete = [f'"{summary.name}"' for summary in self.explorations if summary.ending == "complete"]
         has_unsound_hash = any(summary.ending == "unsound hash" for summary in self.explorations)
@@ -48,7 +48,7 @@ class AdapterResult(BaseResult):
 
     @property
     def failed_questions(self) -> list[QuestionResult]:
-        """The self-check questions that the adapter has failed, or else those that could not be asked."""
+        """The tests of the adapter itself that failed. If none failed, the tests that could not be run."""
         failed = [question for question in self.questions if question.answer == "no"]
         return failed or [question for question in self.questions if question.answer == "not_asked"]
 

@@ -1,4 +1,4 @@
-"""Run one exploration of a library: search, audit the state hashes, and replay any counterexamples."""
+"""Model check a library within one set of bounds: search, test its state hashes, and replay any counterexamples."""
 
 import time
 from collections.abc import Collection
@@ -45,7 +45,7 @@ Two are enough to resend a numbered request twice.
 
 @dataclass(frozen=True)
 class ExplorationSummary:
-    """How far an exploration got.
+    """The result of model checking a library within one set of bounds: how the search ended, and how large it was.
 
     Attributes:
         ending: Only "complete" says that all safety properties are true in every behaviour within the bounds.
@@ -56,10 +56,10 @@ class ExplorationSummary:
         library_states: The distinct hashes of single servers.
         library_steps: The distinct steps that the library has executed for the search.
         audited_steps: The steps that the hash audit has repeated and confirmed.
-        growing_fields: If not None, each server took at most `MAX_HASH_ONLY_STEPS` steps that change only its hash,
-            because these fields grow without end. They are only named if the adapter shows dumps.
-        multiplying_fields: After a limit: the fields in which servers that report the same state differ most often.
-        deviations: The guards that are false in some step of the library. That step need not be reachable.
+        growing_fields: The library's internal fields that grow forever, such as message counters, so that the search
+            had to limit their changes. None if there are none, and empty if their names are unknown.
+        multiplying_fields: If the search hit a limit, the internal fields that inflated the state space the most.
+        deviations: The specification's preconditions that the library broke, possibly in an unreachable state.
     """
 
     name: str
@@ -85,9 +85,10 @@ class LibraryExploration:
 
     Args:
         known_guards: The deviations that are allowed or already reported, and so do not stop the search.
-        must_reach: The situations that must occur, or else the result is vacuous. By default, all must occur.
-        max_steps: The most distinct steps that the library may execute. The audit then only repeats as many.
-        deadline: The `time.time()` at which the exploration ends, even within its audit.
+        must_reach: The situations that the search must reach for its result to count, such as "A leader is elected". By
+            default, all that we define for these bounds.
+        max_steps: The most distinct steps that the library may execute. This also limits the test of the hashes.
+        deadline: The `time.time()` at which the exploration ends, even if it is still testing the hashes.
 
     Attributes:
         runs: The replays of the counterexamples found so far. They remain available after an error.
@@ -123,7 +124,11 @@ class LibraryExploration:
         self._begin()
 
     def _begin(self) -> None:
-        """Start afresh with an empty cache. This is necessary after a replay, which invalidates the message ids."""
+        """Start a new session with the adapter, with an empty cache of states and messages.
+
+        Replaying a counterexample resets the adapter, which invalidates the cached message IDs, so call this
+        afterwards.
+        """
         self._library = Library(self._adapter, begin_run(self._adapter, self._setup), self._setup.servers)
         self._library.on_new_state = partial(replay_new_state, self._library)
         self._library.max_calls = self._max_steps
@@ -204,10 +209,10 @@ class LibraryExploration:
     # Counterexamples
 
     def _lose_committed_entry(self, schedule: Schedule) -> FinishedRun | None:
-        """Extend a schedule until a prematurely committed entry is really lost, by isolating the servers that store it.
+        """Extend a schedule that commits an entry too early, so that the entry is really lost.
 
-        The search notices that the entry could be lost, but a replay notices only an actual loss. Returns None if no
-        violation results.
+        The model checker stops as soon as a committed entry could be lost, but a replay detects only an actual loss. So
+        we isolate the servers that store the entry, and let the others go on. Returns None if no violation results.
         """
         cluster = replay(self._adapter, schedule).cluster
         with suppress(*END_OF_RUN):

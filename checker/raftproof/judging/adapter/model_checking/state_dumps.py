@@ -33,13 +33,13 @@ def multiplying_fields(library: Library) -> tuple[str, ...]:
 
 
 def growing_fields(library: Library, *states: LibraryState) -> tuple[str, ...]:
-    """Return the fields in which two states of a server differ."""
+    """Name the internal fields that keep growing, such as a counter, by comparing two successive states of a server."""
     one, other = (library.dump(state.server, state.history) for state in states)
     return tuple(sorted({name for name, _, _ in differing_fields(one, other, TOP)} - {TOP})[:MAX_SHOWN_FIELDS])
 
 
 def field_lines(one: Any, other: Any) -> list[str]:
-    """Return a line for each of the first fields in which two dumps differ."""
+    """Describe how two state dumps differ, for an error message. The first few differing fields get a line each."""
     if one is None or other is None:
         return []
     differing = {name: (a, b) for name, a, b in differing_fields(one, other, TOP)}

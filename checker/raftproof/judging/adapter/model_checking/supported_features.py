@@ -1,4 +1,4 @@
-"""Restrict bounds, or the explorations of the suite, to the features that an adapter supports."""
+"""Choose the explorations (model checking runs, each with its own bounds) that a library's adapter can support."""
 
 from collections.abc import Collection
 from dataclasses import replace
@@ -55,13 +55,16 @@ DEFAULT_EXPLORATIONS = ("one server", "crash points", "one write", "learners", "
 
 
 def lacking(capabilities: Capabilities, bounds: Bounds) -> dict[str, str]:
-    """Return the bounds that the adapter does not support, each mapped to the capability that is missing."""
+    """Return the features that `bounds` asks for but the adapter lacks, such as `{"compactions": "compact"}`.
+
+    Each key is a field of `Bounds`, and its value is the capability that the adapter would have to declare.
+    """
     needs = (SUBJECTS | DETAILS).items()
     return {bound: needed for bound, needed in needs if getattr(bounds, bound) and needed not in capabilities.can}
 
 
 def require_hashes(capabilities: Capabilities) -> None:
-    """Raise UsageError unless an adapter can be explored at all."""
+    """Raise UsageError unless the adapter hashes states and lets us fire its timers, as model checking requires."""
     library = capabilities.library
     if "own_timers" in capabilities.can:  # an exploration must fire the timers directly
         raise UsageError(f"{library} cannot be explored, because it owns its timers: use raftproof judge adapter")
@@ -73,7 +76,7 @@ def require_hashes(capabilities: Capabilities) -> None:
 
 
 def require_capable(capabilities: Capabilities, bounds: Bounds) -> None:
-    """Raise UsageError unless an adapter can follow the bounds."""
+    """Raise UsageError unless the adapter supports every feature that `bounds` asks for, such as snapshots."""
     require_hashes(capabilities)
     for bound, needed in lacking(capabilities, bounds).items():
         option = "--" + bound.replace("_", "-")
@@ -89,7 +92,10 @@ def require_capable(capabilities: Capabilities, bounds: Bounds) -> None:
 
 
 def fitted(exploration: Exploration, capabilities: Capabilities) -> Exploration | None:
-    """Adapt an exploration to an adapter's capabilities. Return None if it tests a feature that the adapter lacks."""
+    """Return a copy of `exploration` without the minor features that the adapter lacks, such as CheckQuorum.
+
+    Returns None if the adapter lacks the very feature that the exploration is meant to test, such as snapshots.
+    """
     missing = lacking(capabilities, exploration.bounds)
     # No other exploration has a single server, so that one is kept in any case.
     if missing.keys() & SUBJECTS and exploration.bounds.all_servers > 1:
@@ -100,7 +106,7 @@ def fitted(exploration: Exploration, capabilities: Capabilities) -> Exploration 
 
 
 def explorations_for(capabilities: Capabilities) -> list[Exploration]:
-    """Return the built-in explorations that an adapter can follow. Raises UsageError if it has no hashes."""
+    """Return the built-in explorations that an adapter supports. Raises UsageError if it cannot hash states."""
     require_hashes(capabilities)
     return list(filter(None, (fitted(exploration, capabilities) for exploration in EXPLORATIONS.values())))
 
@@ -127,6 +133,6 @@ def plan_explorations(
 
 
 def in_words(bounds: Bounds, capabilities: Capabilities) -> str:
-    """Describe the bounds with the adapter's server names, and omit a batch limit that the adapter ignores."""
+    """Describe the bounds for a report. The limit on entries per message is shown only if the adapter enforces it."""
     names = server_names(bounds.all_servers)
     return bounds.in_words(name=lambda server: f"server {names[server]}", with_batch="batch" in capabilities.can)

@@ -1,4 +1,4 @@
-"""Model a library's cluster as a system, using the same bounds, history and properties as for our own Raft."""
+"""Assemble a library's servers into a cluster for the model checker, with the bounds and properties of our own Raft."""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace as with_fields
@@ -49,7 +49,10 @@ node_of: Callable[[LibraryNode], ModelNode] = attrgetter("state.view.node")
 
 
 class LibraryProcess:
-    """Presents `LibrarySteps` as a model process. The initial members share one instance, and the spares another."""
+    """Gives a library's server the interface that the model checker expects: initial state, inputs and transitions.
+
+    The cluster's initial members share one instance, and the servers that join later share another.
+    """
 
     def __init__(self, steps: LibrarySteps) -> None:
         self._steps = steps
@@ -80,7 +83,7 @@ def library_system(steps: LibrarySteps) -> System:
 
 
 class LibraryConstraint(BoundsConstraint):
-    """Keeps a library's behaviours within the bounds, using the label that each step carries as its output."""
+    """Keeps the search within its bounds, by counting the writes, crashes and so on in each behaviour."""
 
     def __init__(self, steps: LibrarySteps) -> None:
         super().__init__(steps.bounds)
@@ -90,9 +93,10 @@ class LibraryConstraint(BoundsConstraint):
         return step.outputs[0] if step.outputs else None  # type: ignore[return-value]
 
     def forbids(self, history: HistoryVariables, pid: int, before: Any, input: Any) -> bool:
-        """Return whether the bounds exclude an input at which the library failed, so that the failure does not count.
+        """Return whether `input` would exceed the bounds, such as a third write when only two are allowed.
 
-        A failed step has no label, so the decision rests on the input alone. Deliveries are never excluded.
+        This is called when the library has failed on that input, because a failure outside the bounds is not reported.
+        Delivering a message never exceeds the bounds.
         """
         if isinstance(input, Deliver):
             return False
@@ -190,7 +194,7 @@ NEEDED_EVERYWHERE = (
 
 
 def library_properties(bounds: Bounds) -> list[Property]:
-    """Return the cluster-wide safety properties, and the reachability properties that any correct library satisfies."""
+    """Return the properties to check: Raft's safety properties, and sanity checks such as "A leader is elected"."""
     names = [*(checked.name for checked in OF_THE_CLUSTER), *SHARED_REACHABILITY]
     shared = {checked.name: checked for checked in raft_properties(bounds) if checked.name in names}
     durability = acknowledged_writes_are_never_lost(bounds)

@@ -1,7 +1,7 @@
-"""Explain violations that come from applying entries or serving reads wrongly, which no guard would detect.
+"""Find the cause of a safety violation among mistakes in applying entries or serving reads.
 
-These mistakes are looked for only after a violation, so they never decide a verdict. Each reason is worded to continue
-the sentence "In step 7, server 2 ...".
+Checking a run against the specification does not reveal these mistakes. We look for them only after a violation, to say
+in the report what went wrong. Each description continues the sentence "In step 7, server 2 ...".
 """
 
 from collections.abc import Sequence
@@ -49,8 +49,8 @@ def find_apply_mistake(steps: Sequence[NumberedStep]) -> list[DeviatingStep]:
 def find_wrong_entry(step: NumberedStep, applied: LogChange) -> list[DeviatingStep]:
     """Compare the applied entries with the server's committed log, and return the first mismatch as a cause.
 
-    Comparing indexes would not be enough: kits number the applied entries consecutively, even if the library skips or
-    repeats one.
+    Adapters number the applied entries consecutively, even if the library skips or repeats one. So we compare the
+    entries' contents, and not just their indexes.
     """
     for index, entry in enumerate(applied.entries, applied.keep + 1):
         places = [place for place, logged in enumerate(step.log, 1) if logged == entry]
@@ -106,9 +106,10 @@ def find_serving_step(steps: Sequence[NumberedStep], read: StaleRead) -> Numbere
 
 
 def blame_replaced_leader(serving: NumberedStep, read: StaleRead, last: NumberedStep) -> list[DeviatingStep]:
-    """Blame a stale read on a deposed leader that served it without confirming its leadership.
+    """Blame a stale read on a deposed leader that served it without confirming its leadership with a quorum.
 
-    The guard for unconfirmed reads misses this case if the reading server has since talked to the new leader.
+    Usually, checking the run against the specification reveals this mistake. But that check misses it if the server
+    talks to the new leader before answering the read, so this function supplies the cause instead.
     """
     reason = (
         f"answers read {read.answer.read}, for which no quorum can have confirmed the leader of term "

@@ -33,9 +33,9 @@ class FailurePattern(NamedTuple):
 
     Attributes:
         symptom: What goes wrong, such as the violated property.
-        cause: For a safety violation, the false guards that led to it. For a stall, what blocks the cluster, and any
-            promised duty whose neglect explains the stall. For a deviation, or if nothing better is known, the kind of
-            step in which it occurs.
+        cause: For a safety violation, the specification's preconditions that were broken on the way to it. For a stall,
+            what blocks the cluster, and any required action that a server omitted. Otherwise, the situation in which
+            the failure occurs, such as "a follower at a timer".
         needs: The unusual events and settings of the run, such as "a restart".
     """
 
@@ -48,16 +48,17 @@ class FailurePattern(NamedTuple):
         return self.symptom, self.cause
 
     def find_match(self, known: Iterable["FailurePattern"]) -> "FailurePattern | None":
-        """Return the first `known` pattern that describes this failure, or None.
+        """Return the first `known` pattern that describes the same bug as this one, or None.
 
-        A known pattern matches if it has the same symptom and cause, and this run contains everything that it `needs`.
+        A known pattern matches if it has the same symptom and cause, and if all of its unusual events and settings,
+        such as a restart, occur in this run too.
         """
         alike = (other for other in known if other.symptom == self.symptom and other.cause in (self.cause, ANY_CAUSE))
         return next((other for other in alike if other.needs <= self.needs), None)
 
 
 def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePattern:
-    """Return the `FailurePattern` that identifies a failure, which the run shows after its first `length` events."""
+    """Return the features by which a failure is recognized in other runs. It occurs after `length` events of `run`."""
     executed = run.cluster.executed[:length]
     down = run.stall.down if run.stall and not symptom.deviation else None
     needs = ingredients_of(run.cluster.setup, executed, down) - {MODES["ticks"].title}  # only how time has passed
@@ -91,7 +92,10 @@ def place_of(kind: DeviationKind) -> str:
 
 
 def input_of(kind: DeviationKind) -> str:
-    """Name the input of a step. A tick may stand for any timer, so all timers have the same name."""
+    """Name the input at which a server failed, for comparing runs.
+
+    The same timer may fire through a tick in one run and an explicit timeout in another, so all are called "a timer".
+    """
     return "a timer" if kind.input in TIME_INPUTS else kind.input
 
 

@@ -58,7 +58,10 @@ def option_title(name: str) -> str:
 
 
 def ingredients_of_event(executed: Executed) -> Iterator[str]:
-    """Yield what is unusual about an event. A repeated, late or failed message counts only if it has an effect."""
+    """Yield what is unusual about an event, such as "a restart" or "a read at a follower".
+
+    A duplicated or outdated message counts only if its receiver acts on it.
+    """
     event, before, steps = executed.event, executed.before, executed.steps
     if event.do in UNUSUAL_EVENTS:
         yield UNUSUAL_EVENTS[event.do]

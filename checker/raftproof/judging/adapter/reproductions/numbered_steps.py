@@ -1,8 +1,8 @@
 """Number the steps of a run, so that all reports refer to a step by the same number.
 
-Every step that the adapter reports gets a number, except the first start of each server. A request for which the
-adapter reports no step, such as a crash, also gets a number, because a reader must see it. Ticks without an effect are
-omitted, and so are heartbeats without an effect during the liveness test.
+A step is one thing that happens at one server, such as handling a message or crashing. To keep reports short, some
+steps get no number: each server's initial startup, ticks at which nothing happens, and heartbeat timeouts at which
+nothing happens after the faults have ended.
 """
 
 from collections import Counter
@@ -73,7 +73,10 @@ def logs_after(steps: Iterable[TraceStep]) -> Iterator[Log]:
 
 
 def number_steps(cluster: AdapterCluster, requests: int, stall: Stall | None = None) -> list[NumberedStep]:
-    """Return the numbered steps of a run's first `requests` requests. The servers' first starts are all step 0."""
+    """List what the servers did during the first `requests` events of a run, numbered as in reports.
+
+    Each server's initial startup gets the number 0.
+    """
     steps: list[NumberedStep] = []
     reported = enumerate(zip(cluster.steps, logs_after(cluster.steps), strict=True))
     states: dict[str, TraceState] = {}
@@ -110,5 +113,5 @@ def number_steps(cluster: AdapterCluster, requests: int, stall: Stall | None = N
 
 
 def steps_until(steps: Sequence[NumberedStep], request: int) -> int:
-    """Return how many steps have been taken when the request with the given number has been handled."""
+    """Convert an event's number (`request`) to the number of the last step up to and including that event."""
     return max(step.number for step in steps if step.request <= request)

@@ -36,10 +36,12 @@ TURNING_POINT = Mark("This step triggers the stall", "if the faults end before t
 
 @dataclass(frozen=True)
 class Reproduction:
-    """A schedule that shows a failure. All step numbers are positions in `saved.steps`, counted from 1.
+    """A schedule that reproduces a failure, with everything that a report says about that failure.
+
+    All step numbers are positions in `saved.steps`, counted from 1.
 
     Attributes:
-        violation: The violated property; for a deviation, the false guard.
+        violation: The violated property; for a deviation, the broken precondition of the specification.
         causes: The deviations that a safety violation depends on, or the neglected duty that explains a stall.
             Unless the failure is a safety violation, this also includes earlier deviations that may be unrelated.
         needs: The unusual events and settings of the schedule, such as "a restart".
@@ -49,9 +51,9 @@ class Reproduction:
         original_length: The number of events before shrinking; None if it was not shrunk.
         unmet_goal: For a liveness violation, what failed to happen, such as "server 2 does not catch up".
         turning_point: For a liveness violation, the step after which the cluster no longer recovers, if it is known.
-        has_ticks: Whether the library's own timers ran. Otherwise, a liveness violation rests on the judge's timers.
-        promises: The duties that were promised for the run.
-        traceback: For a failure, the calls that led to it, the outermost first.
+        has_ticks: Whether the library ran its timers from clock ticks. Otherwise, the judge chose when they fired.
+        promises: The duties, such as sending heartbeats, that the library was declared to meet in this run.
+        traceback: For a panic, the calls that led to it, the outermost first.
         obstacle: For a liveness violation, what keeps the cluster from its goal.
         is_minimal: Whether shrinking has ended before its budget was spent.
     """
@@ -101,7 +103,11 @@ class Reproduction:
 
 
 class ObservedFailure(NamedTuple):
-    """A failure that a run shows after `length` events, before the costly work of making it a `Reproduction`."""
+    """A failure that occurred after `length` events of a run.
+
+    This is much cheaper to build than a `Reproduction`, so it is used until we know that the failure is worth
+    reporting.
+    """
 
     run: FinishedRun
     symptom: Symptom
@@ -112,7 +118,10 @@ class ObservedFailure(NamedTuple):
         return reproduction_of(self.run, self.symptom, found_by)
 
     def schedules_without(self, ingredients: Collection[str]) -> list[Schedule]:
-        """Return copies of the schedule that each omit one of `ingredients`, to test whether the failure needs it."""
+        """Return simpler copies of the schedule, to test which circumstances the failure depends on.
+
+        Each copy omits one of `ingredients`, which are kinds of events or settings, such as "a restart".
+        """
         cluster, schedule = self.run.cluster, self.run.schedule
         if self.symptom.deviation:  # a later step of the same kind may deviate for another reason
             end = max(end for symptom, end in deviation_symptoms(cluster) if symptom == self.symptom)
@@ -174,11 +183,11 @@ def shrunk_reproduction(
 ) -> Reproduction:
     """Shrink the schedule of a reproduction, and confirm the result by replaying it with all checks.
 
-    Shrinking can slip from a rare bug to a more frequent bug with the same symptom. Two arguments prevent that:
+    Removing events can accidentally turn a schedule for a rare bug into one for a common bug with the same symptom. To
+    prevent that, a shorter schedule is rejected if it shows a bug in `known` that the original did not show.
 
-    - The result never matches a pattern in `known`, unless the original schedule already did.
-    - With `keeps_pattern`, the result has the same cause as the original, and no new kind of unusual event. Stalls are
-      always shrunk in this way.
+    `keeps_pattern` is stricter: the failure must keep its cause, and the schedule must gain no new kind of unusual
+    event, such as a duplicated message. Stalls are always shrunk in this way.
     """
     if found.symptom.requirement == TIMELY_RESPONSES:  # each attempt would wait as long
         return found
@@ -254,9 +263,10 @@ class ShrinkAttempts:
         return showing
 
     def without_needless_ingredients(self, schedule: Schedule) -> Schedule:
-        """Simplify a schedule coarsely: try to remove all ticks, and then each kind of unusual event or setting.
+        """Simplify a schedule by removing whole categories at once: all ticks, all restarts, all snapshots and so on.
 
-        This comes first because it takes few replays, and tells us what to look for to recognize the bug in other runs.
+        A removal is kept if the failure persists. This takes few replays, so it is done before single events are
+        removed.
         """
         self.executed = replay(self.adapter, schedule._replace(down=None), "nothing").cluster.executed
         with suppress(LimitReachedError):
@@ -268,15 +278,20 @@ class ShrinkAttempts:
         return schedule
 
     def fallbacks(self, original: Schedule) -> list[Schedule]:
-        """Return the schedules to confirm with a full replay: the simplest, a few others, and the original."""
+        """Return the candidates for the final result of shrinking, from the simplest schedule back to the original.
+
+        Shrinking uses quick checks, which can be wrong. The caller takes the first candidate that also fails a full
+        replay.
+        """
         simplest_first = sorted(self.successes, key=complexity)
         return list(dict.fromkeys([*simplest_first[:: 1 + len(simplest_first) // FALLBACKS], original]))
 
 
 def find_turning_point(run: FinishedRun) -> int | None:
-    """Return the number of the request that makes a cluster stall, by replaying the prefixes of its schedule.
+    """Return the number of the event after which the cluster can no longer recover, even if all faults end.
 
-    Returns None if the run has no stall, or if the cluster stalls without any request.
+    It is found by a binary search over the prefixes of the schedule. Returns None if the run does not stall, or if even
+    an empty schedule stalls.
     """
     schedule = run.schedule
 
@@ -347,7 +362,10 @@ def reproduction_of(
 
 
 def suspects_in(steps: Sequence[NumberedStep], symptom: Symptom, stall: Stall | None) -> tuple[DeviatingStep, ...]:
-    """Return the deviations that may explain a stall, a panic or another deviation, with one step for each guard."""
+    """Return the deviations from the specification that may have caused a failure other than a safety violation.
+
+    These are only hints for the report. A deviation that occurs repeatedly is listed once.
+    """
     neglect = stall.cause if stall else None
 
     def is_suspect(step: NumberedStep, deviation: Deviation) -> bool:
@@ -373,10 +391,10 @@ def suspects_in(steps: Sequence[NumberedStep], symptom: Symptom, stall: Stall | 
 
 
 def marks_in(steps: Sequence[NumberedStep], symptom: Symptom, causes: Sequence[DeviatingStep]) -> dict[int, list[Mark]]:
-    """Return the annotations that a report shows beside faulty steps, by step number.
+    """Return the notes that a report shows beside wrong steps, such as "Raft forbids this", by step number.
 
-    The causes of the failure are annotated, and so is every false guard in a step that violates safety. Any other
-    unsafe deviation is annotated only where it first occurs.
+    The `causes` of the failure always get a note. So does every deviation from the specification in the step that
+    violates safety. Other deviations get a note only if they endanger safety, and only the first time.
     """
     marks: dict[int, list[Mark]] = defaultdict(list)
     caused_by = {cause.deviation.guard for cause in causes}

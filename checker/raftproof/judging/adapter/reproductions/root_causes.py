@@ -1,9 +1,9 @@
-"""Find the cause of a safety violation: the unsafe deviations that the violation depends on.
+"""Trace a safety violation back to its cause: the steps in which the library deviated from the specification.
 
-The proof guarantees that an unsafe deviation precedes each safety violation. But if a library has several bugs, most
-runs also contain unrelated deviations, which must not be blamed. So the search starts from the facts that contradict
-each other, such as two elections in one term. It follows the safety argument (section 5.4.3) backwards from these
-facts, and stops at the first deviations that explain them.
+The specification is proved safe, so a library can violate safety only after deviating from it. But a library with
+several bugs also deviates in unrelated ways, which must not be blamed. So the search starts from the violation, such as
+two leaders in one term, and follows Raft's safety argument (section 5.4.3) backwards, for example to the votes for
+those leaders. It stops at the first deviations that it finds.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -153,7 +153,7 @@ class CauseSearch:
         yield from self._of_lost_entries(lost, [last], self._election_behind(last))
 
     def of_deleted_entry(self) -> Iterator[Causes]:
-        """Explain why a server lost a committed or acknowledged entry, or acknowledged an entry that it lacks."""
+        """Yield possible reasons why a server lacks an entry that it has committed or acknowledged."""
         last = self._last
         yield unsafe_in([last], is_about_entries)
         yield unsafe_in([self._sender_of(last)], is_about_logs)
@@ -173,7 +173,7 @@ class CauseSearch:
         yield from self._of_logs([last, *(step for step in latest.values() if contradicts(step, last))])
 
     def of_stale_read(self) -> Iterator[Causes]:
-        """Explain a stale read: look for a mistake in serving it, then for an invalid election or commit."""
+        """Yield possible causes of a stale read: first mistakes in serving it, then invalid elections or commits."""
         assert self._last.reported is not None
         read = find_stale_read(self._steps)
         if read and (missed := self._first_commits.get(read.needed)):
@@ -205,7 +205,7 @@ class CauseSearch:
     def _of_lost_entries(
         self, lost: Sequence[int], commits: Sequence[NumberedStep], election: NumberedStep | None
     ) -> Iterator[Causes]:
-        """Explain why a leader lacks committed entries: either the commit was premature, or the election was wrong."""
+        """Yield possible reasons why a leader lacks committed entries, such as a premature commit or a wrong vote."""
         commits = [*commits, *(self._first_commits[index] for index in lost)]
         votes = self._votes_for(election) if election else []
         holders = [vote for vote in votes if len(self._missing(vote, lost)) < len(lost) or not lost]
@@ -236,10 +236,9 @@ class CauseSearch:
         return counted + unsafe_in(acknowledgements, is_about_entries)
 
     def _of_logs(self, ends: Sequence[NumberedStep]) -> Iterator[Causes]:
-        """Explain how the logs of some servers were corrupted. `ends` contains the last step to examine for each.
+        """Yield possible reasons why some servers' logs are corrupt. `ends` has the last step to examine for each.
 
-        The suspects are the steps that wrote those logs, then the steps that sent the entries, then the senders'
-        elections.
+        We first look for mistakes in writing the entries, then in sending them, and then in electing their senders.
         """
         writes = [step for end in ends for step in self._history(end) if writes_log(step)]
         yield unsafe_in(writes, is_about_logs)
@@ -248,10 +247,10 @@ class CauseSearch:
         yield [cause for election in elections.values() for cause in self._unelected(election)]
 
     def _of_members(self, decisions: Sequence[NumberedStep]) -> Causes:
-        """Return the faulty membership changes that may explain why two quorums did not overlap.
+        """Return the mistakes in membership changes that may have allowed two disjoint quorums.
 
-        `decisions` are the conflicting elections or commits. Deviations in the configurations that they used are
-        preferred.
+        `decisions` are the conflicting elections or commits. We first look for mistakes that involve the configurations
+        in use at those moments. If there are none, we return all mistakes in the run's membership changes.
         """
         used = [state.configuration for step in decisions for state in (step.before, step.after)]
         sources = (step for step in self._steps if step.after.configuration in used)
@@ -284,9 +283,9 @@ class CauseSearch:
         return self._sent_in.get(step.executed.message.id) if step.received and step.executed.message else None
 
     def _election_behind(self, step: NumberedStep) -> NumberedStep | None:
-        """Return the step in which the leader responsible for `step` was elected, or None if there is none.
+        """Return the step that elected the leader on whose authority a server acts in `step`, or None.
 
-        If `step` handles a leader's message, that is the sender's election. Otherwise it is the server's own election.
+        If the server handles a leader's message, that leader is the sender. Otherwise, it is the server itself.
         """
         message = step.received
         if message is not None and type(message) in FROM_LEADER:

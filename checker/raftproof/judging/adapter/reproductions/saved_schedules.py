@@ -1,4 +1,4 @@
-"""The file format for a schedule and the steps that an implementation took while running it."""
+"""The file format for a failed run: the schedule of events that reproduces it, and what the servers did."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -35,7 +35,7 @@ NEEDED_FIELDS = {"change": ("member", "to"), "transfer": ("member",), "unreachab
 
 
 class Mark(NamedTuple):
-    """What is wrong with a step: a few words, and an explanation."""
+    """A note that a report shows beside a wrong step: a title such as "Raft forbids this", and an explanation."""
 
     title: str
     text: str
@@ -63,8 +63,9 @@ class SavedStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
 class StoredSchedule(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, forbid_unknown_fields=True):
     """The fields of a saved schedule that are needed to replay it.
 
-    `servers` includes those that join later (`spares`). If `down` is not None, a liveness test follows the events,
-    during which the servers in `down` stay down.
+    `servers` lists all servers, and `spares` those that are not initial members. A schedule may end with a liveness
+    test, in which faults stop and the cluster must make progress. `down` lists the servers that stay down during that
+    test, and is None if there is no test.
     """
 
     servers: tuple[str, ...]
@@ -120,13 +121,13 @@ class SavedSchedule(StoredSchedule, frozen=True):
 
     @property
     def later_steps(self) -> list[TraceStep]:
-        """The trace without the first step of each server."""
+        """The trace without each server's initial startup, which reports do not show."""
         first = {step.server: position for position, step in reversed(list(enumerate(self.trace)))}
         return [step for position, step in enumerate(self.trace) if position != first[step.server]]
 
     @property
     def liveness_test_positions(self) -> tuple[int, int]:
-        """How many `steps` precede the liveness test, and how many precede the loop that repeats forever."""
+        """For a stalled run, the indexes in `steps` at which the faults end and at which the endless loop begins."""
         starts = 0 if self.numbered_steps is not None else len(self.trace) - len(self.later_steps)
         loop_start = len(self.steps) if self.loop_start is None else self.loop_start - starts
         return (self.liveness_test_start or starts) - starts, loop_start
