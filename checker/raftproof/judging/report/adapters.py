@@ -218,7 +218,7 @@ def reason_of(found: Reproduction) -> str:
 
 
 def is_guard(found: Reproduction) -> bool:
-    """Return whether a run only deviates from the specification, without violating a property or neglecting a duty."""
+    """Return whether the finding is only a violated guard, that is, a precondition in the Raft specification."""
     return found.symptom.kind == "deviation" and found.symptom.requirement not in DUTIES
 
 
@@ -228,7 +228,7 @@ def variant_text(found: Reproduction) -> str:
 
 
 def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
-    """Yield report rows for the self-check questions that failed or were skipped, with advice for the failures."""
+    """Yield report rows for the sanity checks of the adapter that failed or were skipped, with advice on failures."""
     has_violations = any(finding.kind in VIOLATIONS for finding in judgement.findings)
     condition = "A finding may explain this" if has_violations else "The library may be at fault"
     first_failure = next((question for question in judgement.questions if question.answer == "no"), None)

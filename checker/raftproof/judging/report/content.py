@@ -164,7 +164,7 @@ def statistics_remark(judgement: SuiteJudgement[Any]) -> str:
 
 
 def brief_name(part: SkippedPart) -> str:
-    """Return the name of a skipped part, with its reason if that is short, such as "interrupted"."""
+    """Return the name of a skipped part of the test suite, adding the reason if it is short, such as "interrupted"."""
     return f"{part.name} ({part.detail})" if 0 < len(part.detail) <= MAX_BRIEF_REASON_LENGTH else part.name
 
 

@@ -1,4 +1,4 @@
-"""The part of an adapter's report that says which duties were tested, and how often."""
+"""Report how often each duty was tested. A duty is an action that Raft demands, such as campaigning at a timeout."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -41,9 +41,10 @@ def duty_summary(judgement: AdapterJudgement) -> Iterator[str]:
 
 
 def unpromised_neglects(counts: DutyCounts) -> list[str]:
-    """Return the duties that the library neglected, but that its adapter had not promised.
+    """Return the duties that the library failed to meet, among those that its adapter does not claim it meets.
 
-    The most rarely neglected come first, because an occasional lapse suggests a bug rather than a design choice.
+    They do not affect the verdict. The most rarely neglected come first, because an occasional lapse suggests a bug
+    rather than a design choice.
     """
     neglected = [name for name in DUTIES if counts[name, False, False]]
     return sorted(neglected, key=lambda name: counts[name, False, False] / times_due(name, counts, False))
@@ -72,7 +73,8 @@ def promises_text(judgement: AdapterJudgement) -> str:
 def duty_details(judgement: AdapterJudgement) -> list[dict[str, Any]]:
     """Return how often each duty was tested and neglected, as JSON values.
 
-    If a duty was promised in some runs but not in others, it gets one entry for each case.
+    An adapter declares which duties its library meets, and this may differ between runs. Runs with and without that
+    declaration are counted separately.
     """
     counts = judgement.duty_counts
     return [

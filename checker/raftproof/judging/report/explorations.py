@@ -26,7 +26,7 @@ MARKS = {"complete": "✓", "finding": "✗"}
 
 
 def exploration_line(summary: ExplorationSummary) -> str:
-    """Return the line that announces the end of an exploration."""
+    """Return the progress line for a finished model-checking search, with its outcome and its number of states."""
     remarks = [counted_states(summary.states, summary.abstract), summary.reason or summary.bounds.in_brief()]
     return join_lines(wrapped(f"{summary.name}: {'; '.join(remarks)}", f"  {MARKS.get(summary.ending, '?')} "))
 

@@ -21,7 +21,7 @@ WORST_FIRST = ("reject", UNREADABLE, "inconclusive", "accept")
 
 
 class FileReport(NamedTuple):
-    """The result for one file: its conclusion, its JSON values and its text."""
+    """The result of checking one history file, with its report both as JSON and as text."""
 
     conclusion: Conclusion
     document: dict[str, Any]
@@ -29,7 +29,7 @@ class FileReport(NamedTuple):
 
     @property
     def label(self) -> str:
-        """The verdict, or UNREADABLE."""
+        """The file's verdict for the summary, or UNREADABLE if the file could not be read."""
         return str(self.document["verdict"])
 
     @property

@@ -1,4 +1,4 @@
-"""The explorer for another Raft library. Each click executes a real step through the library's adapter."""
+"""Lets a user step through a Raft library in the browser. Each click runs the library's real code via its adapter."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator
@@ -72,9 +72,9 @@ INPUT_KINDS: dict[str, InputKind] = {
 
 
 class ExplorerSteps(LibrarySteps):
-    """The steps that a user can make a library take in the explorer.
+    """Lists and executes the inputs that a user can give to a library's server in the browser, such as a timeout.
 
-    Besides the model checker's inputs, they include those needed to follow a saved schedule, such as `apply`.
+    These are the model checker's inputs, plus any others that are needed to replay a saved run.
     """
 
     def __init__(self, library: Library, bounds: Bounds, schedule: SavedSchedule | None) -> None:
@@ -94,7 +94,7 @@ class ExplorerSteps(LibrarySteps):
             yield ClusterEvent(0, "apply", "")
 
     def within(self, bounds: Bounds) -> "ExplorerSteps":
-        """Return a copy that a search can use within other bounds.
+        """Return a copy with other `bounds` (limits on terms, writes and so on), for a model-checking search.
 
         The copy is shallow, because states and messages are compared by identity and must stay the same objects.
         """
@@ -114,7 +114,8 @@ class ExplorerSteps(LibrarySteps):
 class LibrarySemantics(ClusterSemantics):
     """Gives each client request in the explorer the next free number, so that requests can be told apart.
 
-    The write that replaces a new leader's no-op entry keeps its reserved number.
+    If a library's new leader appends no no-op entry, we send it a write instead. Such a write has a reserved number,
+    and is not renumbered.
     """
 
     def actual_input(self, input: Value, ghost: Any) -> Value:
@@ -235,7 +236,7 @@ def note_sends(sent: Sent, source: int, sender: int, step: Step | None) -> None:
 
 
 def bounds_around(schedule: SavedSchedule) -> Bounds:
-    """Return bounds that are large enough to replay a schedule, with room for one more term, write and crash."""
+    """Return model-checking limits that fit a saved schedule, with room for one more term, write and crash."""
     counts = Counter[str](event.do for event in schedule.events)
     # The bounds count each arrival of a forwarded request, and a schedule may deliver such a message repeatedly.
     forwarded = [
@@ -268,7 +269,7 @@ def bounds_around(schedule: SavedSchedule) -> Bounds:
 
 @contextmanager
 def plain_errors() -> Iterator[None]:
-    """Turn the exceptions that end a search into an AdapterError."""
+    """Convert the model checker's internal exceptions into an AdapterError, whose message is meant for the user."""
     try:
         try:
             yield

@@ -31,7 +31,11 @@ def reason_of(checked: CheckedEntry) -> str:
 
 
 def entry_words(checked: CheckedEntry) -> str:
-    """Describe a baseline entry in two lines: first its symptom and why it is listed, then which runs it matches."""
+    """Describe one known bug from the baseline file, in two lines.
+
+    The first says what goes wrong and why the bug is listed. The second gives its cause, the conditions that it needs,
+    and how many runs hit it.
+    """
     entry = checked.entry
     details = [
         f"cause: {listed(entry.cause)}" if entry.cause else "",
@@ -56,9 +60,9 @@ def earlier_section(judgement: AdapterJudgement) -> CoverageSection:
 
 
 def difference_from_entries(found: Reproduction, judgement: AdapterJudgement) -> str:
-    """Explain why a finding counts as new although the baseline lists the same symptom.
+    """Say why a finding counts as new, although the baseline file of known bugs lists the same kind of failure.
 
-    The result is empty if the baseline does not list that symptom.
+    The result is empty if the baseline lists no such failure.
     """
     patterns = ((checked.number, checked.pattern) for checked in judgement.entries if checked.pattern)
     alike = {number: known for number, known in patterns if known.symptom == found.pattern.symptom}

@@ -69,7 +69,7 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
 
 
 def findings_text(report: FindingsReport) -> str:
-    """Return the details that `print(judgement)` shows: each finding's steps, and any problems in the self-check."""
+    """Return what `print(judgement)` shows: the steps to each finding, and any problems with the adapter itself."""
     columns = text_columns()
     blocks = [list(finding_lines(finding, columns, BRIEF_STEPS)) for finding in report.findings]
     if report.self_check and report.self_check[1]:
@@ -100,8 +100,7 @@ def note_lines(section: CoverageSection, columns: int, is_brief: bool) -> Iterat
 def rejection_lines(report: FindingsReport) -> Iterator[str]:
     """Yield the closing remarks of a brief report that rejects a library.
 
-    They warn if the adapter itself may be at fault, or if the suite ended early. They do not list what was tested,
-    which matters little once a bug has been found.
+    They warn if the bug may be in the adapter rather than the library, or if the suite ended early.
     """
     if report.self_check and report.self_check[1]:
         yield from hanging_lines(f"{report.self_check[0]} The findings may explain that, or the adapter has a mistake.")

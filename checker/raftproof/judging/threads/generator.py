@@ -86,7 +86,7 @@ def random_rates(random: Random, allowed: Collection[FaultKind]) -> Rates:
 
 
 class ScheduleWriter:
-    """Collects the steps of one schedule."""
+    """Builds the schedule of one test run: a sequence of partitions, crashes, client writes and waits."""
 
     def __init__(self, random: Random, servers: int, allowed: Collection[FaultKind]) -> None:
         self.random = random

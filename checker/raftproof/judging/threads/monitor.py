@@ -74,7 +74,7 @@ class ServerFacts:
 
 
 def violations_in(run: SimulatedRun) -> list[RunViolation]:
-    """Return the violations in a run, at most one for each symptom.
+    """Return the violations in a run, at most one of each kind.
 
     Checking stops at the first serious violation, because later violations would only be its consequences.
     """

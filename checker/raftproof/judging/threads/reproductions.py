@@ -142,7 +142,7 @@ class RunReproduction:
 def detailed_run(program: Program, schedule: FaultSchedule) -> SimulatedRun | None:
     """Run a schedule while recording all messages and states. Return None if the run is not reproducible.
 
-    To check that, the schedule is also run without recording these details.
+    To test reproducibility, the schedule is run again without the extra recording, and the events are compared.
     """
     detailed = program.run(msgspec.structs.replace(schedule, is_detailed=True))
     return detailed if program.run(schedule).repeats(detailed) else None
@@ -199,7 +199,8 @@ def repeated(program: Program, schedule: FaultSchedule, candidate: Candidate) ->
 def shrunk_reproduction(program: Program, candidate: Candidate, max_work: int) -> RunReproduction | None:
     """Shrink a failing run, and return its best reproduction, or None if the failure is not reproducible.
 
-    The best reproduction has the mildest faults, and then the fewest steps to report.
+    The best one needs the fewest conditions that the MIT lab's own tests never create, such as a paused goroutine.
+    Among equals, the shortest wins.
     """
     shrinker = FaultShrinker(program, candidate.schedule, candidate.symptom, max_work)
     shrinker.shrink()

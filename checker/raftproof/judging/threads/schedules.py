@@ -1,6 +1,6 @@
-"""The input of a run: a list of steps, with their faults. go/simulation/cluster.go executes it.
+"""Defines a schedule: the script of one test run, with its client writes, partitions, crashes and other faults.
 
-Durations are microseconds of virtual time.
+go/simulation/cluster.go executes it. Durations are microseconds of virtual time.
 """
 
 from typing import Annotated, Literal
@@ -49,7 +49,8 @@ class SingleFault(Struct, frozen=True, forbid_unknown_fields=True):
 class Rates(Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """The probability of each kind of random fault, whenever there is an opportunity to inject it.
 
-    Pauses and crashes become less likely each time that a step passes the same place in the code.
+    A goroutine may pass the same place in the code many times during one step of the schedule. A pause or crash there
+    becomes less likely with each pass.
     """
 
     lose: Probability = 0

@@ -1,9 +1,9 @@
-"""Converts an event log into steps of single servers, which the specification can judge and reports can draw.
+"""Groups the low-level events of a Go run into atomic steps, such as one server handling one message.
 
-In the specification, a server changes its state and sends messages in one atomic step. With goroutines, a message
-leaves some time after the critical section that prepared it, and a reply is processed some time after it arrives. These
-delays look just like network delays. So we attach each sent message to an earlier step that explains it, and treat a
-reply as received as soon as it arrives.
+The specification needs such steps, because there a server changes its state and sends messages atomically. With
+goroutines, a message leaves some time after it was prepared, and a reply is processed some time after it arrives. These
+delays look just like network delays. So we attach each sent message to an earlier step that could have prepared it, and
+treat a reply as received as soon as it arrives.
 
 The roles are inferred, because their names differ too much between implementations. A server counts as a leader from
 the first sign that it leads.
@@ -122,7 +122,7 @@ def request_of(event: RunEvent) -> trace.Message:
 def reply_to(
     request: trace.Message, reply: RecordedMessage, replier: ObservedState, is_readable: bool
 ) -> trace.Message:
-    """Convert a recorded reply into a trace message.
+    """Convert a recorded RPC reply into the message format that the trace validator reads.
 
     If the reply's fields could not be decoded, the replier's state shows whether it accepted the request.
     """
@@ -240,9 +240,10 @@ class ServerStepBuilder:
             step.place = event.place or step.place
 
     def _change(self, event: RunEvent, after: ObservedState) -> None:
-        """Record a state change that has no obvious trigger.
+        """Add a change of a server's state that was not caused by a request, a timeout or a proposal.
 
-        If the server has just received a reply, the change joins that step. Otherwise, it becomes a new step.
+        If the server has just received an RPC reply, the change counts as part of handling that reply. Otherwise, it
+        becomes a separate step.
         """
         last = self._input_steps[event.server][-1]
         is_effect = last.event.kind == "return" and last.event.time + 2 >= event.time and not last.sends

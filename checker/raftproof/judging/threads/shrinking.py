@@ -1,4 +1,4 @@
-"""Shrinks a failing schedule to a few steps and faults that still show the same symptom.
+"""Shrinks a failing schedule to a few steps and faults that still cause the same failure.
 
 A change moves all later events in time, so a smaller schedule may miss the bug by chance. Therefore the random numbers
 of each step are independent of the others, and a simpler schedule is also tried with other seeds.

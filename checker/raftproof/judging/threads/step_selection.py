@@ -50,7 +50,7 @@ def select_steps(
 def proposals_of(steps: Sequence[ServerStep], violating_steps: Sequence[ServerStep]) -> Iterator[ServerStep]:
     """Yield the steps that proposed the wrongly applied commands, so that a report shows where they came from.
 
-    A command is skipped if a server reported accepting it, because the report already shows that step.
+    If a server reported that it accepted a command, the report already shows that, so the proposal is omitted.
     """
     accepted = {step.event.command for step in steps if step.event.kind == "promise"}
     commands = {step.event.command for step in violating_steps if step.event.kind == "apply"} - accepted
@@ -131,7 +131,7 @@ def joined(stretch: Sequence[ServerStep]) -> list[ServerStep]:
 def brings_news(step: ServerStep, known: set[object], is_readable: bool) -> bool:
     """Return whether a step's message is worth reporting even if it changed no log.
 
-    An example is the arrival of a snapshot. `known` collects such messages, so that repetitions are not reported.
+    An example is the arrival of a snapshot. Each such message is added to `known`, and counts only the first time.
     """
     message, count = step.message, len(known)
     is_accepted = any(isinstance(sent, trace.AppendEntriesResponse) and sent.success for sent in step.sends)
@@ -166,10 +166,10 @@ def last_reply(steps: Sequence[ServerStep], violating: ServerStep) -> ServerStep
 
 
 def shown_as(steps: Sequence[ServerStep], violating: ServerStep) -> ServerStep:
-    """Return the step that best presents a violating event to the reader.
+    """Return the step that the report should show for an event that is part of a violation.
 
-    For a claim of leadership, this is the step that won the election. For a vote, it is the step that handled the
-    request. Any other event is shown as it is.
+    If the event is a server saying that it leads, show how it won the election. If it is a vote, show how the server
+    handled the RequestVote. Any other event is shown as it is.
     """
     event = violating.event
     for step in earlier_steps(steps, violating):
@@ -202,7 +202,7 @@ def causal_past(steps: Sequence[ServerStep], targets: Sequence[ServerStep]) -> l
 
 
 def with_timeouts(shown: Sequence[ServerStep], steps: Sequence[ServerStep]) -> list[ServerStep]:
-    """Return `shown`, with the timeout added that started each of its elections."""
+    """Return the steps `shown` in a report, plus the election timeout that started each election among them."""
     asked = {(step.message.sender, step.message.term) for step in shown if isinstance(step.message, trace.RequestVote)}
     asked |= {(server_name(step.server), step.after.term) for step in shown if step.after.role == "leader"}
     timeouts = [
@@ -213,7 +213,7 @@ def with_timeouts(shown: Sequence[ServerStep], steps: Sequence[ServerStep]) -> l
 
 
 def without_idle_partitions(shown: Sequence[ServerStep]) -> list[ServerStep]:
-    """Remove the network changes that have no effect, or that are replaced before any other step is shown."""
+    """Omit from a report each partition or heal that changes nothing, or is directly followed by another one."""
     kept = []
     network: tuple[str, tuple[int, ...]] = ("partition", ())
     for is_of_network, group in groupby(shown, lambda step: step.event.kind in OF_THE_NETWORK):

@@ -1,4 +1,4 @@
-"""Runs many seeds on all cores, and then shrinks a failing run for each symptom.
+"""Runs many seeds on all cores, and then shrinks a failing run for each kind of failure.
 
 The budget counts simulated operations rather than seconds, and the seeds are always batched in the same way. The result
 is therefore the same for any number of workers.
@@ -106,7 +106,8 @@ VIOLATION_NOT_REPEATED = f"a property was violated, but {NOT_REPEATED}"
 def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], seeds: range) -> RunTotals:
     """Run the schedule of each seed, and return the combined results.
 
-    To check reproducibility, a sample of the runs is executed twice, as is every run whose symptom is not yet `known`.
+    To check that runs are reproducible, some are executed twice: a sample, and each run that fails in a way that is not
+    in `known`.
     """
     totals = RunTotals()
     for seed in takewhile(lambda _: not plan.is_late, seeds):
@@ -166,9 +167,9 @@ def candidate_of(run: SimulatedRun, violation: RunViolation, schedule: FaultSche
 
 
 def shrink_work(effort: float, symptoms: int) -> int:
-    """Return the budget for shrinking the first failing run of each symptom.
+    """Return how many simulated operations may be spent on shrinking one failing run.
 
-    Further runs with the same symptom can double the cost. The budget is chosen so that all shrinking together costs
+    `symptoms` is the number of different failures found. They share the budget, so that all shrinking together costs
     about as much as the search did.
     """
     share = int(SEARCH_WORK_WITH_FINDINGS * effort) // (2 * max(symptoms, 1))
@@ -176,7 +177,7 @@ def shrink_work(effort: float, symptoms: int) -> int:
 
 
 def reproduce(program: Program, work: int, candidates: list[Candidate]) -> list[RunReproduction]:
-    """Shrink some of the runs that fail with one symptom, and return their best reproductions.
+    """Shrink some of the runs that fail in the same way, and return their best reproductions.
 
     After the most promising run, another run is shrunk only if it may give a shorter result or reveal a different bug.
     """

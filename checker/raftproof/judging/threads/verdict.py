@@ -88,7 +88,7 @@ def short_first(findings: Sequence[Finding[RunReproduction]]) -> tuple[Finding[R
 
 
 def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproduction]:
-    """Drop the reproductions of redundant stalls.
+    """Yield the reproductions, omitting those that would report the same liveness failure (stall) twice.
 
     A stall with a minority of the servers down is redundant if the same stall also occurs with all servers up.
     """

@@ -1,6 +1,7 @@
-"""A step of another implementation: its actions, and every guard from which it deviates.
+"""Match one step of a trace (one server handling one event) to actions of the Raft specification.
 
-A false guard is reported, and the action is taken anyway, so that the rest of the step is judged, too.
+If a precondition (guard) of such an action is false, a deviation is reported. The action is taken anyway, so that the
+rest of the step is checked, too.
 """
 
 from collections.abc import Iterable
@@ -63,11 +64,13 @@ def is_partly_stored(append: Append, before: SpecLog, after: SpecLog) -> bool:
 
 
 class ObservedStep(ActionSequence):
-    """The actions that explain a reported step. `log` is the reported log.
+    """Reproduces one step of a trace with actions of the specification, and reports where the two differ.
 
-    Some steps deviate from the action that they resemble, although other actions of the specification have the same
-    effect. The methods below take those other actions, and report a harmless deviation under a separate guard name.
-    Common designs are not reported at all; docs/reference/designs.md explains why each is safe.
+    `log` is the server's log after the step.
+
+    A step may break a precondition of the obvious action, yet be equivalent to other, legal actions. For example, a
+    leader that starts an election could have stepped down first. This class then takes the legal actions, and reports a
+    harmless deviation. The common safe designs in docs/reference/designs.md are not reported at all.
     """
 
     __slots__ = ("_before", "_consequences", "_log", "_step")
@@ -98,10 +101,11 @@ class ObservedStep(ActionSequence):
             raise violation
 
     def start(self, is_first: bool, closed_term: int) -> None:
-        """Take the actions of a server that starts or restarts.
+        """Take the specification's actions for a server that starts or restarts.
 
-        In the same step, the server may begin an election. If it is the sole voter, it may also win that election.
-        It may resume its campaign in a term after `closed_term`: see `ServerPast`.
+        The server may start an election immediately, and may even win it if it is the only voter. A server that crashed
+        as a candidate may come back as a candidate of the same term, if that term is later than `closed_term`: the last
+        term in which it led, or stored or deleted a membership change.
         """
         state = self._step.state
         has_next_term = state.term == self.now.current_term + 1
@@ -117,10 +121,12 @@ class ObservedStep(ActionSequence):
             infer_actions(self, self._step, None, self._log)
 
     def _restart(self, goes_on: bool) -> None:
-        """Take the Restart action that best fits the reported state.
+        """Take the specification's Restart action, with the commit index and configuration that the server reports.
 
-        If the reported members occur several times in the log, the earliest occurrence is chosen, because later changes
-        can still be applied when a step needs them.
+        `goes_on` says that the server also starts an election right after the restart.
+
+        Several log entries may hold the reported configuration. We assume that the server has applied only the first of
+        them, because it can still apply the others later.
         """
         state = self._step.state
         kept = self._log.cut(state.last).common_with(self.now.log)
@@ -143,7 +149,10 @@ class ObservedStep(ActionSequence):
     # Designs that are no deviation
 
     def _is_waived(self, violation: StepViolation) -> bool:
-        """Return whether to ignore a broken guard, because the step follows a design that is known to be safe."""
+        """Return whether to ignore a violated precondition, because the library uses a known safe variant of Raft.
+
+        For example, a sole voter may be allowed to commit an entry of an earlier term directly.
+        """
         guard = violation.guard
         if guard == "some server has started an election in that term":
             return self._has_begun_an_election()
@@ -157,7 +166,7 @@ class ObservedStep(ActionSequence):
         return may_commit_alone(self.n, self.now, self._actions.when_appended)
 
     def _has_begun_an_election(self) -> bool:
-        """Return whether the server starts an election in the next term without recording a vote for itself.
+        """Return whether the server has incremented its term to start an election, but shows no vote for itself.
 
         That happens if it crashed before it wrote its vote, or if it is the sole voter and so needs no vote.
         """
@@ -168,7 +177,7 @@ class ObservedStep(ActionSequence):
         return is_silent or is_sole_voter(self.n, self.now, self._actions.when_appended)
 
     def _abstains(self) -> bool:
-        """Return whether the server starts an election without voting for itself, and is possibly not a voter."""
+        """Return whether the server campaigns without voting for itself, which it may do if it might not be a voter."""
         state = self._step.state
         if state.role != "candidate" or state.vote is not None or is_term_received(self._step):
             return False
@@ -183,17 +192,18 @@ class ObservedStep(ActionSequence):
     def _campaign_in_current_term(self) -> None:
         """Make the server a candidate without changing its term.
 
-        This takes Timeout from the previous term, so that the action's guards about membership are still checked.
+        The specification has no action for this. So we lower the term by one and take its Timeout action, which raises
+        the term again, and checks that the server's configuration allows it to campaign.
         """
         self.now = replace(self.now, current_term=self.now.current_term - 1)
         apply_for(ActionSequence.time_out, self, self._step, self._log)
         self.time_out()
 
     def delete_divergent_entries(self, contents: Iterable[Content]) -> None:
-        """Explain why a follower has truncated its log without receiving new entries.
+        """Handle a follower that has truncated its log without receiving new entries.
 
-        This is allowed if `contents` includes a message from the current leader, and that leader lacks the deleted
-        entries.
+        `contents` describes the messages that it may have been handling. The truncation is legal if one of them is from
+        the current leader, and that leader's log lacks the deleted entries.
         """
         state = self._step.state
         last = self._log.last
@@ -213,7 +223,7 @@ class ObservedStep(ActionSequence):
         self._note_last_entry(is_late=True)
 
     def store_part_of(self, contents: Iterable[Content]) -> None:
-        """Explain the log of a follower that crashed after it had stored only part of a message.
+        """Reproduce the log of a follower that crashed halfway through storing an AppendEntries request.
 
         `contents` describes the messages that the follower may have been handling. If none of them fits the reported
         log, no action is taken.
@@ -276,7 +286,10 @@ class ObservedStep(ActionSequence):
             self._note_last_entry(is_late=entry.term != self.now.current_term)
 
     def _note_last_entry(self, is_late: bool) -> None:
-        """Record whether the last entry was stored after its term had ended. This matters only for a sole voter."""
+        """Remember whether the server stored its last log entry in a later term than the entry's own.
+
+        If so, it must not commit that entry directly, even if it is the only voter (Figure 8 of the Raft paper).
+        """
         now = self.now
         is_late = is_late and now.commit_index < now.log.last and is_sole_voter(self.n, now, when_appended=True)
         if is_late != now.has_late_entry:
@@ -291,7 +304,11 @@ class ObservedStep(ActionSequence):
         super().time_out()
 
     def vote(self, candidate: str, term: int, index: int, last_term: int) -> None:
-        """Vote for `candidate`. A repeated vote needs no action, because the network could also duplicate the vote."""
+        """Grant a vote to `candidate`, and report a deviation if Raft forbids this vote.
+
+        Repeating an earlier vote is at worst a harmless deviation, because the network could have duplicated the first
+        reply.
+        """
         if self.now.is_vote_implied:
             reason = f"it has led term {self.now.current_term}, and votes for {candidate} in it"
             self.deviate(StepViolation("HandleRequestVote", reason, "the server has not voted for another candidate"))
@@ -303,9 +320,10 @@ class ObservedStep(ActionSequence):
             super().vote(candidate, term, index, last_term)
 
     def count_vote(self, voter: str, term: int) -> None:
-        """Count a vote, even if the server is a follower.
+        """Count a vote that the server has received, even if it is now a follower.
 
-        A follower that becomes leader deviates from the specification, but it may still have a quorum of votes.
+        A library may let such a follower become leader. That is a deviation, but we still need to know whether it had a
+        quorum of votes.
         """
         now = self.now
         if term == now.current_term and not (now.candidate or now.leader):
@@ -313,7 +331,11 @@ class ObservedStep(ActionSequence):
         super().count_vote(voter, term)
 
     def refuse_entries(self, append: Append, last: int) -> None:
-        """Refuse entries. A refusal that deletes nothing needs no action, because it is like losing the message."""
+        """Reject an AppendEntries request, leaving the follower's log with the last index `last`.
+
+        A follower may reject a request that it should have accepted. If it deletes no entries, this is a harmless
+        deviation, because the request could also have been lost.
+        """
         if last == self.now.log.last and not self.allows(lambda trial: trial.refuse_entries(append, last)):
             reason = "it rejects entries although its log contains the preceding entry"
             self.deviate(StepViolation("RefuseAppendEntries", reason, "deletes nothing"))
@@ -324,10 +346,11 @@ class ObservedStep(ActionSequence):
                 self._note_last_entry(is_late=True)
 
     def handle(self, append: Append) -> None:
-        """Handle AppendEntries, even if the reported commit index is not the one that the message implies.
+        """Accept an AppendEntries request, tolerating safe differences in the follower's new commit index.
 
-        A different message could have produced the reported commit index. A leader may send entries from any point of
-        its log, together with any commit index up to its own.
+        Raft advances the commit index to min(leaderCommit, index of the last new entry). A follower may commit less, or
+        commit more because of earlier messages from the same leader. Both are harmless deviations, because the leader
+        could have sent a request with exactly that result.
         """
         commit = self._step.state.commit
         specified = append.commit if append.commit < append.entries.last else append.entries.last
@@ -351,15 +374,15 @@ class ObservedStep(ActionSequence):
             super().handle(Append(append.term, append.leader, log.term_at(commit), log.part(commit, commit), commit))
 
     def note_commit(self, append: Append) -> None:
-        """Remember the commit index in a message of the leader, even if the server cannot use it yet."""
+        """Remember the leader's commit index from an AppendEntries, because the follower may adopt it only later."""
         heard = TermIndex(append.term, append.commit)
         if append.term == self.now.current_term and heard > self.now.leader_commit:
             self.now = replace(self.now, leader_commit=heard)
 
     def note_matching_entries(self, append: Append) -> None:
-        """Record how far the log matches the leader's message.
+        """Remember up to which index an AppendEntries shows that the follower's log matches the leader's.
 
-        The server may acknowledge these entries only in a later step.
+        This lets us check an acknowledgement that the follower sends with a delay.
         """
         now = self.now
         if append.term != now.current_term or now.role != "follower":
@@ -373,7 +396,7 @@ class ObservedStep(ActionSequence):
     # The reported state
 
     def is_explained(self) -> bool:
-        """Return True if the actions lead to the reported state, so that `compare` has nothing to do."""
+        """Return whether the specification's actions have produced exactly the state that the server reported."""
         state = self._step.state
         now = self.now
         return (
@@ -388,7 +411,9 @@ class ObservedStep(ActionSequence):
         )
 
     def compare(self, leader_log: SpecLog | None) -> None:
-        """Report each value that the actions do not explain, and continue from the reported state.
+        """Report a deviation for each variable in which the server differs from the state that Raft prescribes.
+
+        Checking then continues from the state that the server reported.
 
         `leader_log` is the log of the current term's leader. Raises UnknownStateError if the server reports entries
         that the trace has not shown.
@@ -424,9 +449,10 @@ class ObservedStep(ActionSequence):
             self.now = replace(self.now, voted_for=vote, is_vote_kept=True)
 
     def _rests_on_reported_counts(self, violation: StepViolation) -> bool:
-        """Return whether a missing quorum is only the result of wrongly counted votes or match indexes.
+        """Return whether a leader acted without a real quorum, but had one by its own (wrong) count.
 
-        Wrong counts are already reported as a deviation, so the missing quorum need not be reported as well.
+        The miscounted votes or match indexes are already reported as a deviation, so the missing quorum is not reported
+        again.
         """
         state = self._step.state
         now = self.now
@@ -438,9 +464,10 @@ class ObservedStep(ActionSequence):
         return now.configuration.is_quorum(now.matching(state.commit) | claimed | {self.n})
 
     def _narrowed(self, violation: StepViolation) -> StepViolation:
-        """Return `violation`, renamed to a more specific guard if the step fits a known design.
+        """Give `violation` a more specific name if it is a known special case, and otherwise return it unchanged.
 
-        Users can then allow that design without allowing other violations of the original guard.
+        An example is a leader that still leads after a restart. The separate name lets users tolerate just that case
+        with `--allow`.
         """
         state = self._step.state
         now = self.now
@@ -463,7 +490,7 @@ class ObservedStep(ActionSequence):
         return violation
 
     def _take_over(self, log: SpecLog, leader_log: SpecLog | None) -> None:
-        """Continue from the state that the server reported, although the specification does not explain it.
+        """Adopt the state that the server reported after a deviation, so that its later steps can still be checked.
 
         Facts that the server does not report, such as received votes, are kept where they still apply.
         """

@@ -19,7 +19,7 @@ from raftspec import properties
 
 
 class Guard(NamedTuple):
-    """A guard of an action."""
+    """A precondition of one of the specification's actions, such as "only a voter starts an election"."""
 
     name: str
     """The name for reports and `--allow`. It describes a step that deviates from the guard."""
@@ -175,16 +175,19 @@ BY_GUARD = {(guard.action, guard.guard): guard for guard in all_guards()}
 
 
 def guard_of(violation: StepViolation) -> Guard:
-    """Return the guard that `violation` breaks.
+    """Look up the guard (precondition) that `violation` breaks, to get its name and whether safety needs it.
 
-    Breaking a guard that is not in the tables counts as unsafe, and `--allow` cannot waive it.
+    A guard that this module does not list counts as needed for safety, and `--allow` cannot waive it.
     """
     unnamed = Guard(f"{violation.action}: {violation.guard}", violation.action, violation.guard, True)
     return BY_GUARD.get((violation.action, violation.guard), unnamed)
 
 
 def allowed_guards(names: Collection[str], other_names: Collection[str] = ()) -> frozenset[str]:
-    """Expand the names given to `--allow` into guard names. The name of an action means all its harmless guards.
+    """Return the names of the guards (preconditions) whose violation the user tolerates with `--allow`.
+
+    Each of `names` is a guard, or an action such as "Timeout". An action stands for those of its guards that safety
+    does not depend on.
 
     Raises UsageError for an unknown name. The error may suggest one of `other_names`, which the caller also accepts.
     """

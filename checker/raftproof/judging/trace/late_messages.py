@@ -1,4 +1,4 @@
-"""Remembers a server's earlier states, in order to explain messages that it sends late and resumed campaigns.
+"""Remembers a server's earlier states, because a library may build a message in one state and send it much later.
 
 A receiver cannot tell a message that has waited in its sender from one that has waited in the network. So a message is
 allowed if its sender could have built it at some earlier time. Within one term and role, the log, the
@@ -63,7 +63,7 @@ Unsent = UnsentResponse | UnsentPreVote
 
 
 class ServerPast(msgspec.Struct, frozen=True):
-    """An immutable record of a server's earlier states, used to explain messages that it sends late.
+    """A server's earlier states, kept to check messages that it built earlier but sends only now.
 
     Attributes:
         states: The earlier states, oldest first.
@@ -79,7 +79,10 @@ class ServerPast(msgspec.Struct, frozen=True):
     fallback: SpecServer | None = None
 
     def with_state(self, left: SpecServer, kept: int, has_pending_writes: bool) -> "ServerPast":
-        """Return a copy that also remembers the state `left`, whose log the server has kept up to index `kept`."""
+        """Return a copy that also remembers `left`, the state that the server is just leaving.
+
+        `kept` is the last index up to which its log stays the same.
+        """
         states = self.states[-(MAX_STATES_WHILE_WRITING if has_pending_writes else MAX_PAST_STATES) :]
         if kept < left.log.last:
             states = tuple(PastState(state.server, min(state.kept, kept)) for state in states)
@@ -91,10 +94,11 @@ class ServerPast(msgspec.Struct, frozen=True):
         return replace(self, unsent=(*self.unsent[-MAX_UNSENT:], *new)) if new else self
 
     def after_crash(self, has_pending_writes: bool) -> "ServerPast":
-        """Return what can still explain late messages after the server has crashed.
+        """Return the earlier states from which the server's messages may still be sent after it has crashed.
 
-        The transport may still send messages that were queued before the crash. With pending writes, however, the
-        earlier states may never have reached the disk, so they are forgotten.
+        Normally these are all of them, because the transport may have queued messages before the crash. But if the
+        library writes to disk asynchronously (`has_pending_writes`), those states may never have been saved, so they
+        are forgotten.
         """
         return ServerPast(closed_term=self.closed_term) if has_pending_writes else replace(self, fallback=None)
 
@@ -121,7 +125,7 @@ class ServerPast(msgspec.Struct, frozen=True):
         return next((server for server in servers if server.leader and server.current_term == term), None)
 
     def is_old_promise(self, message: msg.Message, now: SpecServer) -> bool:
-        """Return whether `message` is a vote or an acknowledgement that was true in an earlier term of the server."""
+        """Return whether `message` is a delayed vote or acknowledgement that was valid in the earlier term it names."""
         origin = self.origin_of(message, now).server
         if origin.current_term >= now.current_term:
             return False
@@ -137,7 +141,8 @@ NO_PAST = ServerPast()
 def fits(message: msg.Message, server: SpecServer) -> bool:
     """Return whether a server in this state could have built `message`.
 
-    The term and the role must match. For a Fetch, the log must also contain the entry that the message names.
+    The term and the role must match. A Fetch, with which a follower pulls entries from the leader, must also name an
+    entry that is in the follower's log.
     """
     kind = type(message)
     term = message.term - 1 if kind is msg.PreVote else message.term
@@ -155,7 +160,7 @@ def is_timely(message: msg.Message, state: msg.TraceState) -> bool:
 
 
 def find_unsent(step: msg.TraceStep, after: SpecServer) -> Iterator[Unsent]:
-    """Yield the responses and pre-vote requests that `step` may have built without sending them."""
+    """Yield the responses and pre-vote requests that the server may have queued in `step`, to send them later."""
     term = after.current_term
     log = after.log
     if step.state.role == "pre-candidate":
@@ -178,8 +183,9 @@ def find_unsent(step: msg.TraceStep, after: SpecServer) -> Iterator[Unsent]:
 def may_be_undone(step: msg.TraceStep, before: SpecServer, log: SpecLog) -> bool:
     """Return whether a crash directly after `step` may legally lose the step's disk writes.
 
-    An adapter reports a whole step if the server sent anything before it crashed. But those messages may have been
-    queued in an earlier step. If none of them depends on the new writes, losing the writes is harmless.
+    A server must persist its term, vote and entries before it sends a message that depends on them. But the messages
+    that `step` sends may all be older ones that depend on none of its writes. Then the server need not have finished
+    writing when it crashes.
     """
     state = step.state
     if not step.sends or state.role == "leader" or (before.leader and state.term == before.current_term):
@@ -201,7 +207,8 @@ def may_be_undone(step: msg.TraceStep, before: SpecServer, log: SpecLog) -> bool
 def undo_step(before: SpecServer, after: SpecServer, disk: msg.TraceState, log: SpecLog) -> SpecServer:
     """Return the state of a server that crashed partway through the step from `before` to `after`.
 
-    `disk` and `log` are what the server restarted with. If no partial step explains them, return `after`.
+    `disk` and `log` are what the server restarted with. If they cannot result from saving only a part of that step's
+    writes, return `after`.
     """
     server = after if disk.term == after.current_term else before
     first_vote = before.voted_for if disk.term == before.current_term else None

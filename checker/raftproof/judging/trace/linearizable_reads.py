@@ -19,7 +19,10 @@ class LinearizableReads:
         self._has_forgotten = False
 
     def check(self, step: TraceStep, applied: int) -> None:
-        """Check the reads that `step` answers; its server has now applied `applied` entries. Raises StepViolation."""
+        """Raise StepViolation if `step` answers a read with stale data.
+
+        `applied` is the number of entries that the step's server has applied.
+        """
         if step.read is not None:
             self._needed[step.server, step.read] = self._most_applied
             if len(self._needed) > MAX_REMEMBERED:
@@ -47,10 +50,10 @@ class LinearizableReads:
             self._needed[step.server, answer.read] = 0  # the client ignores further answers
 
     def _unrequested_answer(self, server: str, read: str) -> Exception:
-        """Return the error for an answer to a read that `server` never received.
+        """Return the error to raise when `server` answers a read that no client sent to it.
 
-        If the read began at another server, the library is at fault, because only its messages can have carried the
-        read's name here. Otherwise, the step is malformed.
+        If a client sent that read to another server, the library has answered it in the wrong place, which is a
+        violation. If no client sent it at all, the trace is malformed.
         """
         origin = next((origin for origin, name in self._needed if name == read), None)
         if origin is None:

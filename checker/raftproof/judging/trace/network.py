@@ -1,4 +1,4 @@
-"""The networks of a trace: which sent messages may still arrive, how often and in which order.
+"""Track the messages in flight, to check that each message received in a trace was sent and can still arrive.
 
 A trace does not show losses, so a message stays here until it arrives, or until too many messages accumulate and it is
 the oldest.

@@ -1,4 +1,4 @@
-"""Check pending writes: a vote, an acknowledgement or a commit may rely only on data that is already on disk.
+"""Check asynchronous disk writes: a vote, an acknowledgement or a commit may rely only on data already on disk.
 
 A server with pending writes has two states. The in-memory state takes the actions of the specification as usual. The
 on-disk state follows later, and a restart returns to it. This module defines the guards that connect the two: each
@@ -84,11 +84,15 @@ class DiskPromises:
         )
 
     def forget_past(self) -> None:
-        """Forget the past states, because a crash discards all pending writes."""
+        """Forget the server's earlier in-memory states at a crash, because they can no longer reach the disk."""
         self._past.clear()
 
     def after_rollback(self, server: SpecServer, log: SpecLog) -> SpecServer:
-        """Return `server` after a failed write. A follower may drop a suffix that is uncommitted and not on disk."""
+        """Return the state of `server` after a failed disk write has left it with `log`.
+
+        A follower may drop the entries at the end of its log that are neither committed nor on disk. For any other
+        change, `server` is returned as it is.
+        """
         must_keep = max(server.commit_index, self._disk.log.common_with(server.log))
         if server.role != "follower" or not must_keep <= log.last == log.common_with(server.log):
             return server
@@ -96,9 +100,10 @@ class DiskPromises:
         return replace(server, log=log, acknowledged=acknowledged)
 
     def leave(self, before: SpecServer, after: SpecServer) -> None:
-        """Record that the in-memory state changes from `before` to `after`.
+        """Note that the in-memory state changes from `before` to `after`, while `before` may still reach the disk.
 
-        If a later leader has replaced entries, the server's promises no longer cover those entries.
+        If the change truncates the log, the disk no longer has to keep the deleted entries, even if the server had
+        acknowledged them.
         """
         if after.log is not before.log and (kept := after.log.common_with(before.log)) < before.log.last:
             self._promised = replace(self._promised, last=min(self._promised.last, kept))
@@ -107,7 +112,7 @@ class DiskPromises:
             self._past.append(before)
 
     def is_within_queue_model(self, step: msg.TraceStep) -> bool:
-        """Return whether our proof about pending writes (the queue model) covers `step`.
+        """Return whether `step` meets the assumptions of our safety proof for asynchronous disk writes.
 
         It does if the term and vote are on disk, no write has failed, and no message of an earlier term is sent.
         """
@@ -136,7 +141,7 @@ class DiskPromises:
     def broken_promises(
         self, step: msg.TraceStep, now: SpecServer, past: ServerPast, counted_itself: int
     ) -> Iterator[StepViolation]:
-        """Yield a violation for each promise that the disk does not keep after a step.
+        """Yield a violation for each vote, acknowledgement or commit that relies on data that is not on disk.
 
         `counted_itself` is the server's new commit index if the server had to count itself to reach a quorum. Otherwise
         it is 0.
@@ -157,7 +162,10 @@ class DiskPromises:
                 self._promised = self._promised.joined(promise)
 
     def _promises_in(self, message: msg.Message, origin: PastState) -> Iterator[tuple[str, str, Promise]]:
-        """If `message` makes a promise, yield the guard's key, a description for the report, and the promise."""
+        """Yield what the sender must have on disk before it sends `message`, such as the vote that it grants.
+
+        The tuple holds the name of the check, a phrase for the report, and the required disk contents.
+        """
         term = message.term
         match message:
             case msg.AppendEntriesResponse() | msg.Fetch() if index := msg.acknowledged_index(message):
@@ -171,7 +179,7 @@ class DiskPromises:
                 yield "lead", f"it acts as the leader of term {term}", Promise(term, origin.server.voted_for)
 
     def _lack(self, promise: Promise, now: SpecServer) -> str:
-        """Describe how the disk fails to keep `promise`, or return "" if the disk keeps it."""
+        """Say how the disk lacks the term, vote or entries that `promise` requires, or return "" if it has them."""
         disk = self._disk
         if disk.current_term < promise.term:
             return f"its disk has term {disk.current_term}"
@@ -192,7 +200,10 @@ def log_after(log: SpecLog, change: msg.LogChange | None) -> SpecLog:
 
 
 def own_count(name: str, before: SpecServer, leader: SpecServer) -> int:
-    """Return the leader's new commit index if the leader had to count itself to reach a quorum, and otherwise 0."""
+    """Return the leader's new commit index if the leader had to count itself to reach a quorum, and otherwise 0.
+
+    A leader that counts itself must have the entries up to that index on its own disk.
+    """
     others = leader.matching(leader.commit_index) - {name}
     configurations = (before.configuration, leader.configuration)
     needs_itself = not any(members.is_quorum(others) for members in configurations)

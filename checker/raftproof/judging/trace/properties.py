@@ -121,7 +121,7 @@ class SafetyProperties:
         )
 
     def restore(self, server: str, safety: SafetyMonitorState) -> None:
-        """Load the monitor state of `server`, so that checking can continue after steps that were judged elsewhere."""
+        """Load what was remembered about `server`, such as its last vote, to start checking in the middle of a run."""
         if safety.vote is not None:
             self._votes[server] = safety.vote
         self._acknowledged[server] = safety.acknowledged
@@ -181,11 +181,16 @@ class SafetyProperties:
             self._must_keep[server] = max(commit, self._must_keep.get(server, 0))
 
     def lose_unsynced(self, server: str, kept: int = 0) -> None:
-        """Allow `server` to lose its committed entries after index `kept`, because they may not be on its disk."""
+        """Stop requiring `server` to keep its committed entries after index `kept`, because it has crashed.
+
+        A server can learn that an entry is committed before the entry reaches its own disk.
+        """
         self._must_keep[server] = min(kept, self._must_keep.get(server, 0))
 
     def lose_pending_writes(self, server: str, before: SpecServer, after: SpecServer) -> SpecServer:
-        """Allow `server` to restart from its disk. Return the state `before`, minus whatever a crash may lose.
+        """Allow for the unfinished disk writes that `server` loses in a crash, so that they cause no false alarm.
+
+        Return the state `before` with a lowered term and commit index, to compare the restarted server against.
 
         The term may decrease, but not below a term in which the server has voted or acknowledged entries. The commit
         index is reset, because the entries that the server has committed may be stored only on other servers' disks.
@@ -200,15 +205,16 @@ class SafetyProperties:
         return replace(before, current_term=term, commit_index=0)
 
     def note_sent(self, message: msg.AppendEntries) -> None:
-        """Record how far the leader of the message's term has sent its log. Only `lose_pending_writes` needs this."""
+        """Remember the last index that a leader has sent in its term, because a crash may erase only unsent entries."""
         last = message.prev_index + len(message.entries)
         self._last_sent[message.term] = max(last, self._last_sent.get(message.term, 0))
 
     def _forget_unsent(self, server: str, after_term: int) -> None:
         """Forget the entries that `server` created as leader but never sent, in all terms after `after_term`.
 
-        The server has lost these terms in a crash, so it may lead them again. It is then bound only by the entries that
-        another server may have received. If it sent no AppendEntries in a term, any server may lead that term.
+        The server crashed before these terms reached its disk, and is back in `after_term`. It may therefore lead them
+        again and create different entries, which is harmless if nobody saw the old ones. If it sent no AppendEntries at
+        all in a term, we also forget that it led that term.
         """
         for known in (self._data, self._members):
             for entry in [entry for entry in known if entry.term > after_term]:

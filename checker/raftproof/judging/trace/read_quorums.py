@@ -21,9 +21,9 @@ RESPONSES = (msg.AppendEntriesResponse, msg.HeartbeatResponse)
 
 
 class CausalPoint(NamedTuple):
-    """A server's state when it receives an input or ends a step, with the messages received or sent then.
+    """A node in the happens-before graph: one server's state at one moment, and the messages received or sent then.
 
-    The server may be using the configuration at the log index `settled`, or any later configuration.
+    To count a quorum, the server may be using the configuration at log index `settled`, or any later one.
     """
 
     server: str
@@ -34,9 +34,9 @@ class CausalPoint(NamedTuple):
 
 
 class ReadConfirmations:
-    """Checks that a quorum confirmed each read before it was first answered. Messages must have unique ids.
+    """Checks that a quorum confirmed the leader between the start of each read and its first answer.
 
-    Inputs are noted apart from steps, because an adapter need not report a step for an input without a visible effect.
+    The caller must report every read request, message delivery and server step. Messages must have unique ids.
     """
 
     def __init__(self, header: msg.TraceHeader) -> None:
@@ -86,7 +86,10 @@ class ReadConfirmations:
 
 
 def find_round_trips(reader: str, points: Sequence[CausalPoint]) -> list[CausalPoint]:
-    """Return the points that lie on a chain of messages from the start of a read to its answer, latest first."""
+    """Return the points that happen after a read's start and before its answer, in Lamport's sense, latest first.
+
+    Only at these points can a server have confirmed the leader for this read.
+    """
     after_read = list(follow_messages(reader, points, is_forward=True))
     return list(follow_messages(reader, reversed(after_read), is_forward=False))
 
@@ -107,11 +110,11 @@ def follow_messages(origin: str, points: Iterable[CausalPoint], is_forward: bool
 
 
 def find_confirming(on_round_trips: Sequence[CausalPoint], applied: int) -> frozenset[str]:
-    """Return the servers that confirm a read whose answer includes the entries up to `applied`.
+    """Return the servers that count towards the quorum for a read that was answered at index `applied`.
 
-    A server confirms the read if it cannot have helped a newer leader to commit more entries. That is the case if its
-    term was at most the leader's, or if its log had no entry after `applied`. The second condition supports designs in
-    which the reader asks a quorum for their log lengths, without any leader.
+    `on_round_trips` holds the states of the servers that were consulted during the read. A server counts if it cannot
+    have helped a newer leader to commit more entries: either its term was at most the leader's, or its log had no entry
+    after `applied`.
     """
     reader = on_round_trips[0].state
     answered_term = reader.log.term_at(min(applied, reader.commit_index))

@@ -120,7 +120,10 @@ class SafetyValidator:
         self._servers[step.server] = after
 
     def _state_at_crash(self, start: msg.TraceStep, reported: SpecServer) -> SpecServer:
-        """Return the state in which a server crashed, which may be earlier than the last `reported` one."""
+        """Return the state in which a server crashed, to compare its restart against.
+
+        This is the last `reported` state, unless the crash interrupted the disk writes that led to it.
+        """
         fallback = self._pasts[start.server].fallback
         if fallback is None:
             return reported
@@ -129,14 +132,17 @@ class SafetyValidator:
         return server
 
     def _without_old_promises(self, step: msg.TraceStep, after: SpecServer) -> Sequence[msg.Message]:
-        """Return the sent messages without late votes and acknowledgements, which say nothing about the new state."""
+        """Return the messages that `step` sends, except delayed votes and acknowledgements from earlier terms.
+
+        Those were valid when they were built, so they must not be checked against the server's current state.
+        """
         for message in step.sends:
             if message.term < after.current_term:
                 return [sent for sent in step.sends if not self._pasts[step.server].is_old_promise(sent, after)]
         return step.sends
 
     def _remember(self, step: msg.TraceStep, before: SpecServer, log: SpecLog) -> None:
-        """Remember the state `before` if it may be needed to explain a late message or a crash.
+        """Save the state `before` if the server may later send a message built in it, or return to it in a crash.
 
         This is mainly the case when `step` changes the term or the role, or truncates the log. `log` is the log after
         the step.
@@ -160,15 +166,14 @@ class SafetyValidator:
         self._pasts[step.server] = past.after_crash(self._has_pending_writes) if step.event == "start" else past
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
-        """Check that each entry that a step stores or sends has the same content as everywhere else in the trace."""
+        """Check Log Matching for stored or sent entries: the same index and term must always have the same content."""
         self._properties.check_entries(prev, entries)
 
     def _check_with_pending_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
-        """Check the safety properties for a step with pending writes.
+        """Check the safety properties for one step of a library that writes to disk asynchronously.
 
-        The check ignores two kinds of messages. The first is vote requests, which a candidate may send before its own
-        vote is durable. The second is responses that have been waiting since an earlier term. Sending such a message
-        promises nothing in itself, so only its effects are checked.
+        Such a library may send a vote request before its own vote is on disk, and may send a response from an earlier
+        term once a slow write finishes. Neither is unsafe in itself, so these messages are not checked.
         """
         starts = step.event == "start"
         if step.disk and step.disk.log:
@@ -206,7 +211,7 @@ class SafetyValidator:
         return replace(self._initial, current_term=max(0, state.term - 1) if elects_itself else state.term)
 
     def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
-        """Return the reported state of a server."""
+        """Return the server's full state after `step`, rebuilding its log from `before` and the reported changes."""
         state = step.state
         message = step.message
         content = self._snapshot_content(message) if type(message) is msg.InstallSnapshot else None
@@ -246,7 +251,10 @@ class SafetyValidator:
         return content
 
     def _content_if_sent_now(self, message: msg.Message) -> Content:
-        """Return the best guess for the content of a message that was never sent."""
+        """Guess what a message carries, such as a snapshot's entries, from its sender's current state.
+
+        This lets checking continue when a server receives a message that the trace never showed being sent.
+        """
         return content_of(message, self._servers.get(message.sender, self._initial))
 
     def _check_reads(self, step: msg.TraceStep) -> None:

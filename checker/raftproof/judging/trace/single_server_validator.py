@@ -36,11 +36,13 @@ class ValidatedSteps(NamedTuple):
 
 
 class ServerValidator(TraceValidator):
-    """Judges the steps of single servers, in any order. Unsafe deviations are violations, unless they are allowed.
+    """Checks one server's steps against the specification, from any state that the model checker supplies.
 
-    Remembering a server's earlier states would enlarge the state space, so it is done only if `remembers_past` is set.
-    Otherwise, behaviour that only an earlier state can explain is a violation: sending a message late, resuming a
-    campaign, or truncating the log without receiving entries.
+    A deviation that may break safety is a violation, unless `allow` names it.
+
+    Some legal behaviour, such as sending a message that was built earlier, can be recognized only from the server's
+    earlier states. Remembering them enlarges the state space, so it is done only if `remembers_past` is set. Otherwise,
+    such behaviour is a violation.
     """
 
     def __init__(
@@ -64,8 +66,8 @@ class ServerValidator(TraceValidator):
     ) -> ValidatedSteps:
         """Judge consecutive steps of one server, starting from `state` and `log`.
 
-        `message` is the message that the server receives, if any. `received` is the `Content` that this method returned
-        when that message was sent.
+        `message` is the message that the server receives, if any. `received` is what it carries beyond its fields, such
+        as a snapshot's entries; the call that judged its sender returned this.
 
         Raises StepViolation, MalformedStepError and InconclusiveError.
         """
@@ -98,7 +100,7 @@ class ServerValidator(TraceValidator):
         self._sent.append(content)
 
     def _check_reads(self, step: msg.TraceStep) -> None:
-        """Leave the reads to the caller, because an answer may come from another server's state machine."""
+        """Do nothing: checking that reads are linearizable needs all servers, so it is left to the caller."""
 
 
 def without_old_facts(state: MonitorState, reported: msg.TraceState) -> MonitorState:

@@ -68,7 +68,7 @@ class ReportedMatches(msgspec.Struct):
 
 
 class FalseGuard(NamedTuple):
-    """A deviation in one step. Its description is built only on demand, because most callers never read it."""
+    """A precondition of the specification that a step has violated, with the data needed to report it later."""
 
     guard: Guard
     violation: StepViolation
@@ -133,8 +133,8 @@ class TraceValidator(SafetyValidator):
     ) -> Violation | None:
         """Judge a single step without the trace that has led to it. Use a new validator for each call.
 
-        The step's server is assumed to have reached the state `server` with the entries `log` legally, and the received
-        message is assumed to have been sent legally. The result and `step_deviations` are the same as for `step`.
+        `server` and `log` are the server's state and entries before the step. They are assumed to be legal, as is the
+        received message. Return the violation, or None; any deviations are in `step_deviations`.
         """
         name = step.server
         self._remembers_past = False
@@ -184,7 +184,7 @@ class TraceValidator(SafetyValidator):
         return Deviation(first, guard.name, guard.is_needed, 1, guard.name in self._allowed)
 
     def _note_deviation(self, violation: StepViolation) -> None:
-        """Record a deviation. In strict mode, raise the violation unless its guard is allowed."""
+        """Record a deviation from the specification. In strict mode, raise it unless the user has allowed it."""
         guard = guard_of(violation)
         if any(earlier.guard == guard for earlier in self._false_guards):
             return  # a guard counts once per step, even if the message to each follower violates it
@@ -199,7 +199,7 @@ class TraceValidator(SafetyValidator):
         )
 
     def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
-        """Take the actions that explain `step`, record its deviations, and return the server's reported state."""
+        """Check `step` against the specification, note its deviations, and return the server's state after it."""
         self._step = step
         self._false_guards.clear()
         content = None if step.message is None else self._receive(step.message)
@@ -225,10 +225,10 @@ class TraceValidator(SafetyValidator):
         return server
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
-        """Check the content of entries. If the check fails, also record a deviation from the action that is at fault.
+        """Check Log Matching for stored or sent entries: the same index and term must always have the same content.
 
-        The guards alone would miss a step that changes only an entry's data, because the specification's logs contain
-        no data.
+        A mismatch is also noted as a deviation, so that the report can name the action that changed the entry. No other
+        check would notice, because the specification does not model the commands in entries.
         """
         try:
             super()._check_content(step, prev, entries, is_sent)
@@ -246,7 +246,7 @@ class TraceValidator(SafetyValidator):
             raise
 
     def _explained(self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog) -> ObservedStep:
-        """Return the actions that lead to the reported state."""
+        """Reproduce `step` with actions of the specification, note each deviation, and return those actions."""
         may_have_crashed = step.event == "other" and step.log is not None and not step.sends
         if may_have_crashed and step.state.role == "candidate" and log.term_at(log.last) == step.state.term:
             step = replace(step, state=replace(step.state, role="follower"))  # it has won, so its campaign is over
@@ -283,7 +283,10 @@ class TraceValidator(SafetyValidator):
     def _explained_with_sends(
         self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog
     ) -> ObservedStep:
-        """Return the actions that explain a step without pending writes, and check the messages that it sends."""
+        """Check a step and its sent messages against the specification, if the library writes to disk synchronously.
+
+        Return the specification's actions that reproduce the step.
+        """
         late_contents = {}
         for position, message in enumerate(step.sends):
             if origin := self._earlier_origin(message, before):
@@ -335,10 +338,11 @@ class TraceValidator(SafetyValidator):
     def _explained_with_pending_writes(
         self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog
     ) -> ObservedStep:
-        """Return the actions that explain a step of a server with pending writes.
+        """Check a step and its sent messages against the specification, if the library writes to disk asynchronously.
 
-        The actions explain the change in memory. Each sent message is checked against the state that created it, and
-        each vote, acknowledgement and commit is checked against the disk.
+        A message may have waited for a write, so it is checked against the state in which it was built. Each vote,
+        acknowledgement and commit is also checked against the disk. Return the specification's actions that reproduce
+        the change in memory.
         """
         writes = self._writes[step.server]
         writes.begin_step(step)
@@ -374,7 +378,8 @@ class TraceValidator(SafetyValidator):
     def _note_unless_pre_vote(self, violation: StepViolation) -> None:
         """Record a deviation, unless it concerns a pre-vote message.
 
-        A pre-vote promises nothing, and the log for which a delayed pre-vote was created is no longer known.
+        A pre-vote message may be sent long after it was built, when we no longer know the log to check it against.
+        Ignoring it is safe, because pre-votes change no persistent state.
         """
         if violation.action not in ("RequestPreVote", "HandleRequestPreVote"):
             self._note_deviation(violation)
@@ -418,7 +423,7 @@ class TraceValidator(SafetyValidator):
         return content
 
     def _check_counts(self, sequence: ActionSequence, state: msg.TraceState) -> None:
-        """Check the match indexes of a leader and the votes of a candidate."""
+        """Check that a leader's match indexes and a candidate's votes are justified by the replies it has received."""
         now = sequence.now
         earlier = NO_MATCHES
         if state.match is not None:
@@ -447,7 +452,10 @@ class TraceValidator(SafetyValidator):
 
 
 def with_reported_counts(server: SpecServer, state: msg.TraceState) -> SpecServer:
-    """Return `server` with the reported votes and match indexes added, even if no message justifies them."""
+    """Return `server` with the reported votes and match indexes added, even if no message justifies them.
+
+    This lets checking continue after a server has miscounted.
+    """
     match_index = dict(server.match_index)
     for follower, index in (state.match or {}).items():
         match_index[follower] = max(index, match_index.get(follower, 0))

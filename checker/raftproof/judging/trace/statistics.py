@@ -11,7 +11,8 @@ from raftproof.judging.judgement import Details
 class TraceDetails(Details):
     """Statistics about a trace: the number of servers, and how often each action of the specification was taken.
 
-    If the trace has pending disk writes, the last two fields count the steps that the proof does and does not cover.
+    Our safety proof for asynchronous disk writes makes assumptions, such as that no write fails. For a trace with such
+    writes, the last two fields count the steps that do and do not meet them.
     """
 
     servers: int
@@ -51,7 +52,7 @@ def beyond_queue_model_text(steps: int) -> str:
 
 
 def queue_model_rows(within: int, beyond: int) -> Iterator[tuple[str, str]]:
-    """Yield report rows that say how many steps with pending writes the proof covers, and how many it does not."""
+    """Yield report rows that say how many steps our safety proof for asynchronous disk writes covers, or does not."""
     if within or beyond:
         yield (
             "checked against the proved model of pending writes",

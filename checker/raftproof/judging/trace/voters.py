@@ -1,4 +1,4 @@
-"""Membership conditions under which a step is safe even though a guard of the specification is false.
+"""Recognize cases, such as a cluster with one voter, in which a server may safely skip a precondition of Raft.
 
 docs/reference/designs.md gives the reasoning.
 """
@@ -10,8 +10,7 @@ from raftproof.oracle.trace_format import TraceConfiguration
 def last_change_of_voters(server: SpecServer, index: int) -> int:
     """Return the index of the last entry at or before `index` that changes the voters, or 0 if there is none.
 
-    The specification uses only the voters and quorums of a configuration. A change that affects only learners is
-    therefore an ordinary entry, which the proof covers as a ClientRequest.
+    A change that affects only learners does not count, because it changes no quorum.
     """
     changes = server.log.changes
     for position in reversed(range(len(changes))):
@@ -39,8 +38,9 @@ def may_be_no_voter(name: str, server: SpecServer, when_appended: bool) -> bool:
 def is_sole_voter(name: str, server: SpecServer, when_appended: bool) -> bool:
     """Return whether a server is the only voter, so that nobody can be elected without its vote.
 
-    If changes take effect when applied, other servers may still use the configuration before an uncommitted change, or
-    an even older one. The server must then be the only voter in the committed configuration and in all later ones.
+    If configurations take effect as soon as they are appended (`when_appended`), only the latest one matters.
+    Otherwise, older ones may still be in use, so the server must be the only voter in the committed configuration and
+    in all later ones.
     """
     index = server.log.last if when_appended else server.commit_index
     return all(members.voters | members.outgoing == {name} for members in configurations_from(server, index))

@@ -126,7 +126,10 @@ def add_failure(narration: Narration, reason: str) -> None:
 
 
 def add_stall(narration: Narration, saved: SavedSchedule) -> None:
-    """Present a narration as a stall: set its title, and mark where the faults end and which steps then repeat."""
+    """Mark up the description of a run that stops making progress: show where the faults end, and which steps repeat.
+
+    The title is also set, to name the violated liveness property.
+    """
     last = len(saved.steps)
     liveness_test_start, loop_start = saved.liveness_test_positions
     down = [server_phrase(server) for server in saved.down or ()]

@@ -168,7 +168,8 @@ class ThreadsNarrator:
     def _add_message(self, message: trace.Message, sent_at: int) -> int:
         """Add a message to the diagram, and return its position in `narration.messages`.
 
-        The step that sent it may not be shown, so the arrow starts at the sender's last shown step up to that moment.
+        The diagram omits many steps, possibly including the one that sent this message. So the arrow starts at the
+        sender's last visible step at or before `sent_at`.
         """
         source, to = (self.narration.lanes.index(name) for name in (message.sender, message.to))
         rows = [

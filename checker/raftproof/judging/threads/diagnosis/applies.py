@@ -29,9 +29,9 @@ def snapshot_requests(steps: Sequence[ServerStep], index: int) -> list[ServerSte
 
 
 def undelivered_requests(steps: Sequence[ServerStep], index: int) -> list[ServerStep]:
-    """Return the steps that received the snapshot ending at `index`, but have not passed it to the state machine.
+    """Return the InstallSnapshot requests for `index` whose snapshot has not reached the state machine yet.
 
-    A request whose snapshot was delivered in time is not to blame when the same snapshot is delivered again.
+    If the state machine then gets that snapshot too late, these requests are the suspects.
     """
     requests = snapshot_requests(steps, index)
     undelivered: list[ServerStep] = []
@@ -44,7 +44,7 @@ def undelivered_requests(steps: Sequence[ServerStep], index: int) -> list[Server
 
 
 def probably_accepted(requests: Sequence[ServerStep]) -> Sequence[ServerStep]:
-    """Return the snapshot requests that changed the log, or all requests if no change was observed."""
+    """Guess which InstallSnapshot requests the server accepted: those that changed its log, or all if none did."""
     return [request for request in requests if request.before.offset != request.after.offset] or requests
 
 
@@ -146,7 +146,7 @@ def log_behind_snapshot(run: RunEvidence) -> Iterator[RunCause]:
 
 
 def stale_install(run: RunEvidence, requests: Sequence[ServerStep], index: int) -> Iterator[RunCause]:
-    """Yield a request as the cause if the server accepted its snapshot after applying later entries.
+    """Blame an InstallSnapshot request that the server accepted although it had already applied later entries.
 
     `index` is the last index of the snapshot that the `requests` carry.
     """
@@ -159,7 +159,7 @@ def stale_install(run: RunEvidence, requests: Sequence[ServerStep], index: int) 
 
 
 def race(step: ServerStep, other: RunEvent) -> Iterator[RunCause]:
-    """Yield a race as the cause if two goroutines sent to the state machine, at least one without a lock."""
+    """Blame a race if two goroutines passed entries or snapshots to the state machine, and one held no lock."""
     event = step.event
     if event.sender and other.sender not in (0, event.sender) and not (event.ok and other.ok):
         what = f"{'entry' if other.kind == 'apply' else 'the snapshot up to entry'} {other.index}"

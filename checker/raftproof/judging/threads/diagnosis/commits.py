@@ -24,7 +24,7 @@ def explain_index(run: RunEvidence) -> Iterator[RunCause]:
 
 
 def explain_append(run: RunEvidence) -> Iterator[RunCause]:
-    """Blame a server that appends one of the violation's commands when it is no longer the leader."""
+    """Blame a server that appended a command involved in the violation, in a term in which it was not the leader."""
     commands = {violating.event.command for violating in run.violating_steps}
     won = {(step.server, step.after.term) for step in run.steps if step.after.role == "leader"}
     for step in run.steps:
@@ -124,7 +124,7 @@ def entry_text(entry: RunEvent) -> str:
 
 
 def broken_promise(run: RunEvidence, promise: ServerStep, entry: RunEvent) -> Iterator[RunCause]:
-    """Yield a cause if a server was counted towards an entry's majority, but does not have the entry safely.
+    """Blame a server that was counted in the majority that committed an entry, but does not store it durably.
 
     The server may never have appended the entry, may have deleted it, or may not have saved it to disk. `promise` is
     the step in which the server acknowledged or committed the entry.
@@ -147,7 +147,10 @@ def broken_promise(run: RunEvidence, promise: ServerStep, entry: RunEvent) -> It
 
 
 def lost_entry(run: RunEvidence, stored: ServerStep, entry: RunEvent) -> Iterator[RunCause]:
-    """Blame the step that removes a stored entry, unless a later leader overwrites the entry."""
+    """Blame the step in which a server loses an entry that it had stored, such as a restart or a wrong truncation.
+
+    Nothing is blamed if the leader of a later term overwrites the entry, because Raft allows that.
+    """
     later = run.history(stored.server, stored.position)
     loss = next((step for step in later if step.after.command_at(entry.index) != entry.command), None)
     if loss is None:

@@ -68,7 +68,7 @@ def changes_entry(step: ServerStep, index: int) -> bool:
 
 
 def concerns_entry(step: ServerStep, guard: str, index: int) -> bool:
-    """Return whether breaking `guard` in this step can affect the entry at `index`.
+    """Return whether a step that violates the precondition `guard` can affect the log entry at `index`.
 
     It can if the step commits, changes or acknowledges that entry.
     """

@@ -1,4 +1,4 @@
-"""The input and the result of a diagnosis."""
+"""The data types for finding the cause of a violation: the evidence from a failing run, and the cause found."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The changes to Go's standard library. Each adds a call of a function in go/runtime/deterministic.go.txt.
+"""The patches that make Go's standard library deterministic, by adding calls to go/runtime/deterministic.go.txt.
 
 No patch adds a line before existing code, so tracebacks keep the line numbers of the release.
 """

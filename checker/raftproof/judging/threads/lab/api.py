@@ -14,7 +14,10 @@ WITHOUT_BY_PART = {"A": ["writes", "crashes", "snapshots"], "B": ["crashes", "sn
 
 
 def faults_beyond(part: str) -> list[str]:
-    """Return the kinds of faults that a solution need not handle until a later part. Raises UsageError."""
+    """Return what not to inject when testing the MIT lab only up to `part`, such as crashes before part C.
+
+    Raises UsageError for an unknown part.
+    """
     if part.upper() not in WITHOUT_BY_PART:
         raise unknown_name("part", part.upper(), WITHOUT_BY_PART)
     return WITHOUT_BY_PART[part.upper()]

@@ -125,7 +125,10 @@ def lab_overlay() -> Overlay:
 
 
 def require_fields(lab: LabFolder, fields: Mapping[str, str]) -> None:
-    """Raise UsageError unless each key is a variable of Figure 2, and each value is a name in the solution."""
+    """Check the user's mapping from Raft's variables to the solution's fields, such as `{"term": "epoch"}`.
+
+    Raises UsageError for an unknown variable, or for a field that does not occur in the solution's source.
+    """
     names = set(re.findall(r"\w+", " ".join(lab.sources.values())))
     for variable, name in fields.items():
         if variable not in VARIABLES:

@@ -92,7 +92,7 @@ COMPARED = ("term", "role", "vote", "last index", "commit index")
 
 
 class EtcdEvent(msgspec.Struct, frozen=True):
-    """An event of a server. The fields have etcd's names."""
+    """One event in an etcd trace, such as BecomeLeader, with the server's state. The fields have etcd's names."""
 
     name: str
     nid: str
@@ -132,7 +132,7 @@ class EtcdEvent(msgspec.Struct, frozen=True):
         return None
 
     def described(self) -> dict[str, Any]:
-        """Return the state in the event, for the report."""
+        """Return the server state that this event shows, formatted for the report on a violation."""
         return {
             "term": self.state.term,
             "vote": "none" if self.state.vote == NO_VOTE else self.state.vote,

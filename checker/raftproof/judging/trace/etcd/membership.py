@@ -1,11 +1,11 @@
-"""Membership in the traces of etcd's raft: the bootstrap, and the application of configuration changes.
+"""Check the bootstrap and the membership changes in a trace of etcd's raft library.
 
-An etcd entry records only the difference, such as "add server 4", and an event records only the resulting voters. So
-the configurations are learned from the servers that apply the entries, and all servers must agree on them.
+A log entry holds only a difference, such as "add server 4", and the application may cancel all or part of it. So we
+learn the resulting configuration from the servers that apply the entry, and check that they all agree.
 
-An application may cancel a change, or parts of it, or reject it without telling the library. Such a rejection leaves no
-event, but a leader must settle a change before it appends the next one. So the result of every change in a log is
-known, except for the last one, and a server may skip exactly those changes that are known to have no effect.
+An application may also reject a change without telling the library, which leaves no event in the trace. But a leader
+must apply or reject one change before it appends the next, so we know the outcome of every change in a log except the
+last. A server may skip only the changes that are known to leave the configuration as it is.
 """
 
 from itertools import product
@@ -27,7 +27,8 @@ from raftspec import properties
 def results_in(changes: tuple[SingleChange, ...], before: TraceConfiguration, after: TraceConfiguration) -> bool:
     """Return whether ApplyConfChange can turn the configuration `before` into `after` by applying `changes`.
 
-    Any of the changes may be cancelled. An entry without recorded changes ends joint consensus, or updates a node.
+    The application may cancel any of the changes. `changes` is empty for an entry that leaves joint consensus, and for
+    a ConfChangeUpdateNode.
     """
     if not before.may_lead_to(after) or (before.outgoing and changes):
         return False
@@ -104,9 +105,10 @@ class Configurations:
         return self._in_force.get(0, TraceConfiguration()).voters
 
     def skip_changes(self, sequence: ActionSequence, *, rejectable_until: int = 0) -> None:
-        """Apply the committed changes that leave the members as they are, since these may have no event.
+        """Advance a server past committed membership changes that leave its configuration as it is.
 
-        A change with an unknown result is assumed to have been rejected if its index is at most `rejectable_until`.
+        The trace has no event for a change that the application rejects. So if no server is known to have applied a
+        change, and its index is at most `rejectable_until`, we assume that it was rejected.
         """
         members = sequence.now.configuration
         while 0 < (index := sequence.next_change()) <= sequence.now.commit_index:
@@ -118,9 +120,10 @@ class Configurations:
             sequence.apply_change(index, members)
 
     def note_in_force(self, alternatives: list[Alternative]) -> None:
-        """Remember the result of a server's latest membership change, and check it against the other servers.
+        """Check that a server's latest membership change gave it the same configuration as the other servers.
 
-        Nothing is recorded while the server's possible states still disagree about the result.
+        The configuration is remembered for later checks. `alternatives` are the states that the server may be in; if
+        they disagree about the configuration, nothing is done yet.
         """
         server = alternatives[0].server
         result = (server.applied, server.configuration)
@@ -149,10 +152,11 @@ class Configurations:
         return replace(server, configuration=members, applied=index, configurations=past)
 
     def _known_results(self, index: int) -> list[TraceConfiguration]:
-        """Return the known results of the membership change at `index`, or an empty list.
+        """Return the configurations that are known to result from the membership change at `index`.
 
-        A bootstrap entry has two results. A new server has all initial members at once, whereas a server that replays
-        the log adds them one by one.
+        Usually there is one, or none if no server has applied the change yet. The entries that add the initial members
+        have two: a bootstrapped server has all these members at once, whereas a server that replays the log adds them
+        one by one.
         """
         if 0 < index < self.bootstrap_length:
             return [TraceConfiguration(frozenset(self._first_members[:end])) for end in (None, index)]
@@ -162,10 +166,10 @@ class Configurations:
         return self._known_results(log.last_change(index - 1))
 
     def _before_batch(self, server: SpecServer, index: int) -> list[TraceConfiguration]:
-        """Return the members before the change at `index` if that change may still be uncommitted, or else [].
+        """Return the configurations before the change at `index` if that change may be uncommitted, or else [].
 
-        This can happen when a batch is only partly committed, because the trace does not show where in the batch the
-        change is.
+        When a leader appends several entries at once, the trace does not show which of them is the membership change,
+        so `index` is a guess. The change is certainly committed only once the whole batch is.
         """
         end = self.batch_ends.get(TermIndex(server.log.term_at(index), index), 0)
         return self._before(server.log, index) if server.commit_index < end else []
@@ -177,9 +181,10 @@ class Configurations:
             raise violation(properties.STATE_MACHINE_SAFETY, reason)
 
     def _apply_next(self, sequence: ActionSequence, members: TraceConfiguration) -> None:
-        """Apply changes from the log until one of them results in `members`.
+        """Apply the server's next membership change, which must result in the configuration `members`.
 
-        Raises StepViolation if there is no such change, or if reaching it would skip a change that has an effect.
+        Changes that are known to leave the configuration as it is may be skipped on the way. Raises StepViolation if
+        the change cannot produce `members`, or if there is none.
         """
         before = sequence.now.configuration
         skipped = sequence.now.applied

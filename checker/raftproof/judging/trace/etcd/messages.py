@@ -1,4 +1,4 @@
-"""The messages of etcd's raft: for each type, the action that sends it and the effect of receiving it."""
+"""Map each message that etcd's raft sends to the action of the Raft specification that may send it."""
 
 from typing import NamedTuple
 
@@ -10,7 +10,10 @@ from raftproof.oracle.actions import Append, Fact, StepViolation
 
 
 def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | None:
-    """Take the action that sends a request. Return the request as an `Append`, or None for a vote request."""
+    """Check that the specification lets the server send this request, by taking the action that sends it.
+
+    Return the equivalent AppendEntries for a MsgApp, MsgHeartbeat or MsgSnap, and None for a MsgVote.
+    """
     log = sequence.now.log
     term = message.term
     index = message.index
@@ -35,7 +38,7 @@ def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | Non
 
 
 def respond(sequence: ActionSequence, message: EtcdMessage, pending: PendingMessage | None) -> PendingMessage | None:
-    """Take the actions that send `message` in response to the received request `pending`.
+    """Check that the specification lets the server answer the request `pending` with `message`.
 
     Return `pending` if the request may still be handled later, or None if this response finishes it.
     """
@@ -57,7 +60,7 @@ def respond(sequence: ActionSequence, message: EtcdMessage, pending: PendingMess
 
 
 def acknowledge(sequence: ActionSequence, message: EtcdMessage, pending: PendingMessage) -> PendingMessage | None:
-    """Take the actions behind a MsgAppResp, which accepts or rejects the entries in the request `pending`.
+    """Check that the specification lets a follower accept or reject the request `pending` with this MsgAppResp.
 
     Return `pending` if the request may still be handled later, or None if this response finishes it.
     """
@@ -85,7 +88,7 @@ ANSWERED_BY = {
 
 
 class MessageType(NamedTuple):
-    """The action that sends a type of message, and the fields that the message uses."""
+    """For one type of etcd message: the specification's action that sends it, and the fields that it may set."""
 
     action: str
     fields: tuple[str, ...]

@@ -39,7 +39,7 @@ class PendingMessage(NamedTuple):
     append: Append | None
 
     def handle(self, sequence: ActionSequence) -> bool:
-        """Take the action that handles this message, and return False if there is no such action.
+        """Let the server handle this message as Raft prescribes. Return False if the message needs no handling.
 
         The message must be from the current term. Raises StepViolation if the action is not allowed.
         """
@@ -83,7 +83,8 @@ class Alternative(NamedTuple):
 class DiskVersion(NamedTuple):
     """One version of a server's term, vote and log, which its disk may hold after a crash.
 
-    `number` is the event that created this version, and `alternatives` are the server's possible states in it.
+    `number` identifies the trace event that produced this version. `alternatives` are the states that the server may
+    have been in while this version was its latest.
     """
 
     number: int
@@ -119,9 +120,9 @@ class DiskContent(NamedTuple):
 
 
 class Survived(NamedTuple):
-    """How up to date a saved log or vote is after a crash.
+    """Says how much of a server's history survives a crash, if its disk holds a particular log or vote.
 
-    `number` is the last event whose effect was saved, and `acknowledged` is what the server had acknowledged by then.
+    The server's events up to `number` survive. `acknowledged` is how far it had acknowledged the leader's log by then.
     """
 
     number: int
@@ -132,7 +133,7 @@ INITIAL = Alternative(SpecServer())
 
 
 class EtcdServer(msgspec.Struct):
-    """Everything that is known about a server."""
+    """What an etcd trace has revealed about one server so far: the states that it and its disk may be in."""
 
     name: str
     actions: ActionEvaluator
@@ -192,8 +193,8 @@ class EtcdServer(msgspec.Struct):
     def on_disk(self, last: int) -> list[Alternative]:
         """Return the states from which the server may restart, given that its saved log ends at index `last`.
 
-        A write need not be atomic, so the term and vote may be from another version than the log. The state machine
-        has its own storage, so the commit index and the members may be the latest ones.
+        A crash may interrupt a write, so the saved term and vote may be older or newer than the saved log. The commit
+        index and the configuration need not roll back, because the application stores them separately.
         """
         found = []
         for latest in self.versions[-1].alternatives:
@@ -209,9 +210,10 @@ class EtcdServer(msgspec.Struct):
     def _written_parts(
         self, lost: tuple[LostEvents, ...], last: int
     ) -> tuple[dict[tuple[int, str | None], Survived], dict[SpecLog, Survived]]:
-        """Return the (term, vote) pairs and the logs that the disk may hold, each with how up to date it is.
+        """Return the (term, vote) pairs and the logs that may be on the server's disk after a crash.
 
-        Only logs that end at index `last` qualify, and only states whose earlier crashes undid the events in `lost`.
+        Each maps to how much of the server's history survives with it. The restart has shown that the log ends at index
+        `last`. `lost` lists the events that we assume earlier crashes have undone.
         """
         votes = {}
         logs = {}
@@ -230,7 +232,7 @@ class EtcdServer(msgspec.Struct):
         return votes, logs
 
     def keep_only(self, remaining: list[Alternative]) -> None:
-        """Narrow the server's possible states to `remaining`, and drop the disk versions that no longer fit."""
+        """Narrow the server's possible states to `remaining`, and its possible disk contents accordingly."""
         self.alternatives = remaining
         if self.phase is StartPhase.RESTARTING:
             return  # the earlier versions are dropped at the end of the restart
@@ -243,7 +245,7 @@ class EtcdServer(msgspec.Struct):
         self.versions = versions
 
     def mark_durable(self, number: int) -> None:
-        """Record that the state after event `number` has reached the disk, by dropping all older disk versions."""
+        """Note that the server's state after event `number` is on disk, so that no crash can roll back further."""
         while len(self.versions) > 1 and self.versions[1].number <= number:
             del self.versions[0]
 
@@ -253,7 +255,8 @@ class EtcdServer(msgspec.Struct):
     def matching(self, event: EtcdEvent, *, with_configuration: bool = True) -> list[Alternative]:
         """Return the server's possible states that agree with the state reported in `event`.
 
-        The server may have handled its pending message in the meantime. Raises StepViolation if no state agrees.
+        The trace does not show when a received message is handled, so the states both before and after that are tried.
+        Raises StepViolation if no state agrees.
         """
         found: list[Alternative] = []
         for alternative in self.alternatives:
@@ -272,11 +275,10 @@ class EtcdServer(msgspec.Struct):
         return right
 
     def handling_stages(self, alternative: Alternative, *, may_follow: bool = False) -> Iterator[Alternative]:
-        """Yield the states that the server passes through while it handles its pending message.
+        """Yield `alternative`, and then each state that the server passes through as it handles its last message.
 
-        The first is `alternative` itself. The message stays pending in all of them, because handling it again is
-        harmless. The server may adopt a newer term or stop campaigning only if `may_follow` is set, because etcd
-        records a BecomeFollower event for that.
+        The server may adopt the message's newer term, stop being a candidate, and finally vote or append entries. etcd
+        logs a BecomeFollower event for the first two, so they are tried only at such an event (`may_follow`).
         """
         yield alternative
         if alternative.pending is None:
@@ -305,7 +307,7 @@ class EtcdServer(msgspec.Struct):
         take: Callable[[ActionSequence], None] = lambda sequence: None,
         possible: Iterable[Alternative] | None = None,
     ) -> list[Alternative]:
-        """Run the actions in `take` from each possible state, and return the results that agree with `event`.
+        """Call `take` to advance each state that the server may be in, and return the results that match `event`.
 
         Raises StepViolation if no result agrees.
         """

@@ -26,7 +26,10 @@ class ApplicationSnapshots:
         """For each term in which a snapshot was sent, the latest state of that term's leader."""
 
     def first_log(self, event: EtcdEvent, committed: SpecLog, *, is_cluster_new: bool) -> SpecLog:
-        """Return the log of a server that starts with entries. Raises InconclusiveError if they are unknown."""
+        """Return the log of a server that first starts from a snapshot.
+
+        Raises InconclusiveError if the trace does not reveal which entries the server starts with.
+        """
         if event.state.commit == event.log:  # InitState has the index of the snapshot as its commit index
             if is_cluster_new and not self.initial.last:
                 self.initial = SpecLog(0, event.log, (1,), (INITIAL_TERM,))
@@ -39,9 +42,10 @@ class ApplicationSnapshots:
         )
 
     def normalize(self, event: EtcdEvent) -> EtcdEvent:
-        """Return `event` with the initial snapshot's real term replaced by the placeholder `INITIAL_TERM`.
+        """Return `event` with the term of the cluster's initial snapshot replaced by `INITIAL_TERM`.
 
-        Raises StepViolation if two messages disagree about the real term.
+        The trace does not show that term at the start, so our copies of the logs use a placeholder. Later messages
+        carry the real term, and must be rewritten to match. Raises StepViolation if two of them disagree about it.
         """
         message = event.msg
         if not (message and 0 < message.index == self.initial.last and message.type in ("MsgVote", "MsgApp")):

@@ -1,12 +1,11 @@
 """Judge the traces of etcd's raft library, event by event.
 
-These traces omit some state, which is inferred: the terms of entries from the leaders that append them, the contents of
-messages from the sender's log, the durable state from the restart after a crash. While several states are possible, all
-are kept until an event excludes them: see `raftproof.judging.trace.etcd.possible_states`.
+These traces omit the terms of entries, the contents of messages, and what is on disk. We infer what we can, and track
+every state that a server may be in until an event rules it out: see `possible_states`.
 
-Each kind of event has a handler, which returns the alternatives of the server after the event, or raises StepViolation
-if none is left. Unlike our own format, an event does not show the whole state, so validation cannot continue from it:
-the first deviation from the specification is a violation.
+Each kind of event has a handler, which returns the server's possible states after the event, or raises StepViolation if
+none is left. After such a deviation from the specification, the server's state is unknown, so the check stops and
+rejects the trace.
 """
 
 from collections import Counter
@@ -81,7 +80,7 @@ WHILE_PROPOSED = ("ChangeConf", "Replicate", "SendAppendEntriesResponse")
 
 
 class SentContents(msgspec.Struct):
-    """What the validator knows about a sent message beyond the fields in the trace."""
+    """What the trace omits about a message in flight: the entries that it carries, and which events sent it."""
 
     append: Append | None
     numbers: list[int]
@@ -154,7 +153,10 @@ class EtcdTraceValidator:
 
     @property
     def allowable_conditions(self) -> tuple[OpenCondition, ...]:
-        """The guesses without which this trace would be rejected."""
+        """The guesses about the application that were needed to accept the trace. `--allow` can confirm them.
+
+        An example is that the application rejected a membership change, which the trace cannot show.
+        """
         allowable = []
         if self._unrecorded_proposals:
             entries = counted(self._unrecorded_proposals, "entry", "entries")
@@ -362,7 +364,7 @@ class EtcdTraceValidator:
         return node.matching(event)
 
     def _propose(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Propose an entry or a membership change, which a leader will append next."""
+        """Handle the proposal of an entry or a membership change: check that the server leads, and remember it."""
         found = node.matching(event)
         changes = event.prop.cc.changes
         if not all(alternative.server.leader for alternative in found):
@@ -403,7 +405,7 @@ class EtcdTraceValidator:
     # Membership
 
     def _ready(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Hand the committed entries to the application. The state does not change."""
+        """Handle a Ready event, by noting up to which index the application has been given committed entries."""
         node.delivered = max(node.delivered, event.state.commit)
         return node.matching(event)
 
@@ -413,7 +415,11 @@ class EtcdTraceValidator:
     # Messages
 
     def _receive(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Receive a message. Votes and acknowledgements are counted at once, others stay pending."""
+        """Handle the arrival of a message, and return the server's possible states.
+
+        Votes and acknowledgements are counted at once. A request is only remembered, because the trace does not show
+        when the server handles it.
+        """
         message = event.msg
         assert message is not None
         found = node.matching(event)
@@ -437,7 +443,7 @@ class EtcdTraceValidator:
         return received
 
     def _mark_sender_durable(self, message: EtcdMessage, sent: SentContents) -> None:
-        """Record that the sender of a received vote or acknowledgement must have saved the state behind it.
+        """Conclude from the arrival of a vote or acknowledgement that its sender has persisted the vote or entries.
 
         Raises StepViolation if the sender is known to have lost that state in a crash.
         """
@@ -512,10 +518,11 @@ class EtcdTraceValidator:
         return found, next(iter(sent))
 
     def _record_sent(self, node: EtcdServer, message: EtcdMessage, append: Append | None) -> None:
-        """Add a sent message to the network.
+        """Add a sent message to the network, with the number of the event that sent it.
 
-        A repeated vote or acknowledgement is attributed to the event that first sent it, unless the sender has
-        restarted since.
+        When a vote or acknowledgement arrives, that number tells us which state the sender must have persisted. If the
+        sender repeats the message without restarting, either copy may be the one that arrives, so the earlier number is
+        kept.
         """
         sent = SentContents(append, [node.number + 1], node.restarts)
         if message.type in NEEDS_DISK:
@@ -528,10 +535,12 @@ class EtcdTraceValidator:
 
 
 def proposed_entries(node: EtcdServer, leader: SpecServer, grown: int) -> list[LogEntry]:
-    """Return the `grown` entries that a leader has just appended, based on the proposals that it received.
+    """Reconstruct the entries that a leader has just appended, from the proposals that it received.
 
-    Raises StepViolation if the proposals do not add up to that number. The trace does not show where a membership
-    change is within a batch, so it is put first, which is the most permissive choice.
+    `grown` is the number of new entries. Raises StepViolation if the proposals do not add up to it.
+
+    The trace does not show where in a batch a membership change is, so we put it first, which rules out the fewest
+    later events.
     """
     term = leader.current_term
     changes = node.changes
