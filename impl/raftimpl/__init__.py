@@ -1,6 +1,6 @@
 """The implementation of Raft: a pure core (`Raft.step`), a library, and a key-value server.
 
-Read the packages in this order:
+Read `core` first, and continue in this order:
 
 - `core` implements the protocol, and `timers` decides when its timeouts occur. Both are pure.
 - `node` is the library, which connects the core to a disk, a network, a clock and any state machine.
