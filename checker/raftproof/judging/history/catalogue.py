@@ -90,7 +90,10 @@ UNSUPPORTED_WORKLOADS = {
 
 
 def resolve_names(form: str | None, model: str | Model | None) -> tuple[str | None, str | Model | None]:
-    """Return a format and a model with their names spelled as in the catalogue. Raises UsageError."""
+    """Look up the format name and model name that the user typed, and return their standard spellings.
+
+    Raises UsageError for an unknown name.
+    """
     if form is not None:
         form = known_name("format", form, FORMATS)
     if isinstance(model, str):

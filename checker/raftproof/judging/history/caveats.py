@@ -51,7 +51,10 @@ def success_gaps(attempted: Mapping[str, int], succeeded: Mapping[str, int]) -> 
 
 
 def last_watch_events(history: ClientHistory) -> dict[Hashable, int]:
-    """Map each key to the position of its last watch event, which confirms a write just as a read does."""
+    """Return, for each key, the last position in the history at which a watch reported a change to it.
+
+    A write that a watch reported was evidently not lost, so it needs no warning that it was never read.
+    """
     batches = sorted((batch for watch in history.watches for batch in watch.batches), key=lambda batch: batch.position)
     positions = {event.key: batch.position for batch in batches for event in batch.events}
     return {distinct(key): position for key, position in positions.items()}

@@ -1,8 +1,10 @@
-"""Histories: the requests of clients and their responses, in order.
+"""The data types of a client history: the requests of clients and their responses, in order.
 
-Each format's reader yields a `ClientEvent` for each line. `paired` joins each invocation with its completion into a
-`ClientCall`, and collects these in a `ClientHistory`. All checks work on calls, and compare the positions of their
-events, never times: the order of the lines is what a recorder can know exactly.
+Each line of a history file becomes a `ClientEvent`. The function `paired` joins each invocation with its completion
+into a `ClientCall`, and collects the calls in a `ClientHistory`.
+
+To decide which of two events happened first, the checks compare their positions in the history rather than their
+timestamps, because the order of events is what a test harness can know exactly.
 """
 
 from collections import Counter
@@ -195,7 +197,7 @@ class ClientHistory:
         independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. If None, the
             parser decides by looking at the values.
         assumptions: What the parser had to guess about the file.
-        gaps: Short notes on what the parser skipped because it cannot show a fault, such as ordinary log messages.
+        gaps: Short notes on what the parser skipped because it cannot affect the verdict, such as log messages.
             These notes appear in the report's first line.
         allowable_conditions: What the parser skipped although it might change the verdict, such as a line that looks
             like an event.
@@ -228,18 +230,18 @@ class ClientHistory:
     has_split_reads: bool = False
 
     def count(self, calls: Iterable[ClientCall]) -> int:
-        """Return how many operations of the history file these calls represent.
+        """Count the operations in `calls`, for the totals in the report.
 
-        Usually, each call is one operation. However, the parser represents some reads as two calls (see `is_recorded`),
-        and such a read counts only once.
+        This is usually `len(calls)`. The exception is etcd's robustness tests, where the parser splits a read of an
+        earlier revision into two calls. Such a pair counts as one operation.
         """
         return sum(map(self.is_recorded, calls))
 
     def is_recorded(self, call: ClientCall) -> bool:
-        """Return whether a call counts as an operation of the history file.
+        """Return True if `call` comes from the history file, and False if it is an extra call added by the parser.
 
-        In a history from etcd's robustness tests, the parser represents a read of an earlier revision as two calls.
-        This method returns False for the second call, so that the read is counted only once.
+        The parser for etcd's robustness tests adds a second call for each read of an earlier revision. The statistics
+        skip these extra calls, so that each read is counted once.
         """
         return not (self.has_split_reads and call.is_stale)
 
@@ -340,7 +342,10 @@ def in_order_of_time(history: ClientHistory) -> ClientHistory | None:
 
 
 def invocation_of(event: ClientEvent, pending: dict[Hashable, Invocation]) -> Invocation:
-    """Remove and return the invocation that an event completes. Raises ValueError if it does not match."""
+    """Find the invocation that belongs to the completion `event`, remove it from `pending`, and return it.
+
+    Raises ValueError if there is no matching invocation.
+    """
     if event.process not in pending:
         raise ValueError(f"{event.type} {event.function}: process {process_text(event.process)} has no open operation")
     invocation = pending.pop(event.process)
@@ -355,14 +360,17 @@ def invocation_of(event: ClientEvent, pending: dict[Hashable, Invocation]) -> In
 
 
 def cut(calls: Iterable[ClientCall], position: int) -> Iterator[ClientCall]:
-    """Yield the operations as if the history had ended at `position`. Later results become unknown."""
+    """Yield the operations as if the history had ended at `position`.
+
+    An operation that was still running at that point is treated as if it had timed out.
+    """
     for call in calls:
         if call.invoked <= position:
             yield forgotten(call) if call.completed is not None and call.completed > position else call
 
 
 def forgotten(call: ClientCall) -> ClientCall:
-    """Return an operation as if its client had received no response."""
+    """Return a copy of `call` without its result, as if the operation had timed out."""
     return replace(call, result=UNKNOWN, completed=None)
 
 
@@ -372,11 +380,13 @@ def with_deadlines(
     seen: Iterable[tuple[Hashable, ClientCall]],
     initial: Iterable[Hashable],
 ) -> list[ClientCall]:
-    """Narrow the search by giving deadlines to writes of unknown outcome.
+    """Give timed-out writes a completion time where the reads imply one, so that fewer orders must be searched.
 
-    If only one write can have produced a value, that write must take effect before the first reader of the value
-    completes. `written` returns the values that an operation writes, `seen` pairs each observed value with its reader,
-    and `initial` lists the values that the store started with.
+    For example, suppose that the only write of 5 timed out, and a read returned 5. The write must then have taken
+    effect before that read completed.
+
+    `written` returns the values that an operation writes, `seen` pairs each observed value with its reader, and
+    `initial` lists the values that the store started with.
     """
     sources = Counter(map(distinct, initial))
     sources.update(distinct(value) for call in calls for value in written(call.operation))
@@ -395,10 +405,10 @@ def with_deadlines(
 def with_unseen_alike(
     calls: Sequence[ClientCall], writes: Collection[str], is_seen: Callable[[Hashable], bool]
 ) -> list[ClientCall]:
-    """Narrow the search by making unobserved writes of unknown outcome interchangeable.
+    """Give the same value to all timed-out writes whose values no client ever observed.
 
-    If nobody reads or compares a written value, it does not matter which value it is, so all such writes are given the
-    same value. `writes` names the operations that write.
+    This cannot change the verdict, and it speeds up the search, which tries only one of several identical writes.
+    `writes` lists the names of the write operations, such as "put".
     """
     unseen = [
         call

@@ -1,7 +1,8 @@
-"""Explain a rejected history: find the first impossible event.
+"""Find the first event at which a rejected history stops being linearizable.
 
-"No linearization" does not help to find a bug in a log of thousands of lines. So the search is repeated on weaker
-histories: `first_impossible` cuts off the end, and `shrinking` forgets outcomes, as long as the history stays rejected.
+The verdict "not linearizable" does not help to find a bug in a log of thousands of lines. So this module checks
+prefixes of the history, to find the shortest one that is still rejected. The module `shrinking` then reduces that
+prefix to a few operations.
 """
 
 from collections.abc import Iterator, Sequence
@@ -27,10 +28,10 @@ MAX_REPEATING_STEPS = 1 << 12
 
 
 class RepeatingSearch(LinearizationSearch):
-    """A search in which an operation of unknown outcome may take effect any number of times.
+    """A quick but lenient linearizability search, in which a timed-out operation may take effect more than once.
 
-    This allows more orders, so only a rejection is meaningful. In return, the search visits each state once, instead of
-    once for each of the exponentially many sets of operations that lead to the state.
+    It is quick because it need not track which timed-out operations have already taken effect. If it finds no
+    linearization, the history is certainly not linearizable. If it finds one, that proves nothing.
     """
 
     def __init__(self, calls: Sequence[ClientCall], steps: ModelSteps, budget: Budget) -> None:
@@ -48,11 +49,10 @@ class RepeatingSearch(LinearizationSearch):
 
 
 class LimitedSearcher:
-    """Runs the extra searches that explain a violation, within a shared budget of `max_steps` steps.
+    """Runs the extra searches that narrow a known violation down to a few operations, and limits their total work.
 
-    Visiting a search state or preparing an operation costs one step. The verdict is already known, so running out of
-    steps only makes the explanation less precise. Counting steps instead of seconds gives the same report on every
-    machine.
+    `max_steps` is the limit, counted in search states visited and operations loaded. Unlike a time limit, this gives
+    the same report on every machine. Reaching the limit makes the counterexample larger, but never changes the verdict.
     """
 
     def __init__(self, steps: ModelSteps, budget: Budget, max_steps: int) -> None:
@@ -71,7 +71,10 @@ class LimitedSearcher:
         self._left -= steps
 
     def search(self, calls: Sequence[ClientCall], max_steps: int | None = None, weight: int = 1) -> SearchResult:
-        """Search for a linearization. Each configuration counts as `weight` steps."""
+        """Search for a linearization of `calls`, giving up when the work budget runs out.
+
+        Each visited search state costs `weight` units of the budget. `max_steps` limits the units for this one search.
+        """
         self.spend(len(calls))
         limit = max(0, self._left if max_steps is None else min(self._left, max_steps))
         found = search(calls, self._steps, self._budget, limit // weight)
@@ -79,7 +82,10 @@ class LimitedSearcher:
         return found
 
     def search_with_repetition(self, calls: Sequence[ClientCall], weight: int) -> SearchResult:
-        """Run a short `RepeatingSearch`. Each configuration counts as `weight` steps."""
+        """Try to show quickly that `calls` is not linearizable, using the lenient `RepeatingSearch`.
+
+        Each visited search state costs `weight` units of the work budget.
+        """
         limit = min(self._left, MAX_REPEATING_STEPS) // weight
         found = RepeatingSearch(calls, self._steps, self._budget).resume(limit)
         self.spend(len(calls) + found.configurations * weight)
@@ -109,7 +115,10 @@ class HistoryExplanation:
     is_minimal: bool = False
 
     def nearest(self, count: int) -> list[ClientCall]:
-        """Return the last `count` operations of the counterexample, ending with the impossible operation."""
+        """Return the last `count` operations of the counterexample, for a report that has no room for all of them.
+
+        The list ends with the operation whose response was rejected.
+        """
         return sorted(self.needed or [self.call], key=lambda call: call.end)[-count:]
 
 

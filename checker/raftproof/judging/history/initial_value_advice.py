@@ -1,4 +1,4 @@
-"""Suggest another initial value for a rejected history, if that value would explain the violation."""
+"""Detect when a history may have been rejected only because the checker assumed the wrong initial value."""
 
 import shlex
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -22,10 +22,10 @@ def initial_value_advice(
     budget: Budget,
     max_configurations: int,
 ) -> str:
-    """Suggest an initial value that makes a rejected part linearizable; "" if none is found.
+    """Return advice to use `--initial` if another initial value would remove the violation, and otherwise "".
 
-    An initial value applies to all keys, so the other parts are searched with it as well. `text` writes a value in the
-    history's format.
+    `parts` is the whole history, split by key. The advice says whether the value works for all keys or only for the
+    rejected one. `text` formats a value in the syntax of the history file.
     """
     for_one_part = ""
     calls = rejected.part.calls

@@ -3,10 +3,11 @@
 After the history is loaded, three checks follow. The first that fails gives the verdict:
 
 1. The model looks for anomalies: violations that need no search for a linearization. Any anomaly rejects the history.
-2. The search looks for a linearization of each group of keys. If there is none, the violation is explained.
-3. The model checks that the history contains evidence. A dead cluster violates nothing, but is inconclusive.
+2. The search looks for a linearization of each group of keys. If there is none, a counterexample is built.
+3. The model checks that the history tested something. If every operation timed out, the verdict is inconclusive.
 
-For a history with watches, `watches.search` performs the first two checks, because the events restrict the order.
+If the history has etcd watches, the linearization must also match their events. The module `watches.search` then
+performs the first two checks.
 """
 
 import time
@@ -158,10 +159,11 @@ def judge_history(
 
 
 def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Collection[str]) -> HistoryJudgement:
-    """Return `judgement` with notes about what was not checked.
+    """Return `judgement` with notes about anything that was not checked.
 
-    Skipped input makes the verdict inconclusive, unless `allow` names it. A conclusive verdict gets milder warnings
-    instead, such as "no cas succeeded".
+    If the checker skipped input that could change the verdict, such as a damaged event, the verdict becomes
+    inconclusive. The user can prevent that by listing that kind of input in `allow`. Lesser caveats, such as "no cas
+    succeeded", are reported without changing the verdict.
     """
     if judgement.violation:
         # Skipped input may contain the write that explains a read. Unchecked watches cannot excuse a violation, so
@@ -189,8 +191,8 @@ def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Col
 def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> HistoryJudgement:
     """Return the judgement to report after Ctrl-C.
 
-    If a violation was already established and was only being explained, it is reported. Otherwise, the judgement is
-    inconclusive.
+    If the checker had already found a violation and was only shrinking the counterexample, the violation is reported.
+    Otherwise, the judgement is inconclusive.
     """
     # If the times contradict the order of the lines, a violation in one of the two orders is not yet a verdict.
     if isinstance(interrupt, JudgeInterrupt) and in_order_of_time(blank.history) is None:
@@ -200,7 +202,10 @@ def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> H
 
 
 def blank_judgement(history: ClientHistory, model: Model, consistency: str | None) -> HistoryJudgement:
-    """Return the judgement that applies if no check finds a violation. Raises UsageError for a bad `consistency`."""
+    """Create the initial judgement, which has no violation yet and to which the checks add their findings.
+
+    Raises UsageError if the model does not support `consistency`.
+    """
     advice = f"the model {model.name} has {', '.join(model.consistencies)}"
     consistency = known_name("consistency", consistency or model.consistencies[0], model.consistencies, advice)
     aim = AIMS.get(consistency, consistency)
@@ -225,10 +230,10 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
 
 @dataclass(frozen=True)
 class HistoryJudge:
-    """Runs the checks of a history, which all share the same limits.
+    """Runs all checks on one history, under shared limits on time and memory.
 
-    Each check takes a judgement with the verdict "accept", and returns that judgement with any findings added.
-    `value_text` formats a value in the syntax of the history, so that the user can copy the value from the advice.
+    Each check takes the judgement so far and returns it with any findings added. `value_text` formats a value in the
+    syntax of the history file, for suggestions such as "use --initial 0".
     """
 
     budget: Budget
@@ -236,11 +241,11 @@ class HistoryJudge:
     value_text: Callable[[Any], str]
 
     def decide(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
-        """Check `blank.history`, and return the judgement with its verdict.
+        """Check the history of the initial judgement `blank`, and return the judgement with its verdict filled in.
 
-        If the timestamps contradict the order of the lines, either order may be wrong. Both orders are then checked,
-        and the result is inconclusive if they disagree. As an exception, a violation in the order of the lines is still
-        reported if the check in timestamp order is inconclusive.
+        Events are normally taken in file order. If their timestamps give a different order, we cannot tell which is
+        right, so both are checked. The verdict is then "accept" only if both orders pass. It is "reject" if the file
+        order has a violation and the timestamp order does not pass either. Otherwise, it is inconclusive.
         """
         by_line = self._check_all(blank, shrink)
         sorted_history = None if by_line.open_conditions else in_order_of_time(blank.history)
@@ -358,10 +363,10 @@ class HistoryJudge:
         return replace(judgement, violation=search_violation(first, model, advice), explanation=first)
 
     def _search(self, parts: Sequence[HistoryPart], steps: ModelSteps, guide: Model | None) -> list[SearchResult]:
-        """Search each part for a linearization, trying the `guide` model first if there is one.
+        """Search each group of keys for a linearization, and return one result per group.
 
-        The guide allows fewer steps than the real model, so it is faster to search, but it may reject a valid history.
-        Unless the guide accepts every part, the search is repeated with the real model.
+        `guide` is an optional, stricter version of the model that is faster to search, so it is tried first. It may
+        reject a valid history, so unless it accepts every group, the search is repeated with the real model.
         """
         groups = [part.calls for part in parts]
         if guide:
@@ -372,9 +377,11 @@ class HistoryJudge:
 
 
 def with_stale_reads_moved(history: ClientHistory, model: Model) -> ClientHistory:
-    """Return the history with each stale read turned into an ordinary read that was invoked long ago.
+    """Return a copy of the history in which the reads that may be stale are invoked earlier.
 
-    Such a read may then return any state that the store had before the read's response, but no other state.
+    Some reads, such as etcd's serializable reads, are allowed to return old data. Moving their invocations into the
+    past lets the ordinary linearizability check accept an old value, while still rejecting a value that the store never
+    held.
     """
     stale = [call for call in history.calls if call.is_stale and call.completed is not None]
     if not stale:

@@ -18,7 +18,10 @@ KeySet = dict[Hashable, Hashable]
 
 @dataclass(frozen=True)
 class HistoryPart:
-    """Operations that are judged together, and their keys. Empty `keys` means all keys."""
+    """The operations on one group of keys, which can be checked independently of the rest of the history.
+
+    If `keys` is empty, the part covers the whole store.
+    """
 
     keys: tuple[Hashable, ...]
     calls: tuple[ClientCall, ...]
@@ -50,7 +53,7 @@ def parts_of(model: Model, calls: Sequence[ClientCall]) -> list[HistoryPart]:
 
 
 def representatives(key_sets: Sequence[KeySet]) -> dict[Hashable, Hashable]:
-    """Map each key to a representative of its group. Keys that occur in the same set belong to the same group."""
+    """Merge overlapping sets of keys into groups, and map each key to one key that identifies its group."""
     if all(len(key_set) <= 1 for key_set in key_sets):
         return {key: key for key_set in key_sets for key in key_set}
     from networkx.utils import UnionFind  # slow to import

@@ -76,10 +76,10 @@ class SearchConfiguration:
     """One state of the search: a partial linearization, and the state of the model after it.
 
     Attributes:
-        position: How many completions the search has passed. The operations of these completions have all taken effect.
+        position: How far the search has got: the first `position` operations to complete are all linearized.
         pending: A bit set of the running operations that have a result, but have not taken effect. Bit `n` is the
             operation of completion `position + n`, so the integer stays small in a long history. Bit 0 is always set.
-        state: The number of the model's state, see `ModelSteps`.
+        state: The ID of the model's state, assigned by `ModelSteps`.
         used: A bit set of the operations of unknown outcome that have taken effect, in order of invocation.
         call: The operation that took effect last; None at the start.
         parent: The configuration before that operation; None at the start.
@@ -103,9 +103,10 @@ class SearchConfiguration:
 
 
 class ModelSteps:
-    """Numbers the states of a model and caches its steps, for all searches of one history.
+    """A cache of the model's state transitions, shared by all searches of one history.
 
-    The search takes the same step from the same state many times. With this cache, the model computes each step once.
+    A search executes the same operation in the same state many times, and with this cache the model computes the
+    outcome only once. Each state gets an integer ID, which is cheaper to hash and compare than the state itself.
     """
 
     def __init__(self, model: Model) -> None:
@@ -116,7 +117,7 @@ class ModelSteps:
         self.number(model.initial())
 
     def number(self, state: State) -> int:
-        """Return the number of a state. States that the model cannot tell apart share a number."""
+        """Return the integer ID of a model state, assigning one if it is new. Equivalent states share an ID."""
         try:
             number = self._numbers.setdefault(self.model.observable(state), len(self.states))
         except TypeError as error:
@@ -126,7 +127,10 @@ class ModelSteps:
         return number
 
     def effect(self, call: ClientCall) -> "Effect":
-        """Return the effect of an operation. Operations with the same request and result share one object."""
+        """Return the transition table of `call`, in which the search looks up the state that follows a given state.
+
+        Operations with the same request and result share one table.
+        """
         request = call.operation
         label = (request.function, distinct(request.key), distinct(request.value), distinct(call.result))
         if label not in self._effects:
@@ -135,9 +139,10 @@ class ModelSteps:
 
 
 class Effect(dict[int, int]):
-    """Maps the state before an operation to the state after it, or to IMPOSSIBLE if the model forbids its result.
+    """The transition table of one operation: maps the ID of a model state to the ID of the state after the operation.
 
-    This is a dictionary, not a function, so that a step that was computed before costs only a lookup.
+    The entry is IMPOSSIBLE if the operation could not have returned its result in that state. Entries are computed on
+    first use and then cached.
     """
 
     __slots__ = ("_call", "_steps", "is_read", "number")
@@ -161,7 +166,10 @@ class Effect(dict[int, int]):
 
 @dataclass(slots=True)
 class EqualWrites:
-    """A group of identical writes of unknown outcome. `members` is a bit set, as in `SearchConfiguration.used`."""
+    """A group of timed-out writes with identical requests, of which the search needs to try only one at a time.
+
+    `members` is a bit set with one bit for each operation of unknown outcome, in order of invocation.
+    """
 
     effect: Effect
     members: int = 0
@@ -173,11 +181,11 @@ class SearchResult:
 
     Attributes:
         linearizable: The answer; None if the search has not ended.
-        furthest: Some of the configurations that have passed the most completions.
-        blocked: If there is no linearization: the first operation whose completion no configuration passes.
+        furthest: Some of the partial linearizations that got furthest through the history.
+        blocked: If there is no linearization: the operation at whose response the search got stuck.
         configurations: How many configurations the search has in memory.
         inconclusive_reason: The limit that stopped the search, or "".
-        is_searched: False if `UniqueValues` gave the answer. Only the `order` of `furthest` is then meaningful.
+        is_searched: False if a fast check gave the answer without a search. `furthest` then holds only an order.
     """
 
     linearizable: bool | None
@@ -193,7 +201,7 @@ class SearchResult:
         return max((configuration.order() for configuration in self.furthest), key=len, default=())
 
     def states(self, model: Model) -> Iterator[State]:
-        """Yield some of the states that the store could be in just before the operation that cannot be explained."""
+        """Yield some states that the store could be in where the search got stuck, for the report of a violation."""
         # The steps are repeated, because one number may stand for several states, see `Model.observable`.
         by_state = {configuration.state: configuration for configuration in self.furthest}
         for configuration in by_state.values():
@@ -206,17 +214,17 @@ class SearchResult:
 def search(
     calls: Sequence[ClientCall], steps: ModelSteps, budget: Budget, max_configurations: int | None = None
 ) -> SearchResult:
-    """Search for a linearization. Without a limit, the answer is exact."""
+    """Search for a linearization of `calls`. The result is inconclusive only if the search reaches a limit."""
     return search_all([calls], steps, budget, max_configurations)[0]
 
 
 def search_all(
     groups: Sequence[Sequence[ClientCall]], steps: ModelSteps, budget: Budget, max_configurations: int | None = None
 ) -> list[SearchResult]:
-    """Search for a linearization of each group, and stop early if a group turns out not to be linearizable.
+    """Search each group of operations for a linearization, stopping as soon as one group proves to have none.
 
-    The searches take turns, so that a difficult group does not delay the rejection of another group.
-    `max_configurations` is the limit for all groups together.
+    The searches are interleaved, so that a slow search does not delay finding a violation in another group.
+    `max_configurations` limits the total number of search states.
     """
     unfinished = {number: LinearizationSearch(calls, steps, budget) for number, calls in enumerate(groups)}
     results: dict[int, SearchResult] = {}
@@ -308,7 +316,11 @@ class LinearizationSearch:
         return SearchResult(False, self._furthest, blocked, configurations=self.configurations)
 
     def with_shortcuts(self, undecided: SearchResult) -> SearchResult:
-        """Try to decide a register's history without further search. Return `undecided` if no shortcut applies."""
+        """Try to settle an unfinished search with two fast checks for registers. Return `undecided` if neither helps.
+
+        If no value is written twice, linearizability can be decided directly. Otherwise, the history is rejected if the
+        search is stuck at an obviously stale read.
+        """
         if self._unique_values:
             order = self._unique_values.linearization()
             blocked = None if order is not None else self._unique_values.first_impossible()
@@ -327,9 +339,11 @@ class LinearizationSearch:
         return self._steps.model.unique_values(self._calls)
 
     def _explore(self) -> Iterator[SearchConfiguration]:
-        """Yield all reachable configurations, alternating between the greedy and the fewest-first search order.
+        """Yield every reachable search state, alternating between two strategies for timed-out writes.
 
-        Each order has its own heap of iterators over steps. The heaps share these iterators, so no step is taken twice.
+        The greedy strategy readily assumes that such writes took effect, which is quick to find a linearization. The
+        other assumes that as few as possible did, which is quick to show that there is none. The two share their
+        progress, so no state is visited twice.
         """
         found: SearchConfiguration | None
         found = SearchConfiguration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
@@ -351,7 +365,11 @@ class LinearizationSearch:
                 heappop(heap)
 
     def _explore_forced(self) -> Iterator[SearchConfiguration]:
-        """Yield all reachable configurations, depth first."""
+        """Yield every reachable search state, depth first.
+
+        This simple strategy is used when the responses dictate when timed-out writes took effect, as etcd's revisions
+        do.
+        """
         first = SearchConfiguration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
         stack: list[Iterator[SearchConfiguration]] = [iter([first])]
         while stack:
@@ -377,10 +395,10 @@ class LinearizationSearch:
             heappush(self._greedy, (PRICE * unknown + delay - position, serial, steps))
 
     def _is_new(self, position: int, pending: int, state: int, used: int) -> bool:
-        """Return whether a configuration is new, and record it if so.
+        """Return whether a search state still needs to be explored, and if so, mark it as visited.
 
-        It is not new if the search has already reached the same position, pending operations and state with a subset of
-        the operations in `used`.
+        `used` is the set of timed-out operations that have been linearized. A state is skipped if the search has
+        visited the same state with a subset of `used`, because that visit had all the same options and possibly more.
         """
         # This takes the fields, not the record, because most candidates are not new and need no record.
         key = (position, pending, state)
@@ -394,11 +412,11 @@ class LinearizationSearch:
     def _known_steps(
         self, before: SearchConfiguration, postpone_unknown: Callable[[SearchConfiguration], None]
     ) -> Iterator[SearchConfiguration]:
-        """Yield the successors of `before` in which one more operation with a known result has taken effect.
+        """Yield the ways to extend the partial linearization `before` by one operation whose result is known.
 
-        The operations are tried in the order of their completions. If a read is possible now, only that read is tried.
-        Otherwise, this method also calls `postpone_unknown`, which schedules the operations of unknown outcome for
-        later.
+        If a pending read matches the current state, only that read is tried, because linearizing it now is always safe.
+        Otherwise, the pending writes are tried in order of completion, and `postpone_unknown` is called so that
+        timed-out operations are tried later.
         """
         state = before.state
         choices: dict[int, int] = {}  # for each effect, the bit of the first open operation that has it
@@ -430,7 +448,11 @@ class LinearizationSearch:
                 yield SearchConfiguration(position, pending, after, before.used, call, before)
 
     def _helpful_steps(self, before: SearchConfiguration) -> Iterator[SearchConfiguration]:
-        """Yield the successors of `before` in which a write of unknown outcome unblocks a running operation."""
+        """Yield the ways to extend the partial linearization `before` by a timed-out write that is useful right now.
+
+        A write is useful if it makes the result of a pending operation possible: for example, a write of 5 when a
+        pending read returned 5 but the register holds 3.
+        """
         pending = (self._effects[before.position + bit] for bit in bits_of(before.pending))
         blocked = [effect for effect in pending if effect[before.state] == IMPOSSIBLE]
         if blocked:
@@ -439,9 +461,10 @@ class LinearizationSearch:
     def _unknown_steps(
         self, before: SearchConfiguration, blocked: Sequence[Effect] = ()
     ) -> Iterator[SearchConfiguration]:
-        """Yield the successors of `before` in which one more operation of unknown outcome has taken effect.
+        """Yield the ways to extend the partial linearization `before` by one operation of unknown outcome.
 
-        If `blocked` is given, yield only the configurations in which at least one of those effects is possible.
+        `blocked` optionally lists pending operations whose results are impossible in the current state. Only extensions
+        that make one of those results possible are then yielded.
         """
         invoked = (1 << self._unknown_count_at[before.position]) - 1
         unused = invoked & ~before.used
@@ -485,9 +508,11 @@ def bits_of(number: int) -> Iterator[int]:
 
 
 def opened_operations(known: Sequence[ClientCall]) -> list[int]:
-    """Return, for each completion, the set of operations that were invoked since the previous completion.
+    """Return, for each completion event, the operations that were invoked since the previous completion.
 
-    Each set is encoded as in `SearchConfiguration.pending`. `known` must be sorted by completion.
+    The search uses this table to update its set of pending operations as it moves through the history. `known` lists
+    the operations in order of completion. Entry `i` of the result is a bit set in which bit `n` stands for `known[i +
+    n]`.
     """
     completions = [call.end for call in known]
     opened = [0] * len(known)
@@ -499,7 +524,10 @@ def opened_operations(known: Sequence[ClientCall]) -> list[int]:
 
 
 def equal_writes(unknown: Sequence[ClientCall], steps: ModelSteps) -> list[EqualWrites]:
-    """Group identical operations of unknown outcome. Reads are skipped, because they affect nothing."""
+    """Group identical writes of unknown outcome, so that the search need not try each of them separately.
+
+    Reads of unknown outcome are dropped, because they affect nothing.
+    """
     groups: dict[int, EqualWrites] = {}
     for number, call in enumerate(unknown):
         effect = steps.effect(call)

@@ -52,7 +52,7 @@ class ValueText(str):
 
 
 class LoadedHistory(NamedTuple):
-    """A history, its format, and the model that is fitted to it."""
+    """A parsed history, together with its file format and the model to check it against."""
 
     history: ClientHistory
     format: HistoryFormat
@@ -134,7 +134,7 @@ def read_lines(
 def read_values(
     source: Iterable[ClientEvent | Record], format: str | None, model: str | Model | None, independent: bool | None
 ) -> LoadedHistory:
-    """Read a history that is in memory, either as events or as the records of a JSON format."""
+    """Load a history from Python objects instead of a file: `ClientEvent`s, or dicts like the lines of a JSON file."""
     values = list(source)
     if all(isinstance(value, ClientEvent) for value in values):
         given = cast(list[ClientEvent], values)
@@ -247,8 +247,9 @@ def fitted(model: Model, history: ClientHistory, line_of_initial: int, is_chosen
 def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str]]:
     """Yield a line number and an error message for each operation that `model` does not support.
 
-    A register may return a list, set or map only if a value of that type was written. Otherwise, the history probably
-    belongs to another workload, such as a bank or a set.
+    This also catches a wrong choice of model. If a register's read returns a list, set or map although nobody wrote a
+    value of that type, the history probably comes from another workload, such as a bank. That read is reported here as
+    unsupported, rather than later as a violation.
     """
     written = {type(history.initial), type(model.first) if isinstance(model, SingleValueModel) else None}
     if isinstance(model, UnknownStart):

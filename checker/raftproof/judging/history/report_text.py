@@ -30,7 +30,7 @@ NO_ORDER = "no operation order consistent with real time explains this result"
 
 
 def search_violation(explanation: HistoryExplanation, model: Model, advice: str) -> Violation:
-    """Return the violation of a history that has no linearization."""
+    """Build the `Violation` to report for a non-linearizable history: which response is impossible, where, and why."""
     call = explanation.call
     keys = keys_text(explanation.part)
     place = f"line {call.completion_line}, {keys}" if keys else f"line {call.completion_line}"
@@ -83,7 +83,10 @@ def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
 
 
 def reached_limits(judged: Sequence[PartVerdict], model: Model) -> tuple[str, ...]:
-    """Describe the limit that stopped the search, as a tuple of one sentence. The tuple is empty if none did."""
+    """Return `(message,)` if a limit such as the time limit stopped the search, and `()` otherwise.
+
+    The report gives the message as the reason for an inconclusive verdict.
+    """
     inconclusive = [verdict for verdict in judged if verdict.found.linearizable is None]
     if not inconclusive:
         return ()
@@ -143,7 +146,7 @@ class ContradictionDetails:
     longest_order: tuple[str, ...]
 
     def lines(self) -> Iterator[str]:
-        """Yield the counterexample."""
+        """Yield the report lines that list the contradicting operations, with a note if the list may not be minimal."""
         if not self.is_first:
             yield "An earlier event may already be impossible: the search for the first one stopped at its limit."
         if self.outcomes:
@@ -153,7 +156,7 @@ class ContradictionDetails:
                 yield f"The counterexample may not be minimal: {NOT_MINIMAL}."
 
     def search_lines(self) -> Iterator[str]:
-        """Yield how far the search for a linearization got."""
+        """Yield the report lines that say how far the search for a linearization got."""
         if self.is_first:
             tried = "the writes and their reads cannot be ordered"
             if self.configurations is not None:

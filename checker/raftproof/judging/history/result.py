@@ -21,7 +21,7 @@ from raftproof.judging.judgement import Judgement, OpenCondition, Violation
 
 
 class PartVerdict(NamedTuple):
-    """A part of a history, and the result of its search."""
+    """The operations on one group of keys, and the result of checking them for linearizability."""
 
     part: HistoryPart
     found: SearchResult

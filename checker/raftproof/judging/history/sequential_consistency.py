@@ -1,8 +1,8 @@
-"""The search for a sequentially consistent order (Lamport 1979): only the order of each process counts.
+"""Check sequential consistency (Lamport 1979), which respects each process's order but ignores real time.
 
-Unlike linearizability, sequential consistency cannot be judged key by key. A configuration records the progress of each
-process, the state of each part, and the operations of unknown outcome that have taken effect. The search is depth
-first, and tries the earliest operations first: most stores are only a little stale.
+Unlike linearizability, it cannot be checked key by key. So a single depth-first search looks for a valid interleaving
+of the operations of all processes. It tries the earliest operations first, because in most stores the valid order is
+close to the real-time order.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
@@ -25,7 +25,7 @@ class SequentialConfiguration(NamedTuple):
     Attributes:
         known: How many operations with a known result have taken effect.
         done: For each `CallQueue`, how many of its operations have taken effect.
-        states: The number of the model's state for each group of keys.
+        states: The ID of the model's state for each group of keys.
     """
 
     known: int
@@ -36,8 +36,9 @@ class SequentialConfiguration(NamedTuple):
 class CallQueue(NamedTuple):
     """Operations that must take effect in order, usually the completed operations of one process.
 
-    An operation of unknown outcome gets a queue of its own, because it may take effect late or never. Its `after` is a
-    pair (queue, count): it must wait for the first `count` operations in its process's queue.
+    A timed-out operation may take effect late or never, so it must not block the rest of its process, and gets a
+    separate queue. It must still follow the earlier operations of its process: `after = (q, n)` makes it wait for the
+    first `n` operations of queue `q`.
     """
 
     calls: list[ClientCall]

@@ -1,15 +1,14 @@
 """Shrink a rejected history to a small counterexample: a few operations whose results contradict each other.
 
-Shrinking never removes an operation, because removing a write would make every read of its value impossible. It only
-forgets results, as if the operations had timed out. Heuristics choose which results to keep, and the search then
-decides whether the history is still rejected.
+Simply deleting operations would create false violations: without a write, every read of its value looks wrong. So an
+operation is taken out of the counterexample by treating it as timed out, which can only make the history easier to
+linearize.
 
-A search with many results is as hard as the whole history, and the budget allows only a few such searches. So `grown`
-first builds a counterexample up from the impossible operation, using cheap searches. Then `reduced` removes what is not
-needed.
+Shrinking has two phases. `grown` starts with just the rejected operation, because small sets are cheap to check, and
+adds others until they contradict each other. `reduced` then takes out those that are not needed.
 
-Some counterexamples are large by nature. A write with a forgotten result may take effect at any later time, so the
-counterexample for a stale read includes every earlier write of its value.
+Some counterexamples stay large. One for a stale read of 5 must include every earlier write of 5, because any of them,
+if treated as timed out, could take effect late and make the read valid.
 """
 
 from collections.abc import Hashable, Iterable
@@ -39,7 +38,10 @@ Numbers = frozenset[int]
 
 
 def explain(impossible: HistoryExplanation, model: Model, searcher: LimitedSearcher) -> HistoryExplanation:
-    """Shrink a violation as far as the budget allows, and return `impossible` with the counterexample in `needed`."""
+    """Find a small set of operations that is enough to show a violation, so that the report is easy to follow.
+
+    `impossible` describes the violation. Return a copy of it with these operations in its field `needed`.
+    """
     shrinker = HistoryShrinker(impossible, model, searcher)
     needed = shrinker.grown()
     if shrinker.is_stale_read:
@@ -69,7 +71,7 @@ def written_value(call: ClientCall) -> Any:
 class HistoryShrinker:
     """Searches for a small set of operations whose results alone make a history non-linearizable.
 
-    `has_reached_limit` is set when `reduced` keeps an operation only because of a limit.
+    Afterwards, `has_reached_limit` is True if a search ran out of budget, so that the set may not be minimal.
     """
 
     def __init__(self, impossible: HistoryExplanation, model: Model, searcher: LimitedSearcher) -> None:
@@ -96,11 +98,11 @@ class HistoryShrinker:
         return [call for call in self._known if call.number in numbers]
 
     def grown(self) -> Numbers:
-        """Build a counterexample, by adding results to the impossible operation until the search rejects them.
+        """Build a counterexample: start with the rejected operation, and add others until no linearization exists.
 
-        Whenever the search still finds a linearization, that order suggests what to add. If it uses writes whose
-        results were forgotten, those results are restored. Otherwise, the operations nearest to the impossible one are
-        added, twice as many each time.
+        Operations outside the set are treated as timed out. If the search finds a linearization that relies on some of
+        them, these are added next. Otherwise, the operations nearest to the rejected one are added, twice as many each
+        time.
 
         If the budget runs out, return all operations, which are known to be a counterexample.
         """

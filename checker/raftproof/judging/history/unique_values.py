@@ -1,9 +1,9 @@
-"""Decide linearizability without a search, for a register to which no value is written twice.
+"""Decide linearizability in O(n log n) time, for a register to which no value is written twice.
 
-Each write is grouped with the reads of its value, because a linearization must keep them together. One group must
-precede another if its first completion is before the other's last invocation. If a valid order of the groups exists,
-sorting them by the sum of these two positions finds it (Gibbons and Korach, "Testing Shared Memories", 1997). Checking
-a history therefore takes n log n steps.
+In any linearization, each write is directly followed by the reads of its value, so these operations form a group and
+only the groups need ordering. Real time forces group A before group B if an operation of A completed before one of B
+began. Sorting the groups by (earliest completion + latest invocation) satisfies all these constraints whenever any
+order does (Gibbons and Korach, "Testing Shared Memories", 1997).
 """
 
 import math

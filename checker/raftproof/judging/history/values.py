@@ -29,14 +29,14 @@ class Name(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
 
 @dataclass(frozen=True)
 class MappingItems:
-    """A mapping as a set of pairs, so that the order does not matter."""
+    """A hashable form of a dict: the set of its (key, value) pairs."""
 
     pairs: frozenset[tuple[Hashable, Hashable]]
 
 
 @dataclass(frozen=True)
 class ResultAtRevision:
-    """A result, and the revision of the store in the same response."""
+    """An operation's result, together with the etcd revision in the header of its response."""
 
     result: Hashable
     revision: int
@@ -55,10 +55,10 @@ MAX_LEVELS = 100
 
 
 def number_of(text: str, may_be_double: bool = True) -> float | Decimal:
-    """Parse a decimal number as a float, or as a Decimal if a float would lose digits. Raises ValueError.
+    """Parse a number as a float, or as a Decimal if a float would lose digits. Raises ValueError if it is invalid.
 
-    With `may_be_double`, a double that was printed with 17 digits also becomes a float, so 0.10000000000000001 equals
-    0.1.
+    Some programs print floats with 17 digits, so that 0.1 appears as 0.10000000000000001. If `may_be_double` is set,
+    such text is read back as the float 0.1.
     """
     try:
         exact = Decimal(text)
@@ -101,7 +101,7 @@ def to_hashable(value: Any, levels: int = MAX_LEVELS) -> Hashable:
 
 
 def from_hashable(value: Any) -> Any:
-    """Convert a frozen JSON value back to lists and dicts."""
+    """Undo `to_hashable`: convert a value back to lists and dicts, so that it can be treated as JSON."""
     match value:
         case tuple():
             return [from_hashable(item) for item in value]
@@ -129,12 +129,12 @@ def distinct(value: Any) -> Hashable:
 
 
 def distinct_items(items: tuple[Any, ...]) -> tuple[Hashable, ...]:
-    """Apply `distinct` to each item. A tuple of simple values is returned as it is, which saves a copy."""
+    """Return `items` in a form that keeps True apart from 1 in sets and dicts, by calling `distinct` on each item."""
     return items if SCALARS.issuperset(map(type, items)) else tuple(map(distinct, items))
 
 
 def same(value: Any, other: Any) -> bool:
-    """Return whether two values are equal and of the same type; 1 equals 1.0 but not true."""
+    """Compare two values like `==`, except that a boolean never equals a number: 1 equals 1.0, but not True."""
     return value is other or (bool(value == other) and distinct(value) == distinct(other))
 
 

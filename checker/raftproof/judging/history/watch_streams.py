@@ -12,7 +12,7 @@ from raftproof.judging.history.values import text_of
 
 # A report has many more events than operations. Without gc=False, the garbage collector would visit them repeatedly.
 class PreviousValue(msgspec.Struct, frozen=True, gc=False):
-    """The record that a change replaced. Fields that are unknown are None."""
+    """A key's value and metadata before a change, like `prev_kv` in an etcd watch event. Unknown fields are None."""
 
     value: str | None
     mod_revision: int | None
@@ -38,7 +38,7 @@ class WatchEvent(msgspec.Struct, frozen=True, gc=False):
         key: The changed key.
         value: The new value in a canonical, printable form; None for a deletion.
         existed: Whether the key existed before the change; None if that is unknown.
-        previous: The record before the change, if the key existed and its record is known.
+        previous: The key's value and metadata before the change, if the key existed and they are known.
     """
 
     revision: int

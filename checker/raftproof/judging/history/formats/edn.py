@@ -59,7 +59,7 @@ class Token(NamedTuple):
 
 
 class PlainMap(dict[Hashable, Hashable]):
-    """A simple EDN map, such as one of keywords, integers and vectors, whose values are already hashable."""
+    """An EDN map from the fast parser for simple lines. The type tells callers that its values are already hashable."""
 
 
 keyword = lru_cache(maxsize=1024)(Name)

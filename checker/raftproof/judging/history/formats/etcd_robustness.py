@@ -1,7 +1,10 @@
-"""The reports of etcd's robustness tests: a folder client-N for each client, with operations.json and watch.json.
+"""Read the reports of etcd's robustness tests as histories.
 
-Each file contains a sequence of JSON objects, whose timestamps all come from one clock. A read at an earlier revision
-becomes a serializable read, which shows the store at that revision.
+A report has a folder client-N for each client, with the files operations.json and watch.json. Each file is a sequence
+of JSON objects, and all timestamps come from one clock.
+
+A client may ask to read at an earlier revision. The checker treats this as a serializable (possibly stale) read that
+must match the store's contents at that revision.
 """
 
 import json
@@ -62,7 +65,7 @@ class GoRange(GoRequest, frozen=True):
 
 
 class GoKey(GoRequest, frozen=True):
-    """The argument of a put, a deletion, a compaction or an operation on a lease."""
+    """The arguments of a put, delete, compaction or lease request. Each kind sets only the fields that it needs."""
 
     key: str = ""
     value: ValueOrHash = msgspec.field(default_factory=ValueOrHash)
@@ -108,7 +111,7 @@ class GoInput(GoRequest, frozen=True):
 
 
 class GoRecord(GoStruct, frozen=True):
-    """A key and its record."""
+    """A key-value pair that etcd returned, with its mod_revision and version."""
 
     key: str = ""
     value: ValueOrHash = msgspec.field(default_factory=ValueOrHash)
@@ -116,7 +119,7 @@ class GoRecord(GoStruct, frozen=True):
     version: int = 0
 
     def fields(self) -> dict[str, Any]:
-        """Return the record in the format of the etcd model, omitting any numbers that the report lacks."""
+        """Return the value, mod_revision and version as a dict for the etcd model, omitting those not reported."""
         numbers = {"mod_revision": self.mod_revision, "version": self.version}
         return {"value": self.value.document(), **{name: number for name, number in numbers.items() if number}}
 
@@ -130,7 +133,7 @@ class GoResult(GoStruct, frozen=True):
 
 
 class GoTransactionResult(GoStruct, frozen=True):
-    """The results of the branch that was taken."""
+    """The response to a transaction: one result for each operation in the branch that etcd executed."""
 
     failure: bool = False
     results: list[GoResult] | None = None
@@ -149,7 +152,7 @@ class GoOutput(GoStruct, frozen=True):
 
 
 class GoOperation(GoStruct, frozen=True):
-    """An object of operations.json. Times are in nanoseconds."""
+    """One entry of operations.json: a client's request and the response, with their times in nanoseconds."""
 
     input: GoInput
     call: int
@@ -158,7 +161,7 @@ class GoOperation(GoStruct, frozen=True):
 
 
 class GoWatchEvent(GoStruct, frozen=True):
-    """A write of one key."""
+    """An event that a watch received: a put or a deletion of one key."""
 
     type: Literal["put-operation", "delete-operation"]
     key: str
@@ -188,16 +191,16 @@ class GoWatchRequest(GoRequest, frozen=True):
 
 
 class GoWatch(GoStruct, frozen=True):
-    """An object of watch.json."""
+    """One entry of watch.json: a watch request, and all the responses to it."""
 
     request: GoWatchRequest
     responses: list[GoWatchResponse] | None = None
 
 
 class TimedEvents(NamedTuple):
-    """Events that share a timestamp, in a form that can be sorted.
+    """Client events with their timestamp, used to merge the files of all clients into one history sorted by time.
 
-    On a tie, invocations sort before completions, so that the operations count as concurrent.
+    If timestamps are equal, invocations sort before completions, so that the operations count as concurrent.
     """
 
     time: int
@@ -210,7 +213,10 @@ def is_report(path: str | Path) -> bool:
 
 
 def refuse_one_file(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Raise FormatError, because one client's file cannot be checked without the other clients' writes."""
+    """Raise FormatError to tell a user who passed a single client's file to pass the whole report folder instead.
+
+    One client's reads cannot be checked without the other clients' writes.
+    """
     raise lines.error(
         "expected the whole report of the robustness test: the folder that has client-1, client-2, ...", 0
     )
@@ -240,7 +246,10 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
 
 
 def read_watches(folder: Path, times: Sequence[int]) -> Iterator[RecordedWatch]:
-    """Yield the watches of all clients. `times` contains the time of each event of the history."""
+    """Read each client's watch.json, and yield its watches.
+
+    `times` lists the timestamps of the history's events. It is used to place each watch response among those events.
+    """
     files = sorted(folder.glob("client-*/watch.json"))
     watches = [(file.parent.name, line, watch) for file in files for line, watch in objects_in(file, GoWatch)]
     # Old reports never have IsCreate, whereas new ones omit it if it is false.

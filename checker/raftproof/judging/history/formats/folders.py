@@ -33,7 +33,10 @@ def history_files(run: Path) -> list[Path]:
 
 
 def history_file(run: Path, format: str | None) -> Path:
-    """Return the best history file of a run, preferably in the given format. Raises FormatError if there is none."""
+    """Choose which history file to read from the folder of a test run, which may hold several formats.
+
+    A file in `format` is preferred. Raises FormatError if the folder has no history file.
+    """
     files = history_files(run)
     if not files:
         raise FormatError(str(run), 0, NO_HISTORY)

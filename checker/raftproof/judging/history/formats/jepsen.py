@@ -219,7 +219,7 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
 
 
 def may_be_event(line: str) -> bool:
-    """Return whether a line looks like an event, even if an invalid byte was inserted or has replaced a separator."""
+    """Return whether a line that could not be parsed looks like a damaged event rather than an ordinary log message."""
     return any(map(EVENT_LIKE_LINE.match, {line.replace(INVALID_BYTE, ""), line.replace(INVALID_BYTE, " ")}))
 
 
@@ -303,9 +303,9 @@ def client_events(
 
 
 def rename_transactions(events: Sequence[ClientEvent]) -> None:
-    """Rename all operations to "txn" if every request is a list of steps such as [:r key nil].
+    """Set every event's function name to "txn" if all requests look like Elle transactions, such as [[:r :x nil]].
 
-    Elle ignores the :f of a transaction, so tests may use any name for it.
+    Elle ignores the :f of a transaction, so tests may use any name for it, whereas our models expect "txn".
     """
 
     def is_step(step: Any) -> bool:
@@ -321,7 +321,10 @@ def rename_transactions(events: Sequence[ClientEvent]) -> None:
 
 
 def require_processes(lines: Lines, history: ClientHistory, events: Sequence[ClientEvent]) -> None:
-    """Assign all events to one client if none has a :process. Raises FormatError if only some have one."""
+    """Raise FormatError if some events have a :process and others do not.
+
+    If no event has one, all events are assigned to a single client.
+    """
     nameless = [event for event in events if event.process is None]
     if len(events) > len(nameless) > 0:
         raise lines.error("this event has no :process, but others have one", nameless[0].line)
@@ -332,10 +335,12 @@ def require_processes(lines: Lines, history: ClientHistory, events: Sequence[Cli
 
 
 def with_invocations(lines: Lines, completions: Sequence[ClientEvent]) -> Iterator[ClientEvent]:
-    """Add the missing invocations to a history that records only completions.
+    """Add the missing invocations to a history that contains only completions.
 
-    Each invocation is placed as early as possible, so that no real-time order is invented. Only final reads are known
-    to have begun late. Raises FormatError if a completion does not show what was requested.
+    We do not know when each operation began, so we make the most lenient assumption: right after the previous operation
+    of its process completed. The exception is a read marked as final, which is invoked just before its completion.
+
+    Raises FormatError if a completion does not show what was requested.
     """
     start = min((event.time for event in completions if event.time is not None), default=None)
     following: dict[Hashable, deque[ClientEvent]] = {}
@@ -379,7 +384,10 @@ def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientE
 
 
 def indexed(lines: Lines, items: Iterable[Located]) -> Iterator[tuple[int, Fields]]:
-    """Yield the line number and the fields of each event. Raises FormatError if the :index ever decreases."""
+    """Yield each event's line number and fields, checking that the events are sorted by Jepsen's :index.
+
+    Raises FormatError if they are not.
+    """
     latest = None
     for line, item in items:
         fields = fields_of(lines, line, item)
@@ -405,7 +413,10 @@ def fields_of(lines: Lines, line: int, item: Any) -> Fields:
 
 
 def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -> ClientEvent | None:
-    """Build an event from its fields, without interpreting its :value yet. Return None unless it is a client's."""
+    """Build a `ClientEvent` from the fields of a Jepsen event, copying its :value as it is.
+
+    Return None if the event does not come from a client, for example if it comes from the nemesis.
+    """
     value = fields.get("value")
     has_steps = isinstance(value, tuple) and all(isinstance(step, tuple) for step in value)
     if fields.get("f") is None and (has_steps or name_of(fields.get("type")) in ("fail", "info")):
@@ -441,7 +452,7 @@ def is_pair(value: Any) -> bool:
 
 
 def are_independent(events: Sequence[ClientEvent]) -> bool:
-    """Return whether the values of a history are pairs [key value]."""
+    """Guess whether the test used `jepsen.independent`, which makes each event's :value a pair [key value]."""
     requests = [event for event in events if event.type == "invoke" and event.key is None]
     for event in requests:
         shown = shows_keys(event)
@@ -468,9 +479,9 @@ def shows_keys(event: ClientEvent) -> bool | None:
 
 
 def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
-    """Move the result or the error of an event from `value` into its proper field, and return the event.
+    """Return `event` with Jepsen's :value moved to the field `result` or `error`, if that is what it holds.
 
-    Jepsen uses :value for arguments, results and errors alike.
+    Jepsen uses :value for arguments, results and errors alike, whereas the checker has a field for each.
     """
     is_request = event.function == "cas" and is_pair(event.value)
     if event.type == "fail" and not is_request and refusal_of(event.value) and not refusal_of(event.error):

@@ -1,7 +1,8 @@
-"""Decide whether the unknown fields of responses are only annotations, or may contain a result.
+"""Decide whether it is safe to ignore the fields of a response that the parser does not recognize.
 
-An annotation, such as a retry count, is merely mentioned in the report. A field that may contain the result makes the
-verdict inconclusive, because we might otherwise judge a response that the store never gave.
+Most such fields are harmless, like a retry count, and the report only mentions them. But a field may also hold the
+operation's result under an unexpected name. Ignoring it would mean checking the wrong result, so the verdict is then
+inconclusive.
 """
 
 from collections.abc import Collection, Mapping
@@ -29,7 +30,10 @@ class UnknownFields:
         self._functions_with_values: set[str] = set()
 
     def add(self, function: str, result: Any, unknown: Mapping[str, Any], *, has_value: bool, has_result: bool) -> None:
-        """Record the `unknown` fields of a response. The flags say whether it has the fields "value" and "result"."""
+        """Note the unrecognized fields of one response, to decide later whether one of them may hold the result.
+
+        `has_value` and `has_result` say whether the response has the standard fields "value" and "result".
+        """
         values = returned_values(function, result)
         self._names.update(unknown)
         if not has_result:
@@ -61,7 +65,7 @@ class UnknownFields:
 
 
 def returned_values(function: str, result: Any) -> list[Any]:
-    """Return the values that a response must provide: none for a write, and one for each read of a transaction."""
+    """Extract the values that an operation returned: none for a write, one for a read, and one per read in a "txn"."""
     if function == "txn" and isinstance(result, tuple):
         steps = (step for step in result if isinstance(step, tuple) and step)
         return [step[2] if len(step) > 2 else None for step in steps if name_of(step[0]) in ("r", "read")]

@@ -6,10 +6,13 @@ from raftproof.judging.history.events import ClientCall
 
 
 class Precedence(NamedTuple):
-    """Why one transaction must precede another.
+    """A dependency between two transactions, which forces `earlier` to come before `later`.
 
-    `kind` is "wr", "ww", "rw", "realtime" or "process". For the first three, `write` names the write that matters, such
-    as "append of 2 to key :x". `is_assumed` is set if the edge exists only in one of the possible orders of the writes.
+    `kind` is "wr", "ww", "rw", "realtime" or "process", as in Elle. For the first three, `write` describes the write
+    involved, such as "append of 2 to key :x".
+
+    When the reads do not reveal the order of two writes, the checker tries both orders. `is_assumed` marks a dependency
+    that holds only in the order being tried.
     """
 
     earlier: ClientCall
@@ -40,10 +43,10 @@ class DependencyCycle(NamedTuple):
 class Anomaly(NamedTuple):
     """A set of operations that contradict each other. `name` is Jepsen's name for this kind of anomaly.
 
-    For transactions, `cycles` holds the dependency cycles. If there are several, every possible order of the writes
-    leads to one of them. `has_more_cycles` means that the list was cut short.
+    For transactions, `cycles` holds the dependency cycle. If the order of some writes is unknown, there may be several
+    cycles, which together rule out every order. `has_more_cycles` means that the list was cut short.
 
-    For watches, `culprit` is the wrong response, and the anomaly also names the watch guarantee that it violates.
+    For etcd watches, `culprit` is the wrong response, and the anomaly also names the violated watch guarantee.
     """
 
     name: str

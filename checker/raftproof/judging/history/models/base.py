@@ -44,10 +44,10 @@ class SearchHints(Protocol):
     def next_writes(
         self, state: State, unused: Iterable[ClientCall], pending: Sequence[ClientCall]
     ) -> list[ClientCall]:
-        """Return those of the `unused` writes that may take effect in a state, the likeliest first.
+        """Return the timed-out writes that the search should try next in `state`, the most likely first.
 
-        If the history has a linearization, it must also have one that uses only the returned writes. `pending` lists
-        the open operations that have a result and have not taken effect.
+        `unused` lists the timed-out writes that are not linearized yet, and `pending` the other operations that are
+        waiting to be linearized. An implementation may omit a write only if that cannot change the verdict.
         """
         ...
 
@@ -59,7 +59,7 @@ class KeySpan(Protocol):
 
 
 class AllKeys:
-    """The span of an operation that reads the whole store."""
+    """The key range that contains every key, for an operation that reads the whole store."""
 
     def covers(self, key: Any) -> bool:
         return True
@@ -69,7 +69,7 @@ ALL_KEYS = AllKeys()
 
 
 class KeyAccess(NamedTuple):
-    """The keys whose values an operation revealed, and the keys that it wrote without revealing their values."""
+    """The keys that one operation read and wrote, used to warn about writes that no later read verified."""
 
     read: Sequence[Hashable] = ()
     written: Sequence[Hashable] = ()
@@ -148,10 +148,9 @@ class Model:
         return False
 
     def observable(self, state: State) -> Hashable:
-        """Return a value that identifies a state, leaving out any details that clients cannot observe.
+        """Return the part of `state` that clients can observe, so that the search can merge equivalent states.
 
-        The search treats two states as the same if this method returns equal values for them. Return equal values only
-        for states that allow the same sequences of operations.
+        Two states may give equal values only if they allow exactly the same sequences of operations and results.
         """
         return distinct(state)
 
@@ -171,9 +170,9 @@ class Model:
         return None
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Return `calls` with irrelevant writes removed, so that counterexamples are shorter.
+        """Return `calls` without the timed-out writes that no other operation's result could depend on.
 
-        A write is irrelevant if its outcome is unknown and it is not needed to explain the result of any other call.
+        This makes counterexamples shorter.
         """
         return calls
 
@@ -192,9 +191,9 @@ class Model:
         return False
 
     def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:
-        """Return the calls as a `UniqueValues` object, which can be checked quickly, or None if they do not qualify.
+        """Return a fast checker for `calls` that needs no search, or None if it cannot be used.
 
-        The calls qualify if they are all reads and writes of one register, and no value is written twice.
+        It can be used if all calls are reads and writes of one register, and no value is written twice.
         """
         return None
 
@@ -246,21 +245,25 @@ class Model:
         return KeyAccess(written=[] if isinstance(call.result, Refusal) else list(self.keys(call.operation) or ()))
 
     def shows_no_write(self, call: ClientCall) -> bool:
-        """Return whether a completed operation is a read whose result matches the model's initial state."""
+        """Return whether `call` is a read that saw only the initial state, and so is no proof that any write worked."""
         is_read = self.is_read(call.operation, call.result)
         return is_read and self.step(self.initial(), call.operation, call.result) is not None
 
     def observes(self, call: ClientCall) -> bool:
-        """Return whether the outcome of a completed operation depends on the state."""
+        """Return whether the response to `call` reveals anything about the store's state.
+
+        A read's result does, whereas the acknowledgement of a blind write does not.
+        """
         if call.is_stale:  # a stale read may always return the initial state, so that result shows nothing
             return self.step(self.initial(), call.operation, call.result) is None
         function = call.operation.function
         return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
 
     def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
-        """Return a table that translates the store's refusals, such as "not found", into results for `step`.
+        """Return a table that translates informative errors into results that the model can check.
 
-        The table maps each pair (operation name, `Refusal`) to the value that `step` receives as its `result` argument.
+        For example, a read that fails with "not found" can be checked as a read that returned nil. The table maps each
+        pair (operation name, `Refusal`) to such a result.
         """
         return {}
 
@@ -284,10 +287,10 @@ class Model:
         raise ValueError(f"the {self.name} model does not support an initial value")
 
     def fitted(self, history: ClientHistory) -> "Model":
-        """Return a version of this model that is optimized for the given history.
+        """Return a version of this model that is set up for checking `history`.
 
-        The returned model starts from the history's initial value, and need not handle results that the history does
-        not contain. Raises ValueError for an invalid initial value.
+        It starts from the history's initial value. To speed up the search, it may also ignore parts of the state that
+        no response in this history shows. Raises ValueError for an invalid initial value.
         """
         return self if history.initial is UNKNOWN else self.with_initial_value(history.initial)
 

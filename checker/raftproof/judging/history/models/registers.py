@@ -21,13 +21,13 @@ from raftproof.judging.history.values import ResultAtRevision, distinct, same, t
 
 
 class SingleValueModel(Model):
-    """The base class of registers and key-value stores: one value, or one for each key.
+    """The base class of the register and key-value models, in which each key holds a single value.
 
-    `first` is the initial value. The supported functions are `write` or `put` v, `cas` [old new], and the read function
-    whose name is in `reads`. `unit` is the word that reports use for a key or register.
+    It implements reads, writes and compare-and-set, starting from the value `first`. A subclass sets `reads` to the
+    name of its read operation, such as "get", and `unit` to the noun for reports, such as "key".
 
-    Keys are judged separately, so a state is the value of one key. It is wrapped in a tuple, because the value may be
-    None, which as a result of `step` means "impossible".
+    Each key is checked separately, so a state is just `(value,)`. The tuple is needed because the method `step` returns
+    None for an impossible result, and None is also a valid value.
     """
 
     without_value = frozenset({"read", "get", "delete"})
@@ -70,10 +70,10 @@ class SingleValueModel(Model):
         }
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Drop most of the writes whose outcome is unknown and whose value is not needed to explain any result.
+        """Drop most timed-out writes whose values no client observed, to make counterexamples shorter.
 
-        A failed compare-and-set or a deletion may need some other value to be present, so one unneeded write is kept
-        per cas or deletion. The earliest writes are kept, because they can take effect whenever a later write can.
+        Such a write can still matter: it may be why a compare-and-set failed, or why a delete found the key. So one is
+        kept for each completed cas or delete. The earliest ones are kept, because they can stand in for any later one.
 
         A subclass that changes the meaning of the operations must also override this method.
         """
@@ -122,10 +122,10 @@ class SingleValueModel(Model):
         return all(overwritten_at is not None and (source.completed or call.end) < overwritten_at for source in sources)
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Simplify the writes of unknown outcome, so that the search has fewer choices.
+        """Return an equivalent history that is faster to search, by simplifying the writes that timed out.
 
-        If such a write is the only source of a value, it must take effect before any operation observes that value.
-        Values that no operation observes are all treated as the same value.
+        If a read returned a value that only one timed-out write wrote, that write is treated as complete by the end of
+        the read. Timed-out writes whose values no client saw all get the same value, which makes them interchangeable.
         """
         if type(self).step not in (SingleValueModel.step, KeyValue.step) or all(call.completed for call in calls):
             return calls
@@ -145,10 +145,10 @@ class SingleValueModel(Model):
         return (operation.value[1] if operation.function == "cas" else operation.value,)
 
     def _wanted_values(self, calls: Sequence[ClientCall]) -> set[Hashable]:
-        """Return the values whose presence in the store may be needed to explain a result.
+        """Return the values that some result may depend on, so that timed-out writes of these values are not dropped.
 
-        These are the values that were read or compared, and those that a cas of unknown outcome could turn into one of
-        them.
+        These are the values that a read returned or a completed cas expected. Indirect sources count too: if a read
+        returned 2, and a cas from 1 to 2 timed out, then 1 is included.
         """
         todo = [distinct(self.absent)]
         sources: dict[Hashable, list[Hashable]] = {}  # maps a cas's new value to the values that it may replace
@@ -170,7 +170,10 @@ class SingleValueModel(Model):
         return wanted
 
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
-        """Place each stale read after the invocation of the first write of the value that it returned."""
+        """Return, for each read that is allowed to be stale, how far back in the history it may be linearized.
+
+        A read that returned 5, for example, need not be tried before the first write of 5 was invoked.
+        """
         if any(call.operation.function in ("append", "txn") for call in calls):
             return super().earliest_positions(stale, calls)
         written = {distinct(self.first): -1, distinct(self.absent): -1}
@@ -284,11 +287,10 @@ class KeyValue(SingleValueModel):
         return [call for call in calls if call.completed is not None or str(call.operation.value) in seen]
 
     def observable(self, state: Any) -> Hashable:
-        """Return the string that is stored in a state, or UNKNOWN if no operation in the history can observe it.
+        """Return the string in `state`, or UNKNOWN if no client ever saw it, so that the search can merge such states.
 
-        A string can be observed only if it is a prefix of a value that a `get` returned or a `cas` expected. The search
-        treats all unobservable strings as a single state. Otherwise, it would have to visit a separate state for every
-        order of concurrent appends.
+        Concurrent appends produce a different string for every order, and most of these strings are never read. A
+        string counts as seen if it is a prefix of a value that a `get` returned or a `cas` expected.
         """
         (text,) = state
         if self._compared is None or not isinstance(text, str):

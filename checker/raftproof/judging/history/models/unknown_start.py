@@ -1,7 +1,7 @@
-"""Models for `--initial unknown`: each key began with some value of its own, which the history does not record.
+"""Models for `--initial unknown`, which is for histories that do not say what each key held at the start.
 
-The value is unknown, but it is fixed. The first operation that reveals the value therefore changes the model's state,
-and all later operations must agree with that one. As a result, a read is not free of effects in these models.
+A read of a key that nobody has written yet may return any value. The model then remembers that value, and later
+operations must agree with it. So, unlike in other models, a read can change the model's state.
 """
 
 from collections.abc import Hashable, Iterable, Sequence
@@ -32,7 +32,7 @@ class UnseenValue:
     """What is known about the value of a key that no operation has read or overwritten yet.
 
     Attributes:
-        excluded: The `distinct` forms of the values that failed compare-and-sets have ruled out.
+        excluded: The values that the key cannot hold, because a compare-and-set that expected them failed.
         suffix: The text that was appended to the initial value, or None if there was no append.
     """
 
@@ -51,7 +51,10 @@ class UnseenValue:
 
 
 class UnknownStart(SingleValueModel):
-    """The base class of models with unknown initial values. It turns off the shortcuts that need a known value."""
+    """The base class of models with unknown initial values.
+
+    It disables the search optimizations that rely on knowing the initial value.
+    """
 
     def is_read(self, operation: Operation, result: Any) -> bool:
         return result is UNKNOWN and super().is_read(operation, result)
@@ -73,7 +76,10 @@ class UnknownStart(SingleValueModel):
 
 
 class UnknownSingleValue(UnknownStart):
-    """A register or a key whose state is an `UnseenValue` until an operation determines the value."""
+    """The model of a register or key whose initial value is unknown.
+
+    The state holds the placeholder `UnseenValue` until an operation reveals or overwrites the value.
+    """
 
     def initial(self) -> State:
         return (UnseenValue(),)

@@ -1,8 +1,9 @@
-"""Relates the operations of a history to the events that its watches received.
+"""Match the events that etcd watches received with the writes in a history.
 
-Most revisions come from acknowledged writes, whose responses show which keys changed. The others come from writes that
-timed out, or from leases that ended. A watch event at such a revision is turned into the serializable read that it
-implies, which tells the search which write created the revision. Reports neither count nor show these implied reads.
+Most events match an acknowledged write with the same revision. The rest must come from timed-out writes or expired
+leases. To check such an event, say "x = 1 at revision 7", the checker adds an artificial serializable read with that
+result to the history. The linearizability search must then find a write that produced it. These artificial reads never
+appear in reports.
 """
 
 import json
@@ -27,12 +28,12 @@ EXPIRY = "lease expiry"
 
 
 class WatchEvidence:
-    """Derives from a history what its watches should have received, and what they reveal about its writes.
+    """Works out which events a history's watches should have received, and which timed-out writes they observed.
 
     Attributes:
-        recorded: The revisions whose writes must be in the history. An aborted test does not record its last writes.
-        expiries: A revocation of unknown outcome for each lease whose expiry a watch may have seen.
-        implied_reads: Artificial reads that pass watch events on to the search, each mapped to its event.
+        recorded: The revisions that the history covers, up to the highest one in any response to an operation.
+        expiries: Artificial timed-out revoke operations, one for each lease whose expiry a watch may have seen.
+        implied_reads: Artificial reads that return what a watch event showed, each mapped to that event.
     """
 
     def __init__(self, history: ClientHistory, model: Etcd) -> None:
@@ -64,7 +65,11 @@ class WatchEvidence:
         return [inner for inner, result in zip(branch, response.results, strict=True) if does_write(inner, result)]
 
     def _find_unacknowledged(self) -> dict[WatchEvent, WatchDelivery]:
-        """Find the watch events that no acknowledged write explains, and map each to its earliest delivery."""
+        """Find the watch events whose revision matches no acknowledged write, for example because the write timed out.
+
+        Several watches may receive the same event. The result maps each event to the first time that a watch received
+        it.
+        """
         first: dict[WatchEvent, WatchDelivery] = {}
         for watch in self._history.watches:
             for batch in watch.batches:
@@ -110,7 +115,11 @@ class WatchEvidence:
         return dict(zip(reads, facts.values(), strict=True))
 
     def calls_until(self, revision: int) -> list[ClientCall]:
-        """Return the operations to linearize, including the reads that watch events up to `revision` imply."""
+        """Return the operations to linearize in order to check the watch events up to `revision`.
+
+        These are the history's operations, possible lease expiries, and artificial reads. Each artificial read stands
+        for a watch event, and forces the linearization to contain the change that the watch saw.
+        """
         implied_reads = [call for call, delivery in self.implied_reads.items() if delivery.revision <= revision]
         return sorted([*self._history.calls, *self.expiries, *implied_reads], key=lambda call: call.invoked)
 
@@ -152,7 +161,11 @@ class WatchEvidence:
         }
 
     def check_real_time(self) -> WatchViolation | None:
-        """Return a violation if an operation ran at an older revision than a watch had already received, or None."""
+        """Check that the revision does not go back after a watch response. Return the violation, or None.
+
+        Once a watch has received revision 7, for example, no operation that begins later may find the store at revision
+        6.
+        """
         lowest = [float("inf")] * (self._history.events + 1)  # by position: the lowest revision that later calls found
         found_by = {}
         for call, revision in self._answered:
@@ -191,9 +204,11 @@ class WatchEvidence:
             yield f"{counted(expired, 'lease')} may have expired, at a time that could not be checked"
 
     def allowable_conditions(self) -> Iterator[OpenCondition]:
-        """Yield the reasons why some watch responses cannot be checked, which make the verdict inconclusive.
+        """Yield the reasons why some watch responses cannot be checked.
 
-        Such a response is correct only if the store made a write or a compaction that the history does not record.
+        For example, a watch may report a revision beyond the last one in the history. That could be a bug, or the test
+        may have ended before it logged its last writes. The verdict is then inconclusive, unless the user allows
+        "unchecked-watches".
         """
         watches = self._history.watches
         lacks_writes = "if the test ended without recording its last writes"

@@ -1,8 +1,8 @@
-"""Search for a linearization whose changes match the events that the watches received.
+"""Search for a linearization whose writes match the events that etcd's watches received.
 
-The first linearization almost always agrees with correct watches, so they cost only one comparison. A disagreement is
-not yet a violation, because writes of unknown outcome may have another order. Unless the responses alone prove the
-violation, the search is repeated with a model that allows only the steps that agree with the watches.
+The checker first finds any linearization and compares it with the watches, which almost always agree with it. A
+mismatch need not be a violation, because timed-out writes may have happened in another order. So, unless the responses
+already prove a violation, the checker searches again, allowing only writes that match the watch events.
 """
 
 from collections.abc import Callable, Sequence
@@ -116,9 +116,10 @@ class WatchSearch:
         return self._reject(self._certain_violation() or self._evidence.check_real_time() or unwritten)
 
     def _explain_search(self, failed: SearchResult) -> HistoryJudgement | None:
-        """Explain a failed search, by bisecting for the first revision at which the watches cannot be satisfied.
+        """Locate the violation after the search found no linearization that agrees with the watches.
 
-        Return None if the operations alone are already not linearizable.
+        Bisection finds the first revision whose watch events cannot be matched, and the returned judgement reports it.
+        Return None if the history is not linearizable even without the watches.
         """
         best = self._search(self._evidence.calls_until(0), self._model)
         if best.linearizable is False and not self._evidence.expiries:

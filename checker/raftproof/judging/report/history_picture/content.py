@@ -28,11 +28,11 @@ class PictureContent:
 
     Attributes:
         headline: The verdict.
-        subtitle: The file, and the place of the fault in it.
+        subtitle: The file, and the place of the violation in it.
         reason: Why the history is rejected or inconclusive.
         recorded: The numbers of all operations in the history. Watch events may be drawn, but are not operations.
         context: The operations to draw if there is no violation.
-        order: A possible order in which operations took effect; for a violation, of those before the fault.
+        order: A possible order in which operations took effect; for a violation, of those before it.
         marked: The operations that contradict each other, by their letters. They are always drawn.
         impossible: The marked operation whose response is rejected.
         arrows: The dependencies of a cycle of transactions.
@@ -126,10 +126,11 @@ def lettered(contradiction: set[ClientCall], impossible: ClientCall) -> dict[Cli
 
 
 def overwritten(explanation: HistoryExplanation) -> list[ClientCall]:
-    """Return the old writes that the picture can omit, because they were overwritten before the rejected operation.
+    """Return the old writes to omit from the picture of a stale read.
 
-    The explanation of a stale read includes every earlier write of the stale value, which would crowd the picture. The
-    most recent overwritten write is still drawn, and so is not returned.
+    The counterexample for a stale read includes every earlier write of the stale value, which would crowd the picture.
+    Of the writes that were overwritten before the read began, only the latest is worth drawing, so this returns all the
+    others.
     """
     before = [call for call in explanation.needed if call.end < explanation.call.invoked]
     resets = [call.invoked for call in before if call.operation.function in ("write", "put")]

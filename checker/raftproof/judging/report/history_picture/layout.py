@@ -159,7 +159,8 @@ def fit_to_screen(content: PictureContent) -> tuple[list[ClientCall], dict[float
 def axis_offsets(calls: Sequence[ClientCall], content: PictureContent, label_columns: int) -> dict[float, float]:
     """Compute the horizontal offset of each invocation and response, leaving room in each bar for its label.
 
-    The keys of the result are positions in the history, in ascending order. The last key is END.
+    The result maps each event's index in the history to its offset, from left to right. A final entry, `END`, marks the
+    end of the time axis.
     """
     ending_at: dict[float, list[ClientCall]] = {END: []}
     for call in calls:
@@ -244,7 +245,7 @@ def label_of(call: ClientCall, content: PictureContent) -> str:
 
 
 def list_lines(call: ClientCall, content: PictureContent) -> list[str]:
-    """Return the text of a marked operation for the list below the bars."""
+    """Return the lines that describe one of the contradicting operations in the list below the diagram."""
     text = summary_of(call, MAX_LIST_KEY_COLUMNS) + (" (may be stale)" if call.is_stale else "")
     if columns(text) <= LIST_COLUMNS or len(content.marked) > MAX_WRAPPED_OPERATIONS:
         return [shortened(text, LIST_COLUMNS)]

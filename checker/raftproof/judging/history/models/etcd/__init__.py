@@ -1,4 +1,4 @@
-"""A model of etcd: documents under keys, revisions and transactions. Read `model` first.
+"""A model of etcd: keys with JSON values, revisions and transactions. Read `model` first.
 
 `raftspec.keyvalue` defines put, get, delete and compare-and-set. This package adds the numbers that etcd counts (see
 "Revisions", "Key-Value pair" and "Transaction" in the documentation of its API). docs/reference/histories.md defines

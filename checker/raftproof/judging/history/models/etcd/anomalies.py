@@ -29,7 +29,11 @@ def anomaly(name: str, reason: str, *calls: ClientCall) -> Anomaly:
 
 
 def against_real_time(record_spans: RecordSpans) -> Iterator[Anomaly]:
-    """Yield an anomaly for each operation that runs at an older revision than one reported before it began."""
+    """Yield an anomaly wherever etcd's revision goes backwards in real time.
+
+    Once a client has seen revision 7, for example, no operation that begins later may find the store at revision 6.
+    Serializable reads are exempt.
+    """
     dated = [answer for answer in record_spans.facts.answered if answer.after is not None]
     dated.sort(key=lambda answer: answer.call.end)
     ends = [answer.call.end for answer in dated]
@@ -93,7 +97,7 @@ def wrong_records(record_spans: RecordSpans) -> Iterator[Anomaly]:
 
 
 def unwritten_records(record_spans: RecordSpans) -> Iterator[Anomaly]:
-    """Yield an anomaly wherever a key has changed although no write in the history can explain the change."""
+    """Yield an anomaly wherever responses show a change to a key that no write in the history could have made."""
     for (key, document), needed in record_spans.needed.items():
         writers = record_spans.facts.undated_writers.get(key, {}).get(document, ())
         begins = min((call.invoked for call in writers), default=None)

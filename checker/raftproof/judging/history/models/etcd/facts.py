@@ -1,6 +1,6 @@
-"""Extract facts from individual responses: which write created a revision, and which record a key held.
+"""Extract facts from single etcd responses, such as "this put created revision 7" or "x was 1 at revision 9".
 
-These facts hold in every linearization. An ambiguous response yields fewer facts, or none.
+These facts hold in every linearization, so they can expose violations without a search, and can guide the search.
 """
 
 from collections import defaultdict
@@ -25,7 +25,7 @@ from raftspec import keyvalue as spec
 
 
 class PartialRecord(NamedTuple):
-    """What is known about a key's value and counters. Unknown fields are None."""
+    """What a response reveals about a key's value, version, create_revision and mod_revision. None means unknown."""
 
     document: spec.Document | None = None
     create_revision: int | None = None
@@ -34,7 +34,7 @@ class PartialRecord(NamedTuple):
 
     @staticmethod
     def of(record: EtcdRecord) -> "PartialRecord":
-        """Convert a record of the model's store, in which 0 marks a counter that the history does not record."""
+        """Convert an `EtcdRecord` to a `PartialRecord`. An unknown version or revision changes from 0 to None."""
         return PartialRecord(record.document, *(number or None for number in record[1:4]))
 
 
@@ -45,9 +45,9 @@ def are_compatible(one: PartialRecord | None, other: PartialRecord | None) -> bo
 
 
 class KeyFact(NamedTuple):
-    """The fact that a key held `record`, unchanged, from revision `first` to `last`, as shown by `call`.
+    """The fact that a key was unchanged from revision `first` to `last`, as shown by the response to `call`.
 
-    `record` is None if the key did not exist.
+    `record` holds the key's value and metadata during that time, or None if the key did not exist.
     """
 
     first: int
@@ -183,7 +183,11 @@ class Facts:
             self.listings.append(Listing(revision, wanted, frozenset(keys), call))
 
     def _add(self, key: str, record: PartialRecord | None, revision: int | None, call: ClientCall) -> None:
-        """Record that `key` held `record` at `revision`, which is None if the response did not report it."""
+        """Add the facts that follow from `call` seeing `key` with the value and metadata in `record`.
+
+        For example, a read at revision 9 that returns mod_revision 5 shows that the key was unchanged from 5 to 9.
+        `revision` is None if the response did not include it.
+        """
         first = revision if record is None or record.mod_revision is None else record.mod_revision
         if first is not None:
             self.of_key[key].append(KeyFact(first, first if revision is None else revision, record, call))

@@ -82,10 +82,10 @@ class RevisionHints:
         return compactions + self._in_order(ranked, revision)
 
     def _in_order(self, candidates: list[tuple[Urgency, ClientCall]], revision: int) -> list[ClientCall]:
-        """Sort the writes that could create `revision`, starting with the most likely.
+        """Sort the timed-out writes that could have created `revision`, so that the search tries the likeliest first.
 
-        Writes that a response needs very soon come first. Recent writes follow, because most writes take effect quickly
-        or never.
+        First come the writes that must happen within the next few revisions, because a client saw their result by then.
+        Next come recently invoked writes, because most writes take effect quickly or never.
         """
         deadlines = sorted(deadline for (kind, deadline), _ in candidates if kind == NEEDED)
         due = max(
@@ -115,7 +115,10 @@ class RevisionHints:
         return [call for _, call in sorted(candidates, key=order)]
 
     def _free_revisions(self, first: int, last: float) -> float:
-        """Count the revisions from `first` to `last` about whose writes nothing is known."""
+        """Count the revisions from `first` to `last` that are still available for any timed-out write.
+
+        A revision is available if no response shows which write created it or which key it changed.
+        """
         return last - first + 1 - (bisect_right(self._taken, last) - bisect_left(self._taken, first))
 
     def _urgency(self, store: EtcdStore, call: ClientCall, written: set[str]) -> Urgency | None:
@@ -160,24 +163,31 @@ class RevisionHints:
         )
 
     def _has_surplus(self, key: str, document: str | None) -> bool:
-        """Return whether there are more possible writes of this value than the responses require.
+        """Return whether a timed-out write of the value `document` to `key` can be spared.
 
-        Only writes without a recorded revision are counted.
+        For example, if three such writes timed out, and the responses show the key changing to that value twice, then
+        one write is left over for the search to place elsewhere. Any write whose revision is unknown counts as timed
+        out here.
         """
         writers = self._record_spans.facts.undated_writers[key].get(document, ())
         return len(writers) > len(self._record_spans.needed.get((key, document), ()))
 
     def _can_undo(self, key: str, record: PartialRecord | None) -> bool:
-        """Return whether a write without a recorded revision could set `key` back to `record`."""
+        """Return whether some write of unknown revision could set `key` back to `record` (None means deleted).
+
+        If a later read saw `record`, the search may overwrite the key now only if such a write exists.
+        """
         if record is None:
             return None in self._record_spans.facts.undated_writers[key]
         return record.document is None or self._has_surplus(key, record.document)
 
     def _urgency_by_version(self, key: str, revision: int, without: int, with_it: int) -> Urgency | None:
-        """Return the priority of a write, based on the next version number that a response shows for `key`.
+        """Return the search priority of a timed-out write to `key`, judging by the version that a client saw later.
 
-        `without` and `with_it` are the key's version if the write is skipped or applied. The write is needed if it
-        helps to reach the observed version. Return None if it makes that version impossible.
+        Each put increments the key's version, so that later version tells how many puts must happen before it. The
+        priority is high if this write helps to reach that version, and None if it makes that version unreachable.
+
+        `with_it` is the key's version after this write, and `without` is its version if the write does not happen.
         """
         deadline = None
         for span in self._record_spans.spans_from(key, revision):

@@ -1,6 +1,6 @@
-"""The requests and results of the model `etcd`, as types. docs/reference/histories.md describes their formats.
+"""The request and response types of the etcd model. docs/reference/histories.md describes their formats.
 
-Unknown fields are errors: a misspelled one would never be compared, and so could hide a fault.
+Unknown fields are errors, because a misspelled field would never be checked and so could hide a violation.
 """
 
 import operator
@@ -37,7 +37,10 @@ MAX_DIGITS = 400
 
 
 class EtcdRecord(NamedTuple):
-    """The value of a key, with etcd's counters for it. Counters that the history does not record are 0."""
+    """What etcd stores for a key: its value, version, create_revision, mod_revision and lease.
+
+    A number that does not appear in the history is not tracked, and stays 0.
+    """
 
     document: spec.Document
     create_revision: int = 0
@@ -56,7 +59,7 @@ Number = Annotated[int, msgspec.Meta(ge=0)]
 
 
 class Comparison(msgspec.Struct, forbid_unknown_fields=True):
-    """A comparison in a transaction: a field of a record, an operator and an operand."""
+    """A condition of an etcd transaction, such as "the version of key x equals 3"."""
 
     key: str
     target: Literal["value", "version", "create_revision", "mod_revision"] = "value"
@@ -69,7 +72,10 @@ class Comparison(msgspec.Struct, forbid_unknown_fields=True):
         self.value = converted(self.value, Document if self.target == "value" else Number)
 
     def is_true(self, record: EtcdRecord | None) -> bool:
-        """Return whether the comparison is true. For an absent key, all numbers are 0 and no value is equal."""
+        """Evaluate this condition on a key's value and metadata. `record` is None if the key does not exist.
+
+        A missing key has version 0 and revisions 0, and every comparison of its value is false.
+        """
         if self.target == "value":
             return record is not None and SIGNS[self.sign](record.document, self.value)
         return SIGNS[self.sign](getattr(record, self.target) if record else 0, self.value)
@@ -100,7 +106,7 @@ class Transaction(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class RecordResult(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
-    """A record in a result."""
+    """A key's value, version and revisions, as they appear in a response."""
 
     value: Document
     version: Number | UnsetType = UNSET
@@ -109,13 +115,13 @@ class RecordResult(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
 
 
 class ListedRecord(RecordResult, kw_only=True):
-    """A record with its key."""
+    """One entry in a list of key-value pairs: a key with its value, version and revisions."""
 
     key: str
 
 
 class RangeRecord(ListedRecord, kw_only=True):
-    """A record that a range read returned. It has no value if the client asked only for keys."""
+    """A key-value pair that a range read returned. It has no value if the client asked only for keys."""
 
     value: Document | UnsetType = UNSET  # type: ignore[assignment]
 
@@ -128,7 +134,7 @@ class RangeResult(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class InitialStore(msgspec.Struct, forbid_unknown_fields=True):
-    """The initial store of a history."""
+    """The revision and the key-value pairs that the store held before the history began."""
 
     revision: Number = FIRST_REVISION
     records: tuple[ListedRecord, ...] = ()
@@ -191,7 +197,7 @@ class LeasedPut(spec.PutDocument):
 
 
 class KeyRange(NamedTuple):
-    """A read of the keys from `start` to before `end`."""
+    """A request to read all keys in the half-open range [`start`, `end`)."""
 
     start: str
     end: str | None
@@ -265,7 +271,7 @@ def converted(value: Any, kind: Any) -> Any:
 
 
 def document_of(value: Any) -> spec.Document:
-    """Return the canonical text of a value. As in the other models, 1.0 is 1, and a decimal keeps all its digits."""
+    """Return a value as canonical JSON text, so that equal values, such as 1.0 and 1, have the same text."""
     match value:
         case list():
             return f"[{','.join(map(document_of, value))}]"
@@ -303,7 +309,7 @@ def response_of(function: str, result: Any) -> EtcdResponse:
 
 
 def request_of(operation: Operation) -> EtcdRequest:
-    """Return the request of an operation. Raises ValueError if it is invalid."""
+    """Parse an operation from the history into an `EtcdRequest`. Raises ValueError if it is invalid."""
     if operation.function != "txn":
         return EtcdRequest((), (single_of(operation.function, operation.key, operation.value),))
     transaction: Transaction = converted(operation.value, Transaction)

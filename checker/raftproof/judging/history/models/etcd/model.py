@@ -1,4 +1,4 @@
-"""The model `etcd`: it executes a request, and compares the answers with the recorded result."""
+"""The sequential model of etcd, which executes each request and checks that the client got the same response."""
 
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -51,14 +51,13 @@ MAX_SHOWN_RECORDS = 20
 
 
 class Etcd(Model):
-    """etcd's key-value store, with reads, writes, ranges, transactions, compaction, and leases that never expire.
+    """A model of etcd, with reads, writes, ranges, transactions, compaction, and leases that never expire.
 
-    `numbers` names the counters that the history records: "version", "create_revision", "mod_revision", and "revision"
-    for the store's revision in results. Other counters are ignored. Revisions count the writes to all keys, so if any
-    revision is recorded, the keys cannot be checked separately.
+    `numbers` lists the metadata to check: any of "version", "create_revision", "mod_revision" and the response header's
+    "revision". All keys share one revision counter, so if revisions are checked, the history cannot be split by key.
 
-    `likely_changes` gives the value that each revision wrote to each key (None for a deletion), if the store itself
-    reported them. These values only guide the search.
+    `likely_changes` optionally speeds up the search with the store's account of what it did. It maps each revision to
+    the changed keys and their new values (None for a deletion). The verdict does not rely on it.
     """
 
     name = "etcd"
@@ -121,7 +120,11 @@ class Etcd(Model):
             raise ValueError(f"invalid {operation} -> {text_of(recorded)}: {error}") from error
 
     def keys(self, operation: Operation) -> Iterable[Hashable] | None:
-        """Return the keys that an operation touches, or None if it may involve all keys, as it does with revisions."""
+        """Return the keys that an operation touches, or None if the history cannot be split by key.
+
+        The result is None for operations such as range reads and compactions. It is also None whenever revisions are
+        checked, because all keys share one revision counter.
+        """
         request = self.messages.request(operation)
         parts: list[Any] = [*request.success, *request.failure, *request.compare]
         if self._counts_revisions or any(isinstance(part, KeyRange | Maintenance) for part in parts):
@@ -129,7 +132,7 @@ class Etcd(Model):
         return [part.key for part in parts]
 
     def fitted(self, history: ClientHistory) -> "Etcd":
-        """Return a model that tracks only the version and revision counters that the history records."""
+        """Return an etcd model for `history`, which tracks versions and revisions only if the history has them."""
         numbers: set[str] = set()
         for call in history.calls:
             numbers |= {compare.target for compare in self.messages.request(call.operation).compare} - {"value"}
@@ -172,10 +175,12 @@ class Etcd(Model):
         return changed == {key: None if value is None else document_of(value) for key, value in expected.items()}
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Simplify the puts of unknown outcome, so that the search has fewer choices.
+        """Return an equivalent history that is faster to search, by simplifying the puts that timed out.
 
-        Values that nobody observes are all treated as the same value. Where possible, the only put of a value must also
-        take effect before the first get that returns the value.
+        Timed-out puts whose values no client saw all get the same value, which makes them interchangeable.
+
+        A history of only gets and puts, without revisions, is simplified further. If a get returned a value that only
+        one timed-out put wrote, that put is treated as complete by the end of the get.
         """
         if all(call.completed for call in calls):
             return calls
@@ -208,9 +213,10 @@ class Etcd(Model):
         }
 
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[int]:
-        """Yield, for each stale read, the earliest position in the history at which it could take effect.
+        """Yield, for each serializable read in `stale`, how far back in the history it may be linearized.
 
-        A read at a known revision must come after the earlier operations that were answered at lower revisions.
+        Such a read may return old data, but the revision in its response limits how old. A read at revision 7, for
+        example, cannot be placed before an operation that returned revision 6.
         """
         answered: list[Any] = [
             call for call in calls if isinstance(call.result, ResultAtRevision) and not call.is_stale
@@ -280,7 +286,10 @@ class Etcd(Model):
 
 
 class EtcdGuide(Model):
-    """A restricted etcd model, which allows a write only if the callback `is_expected` approves of it."""
+    """A stricter etcd model that steers the search towards an expected order of writes, such as one a watch reported.
+
+    It allows a write only if the callback `is_expected` returns True for it.
+    """
 
     def __init__(self, store: Etcd, is_expected: Callable[[EtcdExecution], bool]) -> None:
         self._store = store
@@ -303,7 +312,10 @@ class EtcdGuide(Model):
 
 
 def matches(store: EtcdStore, wanted: EtcdOperation, answer: Any, recorded: Any) -> bool:
-    """Return whether the `recorded` result agrees with the model's `answer`. Omitted fields match anything."""
+    """Return whether the result that the client received (`recorded`) agrees with the model's (`answer`).
+
+    `wanted` is the request. Fields that the history omits are not compared.
+    """
     if isinstance(wanted, KeyRange):
         return range_matches(store, wanted, recorded)
     if isinstance(wanted, Maintenance):
@@ -356,7 +368,7 @@ def shows_state(wanted: EtcdOperation, recorded: Any) -> bool:
 
 
 def records_in(results: Iterable[Any]) -> Iterator[Any]:
-    """Yield the records that some operations have read or replaced."""
+    """Yield every key-value pair in `results`: those that reads returned, and the previous values of written keys."""
     for result in results:
         if isinstance(result, RangeResult):
             yield from result.records

@@ -1,8 +1,8 @@
-"""Combine the facts from all responses, to find the spans of revisions in which each key's record is known.
+"""Work out from all etcd responses which value each key held during which ranges of revisions.
 
-A revision is *claimed* if a response says that its write created that revision. Any other revision must come from a
-write whose revision was not recorded. A key therefore keeps its record at least until its next known write, or until
-the next unclaimed revision.
+Suppose that a read shows x = 1 at revision 5, and that acknowledged writes to other keys created revisions 6 and 7.
+Then x was still 1 at revision 7. Such a range ends at the next known write to x, or at the next revision that a
+timed-out write to x could have created.
 """
 
 import math
@@ -21,7 +21,7 @@ from raftspec import keyvalue as spec
 
 @dataclass(slots=True)
 class RecordSpan:
-    """A span of revisions, from `first` to `last`, during which a key is known to hold `record` unchanged.
+    """A range of revisions, `first` to `last`, during which a key is known to have kept the value in `record`.
 
     Attributes:
         calls: The operations that prove this. Empty if the record comes from the initial store.
@@ -38,9 +38,10 @@ class RecordSpan:
 
 
 class NeededWrite(NamedTuple):
-    """A change of a key that only a write without a recorded revision can explain.
+    """A change to a key that clients observed, but that matches no write with a known revision.
 
-    The write turns the record `before` into `after`, at some revision from `earliest` to `after.first`.
+    Some other write, usually one that timed out, must have made the change. `before` and `after` describe the key on
+    either side of the change, which happened at a revision from `earliest` to `after.first`.
     """
 
     before: RecordSpan
@@ -49,7 +50,10 @@ class NeededWrite(NamedTuple):
 
 
 class Clash(NamedTuple):
-    """A contradiction between a new `fact` about a key and the `span` that other responses have established."""
+    """A disagreement between responses about what `key` held at some revision.
+
+    `fact` is what one response shows, and `span` is what the others imply.
+    """
 
     key: str
     span: RecordSpan
@@ -57,11 +61,14 @@ class Clash(NamedTuple):
 
 
 class RecordSpans:
-    """What each key is known to have held at which revisions, up to the first contradiction about that key.
+    """The value of each key over ranges of revisions, as far as the responses reveal it.
+
+    If responses contradict each other about a key, the contradiction is added to `clashes`, and later revisions of that
+    key are not analysed.
 
     Attributes:
         claims: For each revision, the operations whose responses say that they created it.
-        needed: The changes that no such operation explains, by key and new value (None for a deletion).
+        needed: The observed changes that none of those operations made, by key and new value (None for a deletion).
         written_at: The keys that each revision is known to have written.
     """
 
@@ -84,7 +91,7 @@ class RecordSpans:
         self._spans = {key: self._build_spans(key) for key in keys}
 
     def spans_from(self, key: str, revision: int) -> Iterator[RecordSpan]:
-        """Yield the known records of `key` at `revision` and later, in order."""
+        """Yield, in order, the ranges of revisions in which the value of `key` is known, from `revision` onwards."""
         spans = self._spans.get(key, ())
         first = bisect_left(spans, revision, key=lambda span: span.last)
         return (spans[at] for at in range(first, len(spans)))
@@ -122,9 +129,9 @@ class RecordSpans:
         return spans
 
     def _absences(self, key: str, facts: Sequence[KeyFact], is_initial: bool) -> Iterator[KeyFact]:
-        """Yield the facts that `key` was absent, as shown by range reads that did not return it.
+        """Yield a fact "`key` did not exist at this revision" for range reads that covered the key but lacked it.
 
-        To keep the list short, only the first such read after each sighting of the key is used.
+        If several reads in a row show the key to be missing, only the first one after it disappeared is used.
         """
         changes = [(self.initial.revision, is_initial), *((fact.first, fact.record is not None) for fact in facts)]
         for (first, is_present), (following, _) in pairwise([*changes, (math.inf, False)]):
@@ -132,10 +139,11 @@ class RecordSpans:
                 yield KeyFact(found.revision, found.revision, None, found.call)
 
     def _next_span(self, key: str, before: RecordSpan, fact: KeyFact) -> RecordSpan:
-        """Return a new span that starts with `fact`.
+        """Start a new range of revisions for `key`, because `fact` lies beyond the end of the previous range `before`.
 
-        If the fact is a put that directly follows the span `before`, its version and create_revision are derived from
-        that span.
+        If exactly one put separates the two ranges, the key's new metadata can be predicted: for an existing key, the
+        version grows by one and the create_revision stays the same. The new range then holds this prediction, so that
+        the caller can check the response against it.
         """
         old, new = before.record, fact.record
         if not new or new.mod_revision != fact.first:
@@ -168,7 +176,10 @@ def order_of_facts(fact: KeyFact) -> tuple[int, bool, bool, int]:
 
 
 def add_fact(span: RecordSpan, fact: KeyFact) -> bool:
-    """Merge `fact` into the span in which it begins. Return False if the two contradict each other."""
+    """Add what one response shows about a key (`fact`) to what is already known for those revisions (`span`).
+
+    This may fill in unknown fields of `span`, or extend it to later revisions. Return False if the two disagree.
+    """
     old, new = span.record, fact.record
     if not are_compatible(old, new) or (new and (new.mod_revision or 0) > span.first):
         return False

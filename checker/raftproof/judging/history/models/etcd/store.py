@@ -45,7 +45,7 @@ class EtcdStore:
         return self.records[at] if at < len(self.keys) and self.keys[at] == key else None
 
     def positions(self, wanted: KeyRange) -> range:
-        """Return the positions of all keys in a range."""
+        """Return the indexes in the sorted tuple `self.keys` of the keys that the range read `wanted` covers."""
         end = len(self.keys) if wanted.end is None else bisect_left(self.keys, wanted.end)
         return range(bisect_left(self.keys, wanted.start), end)
 

@@ -39,9 +39,9 @@ KINDS = (*DATA_KINDS, "realtime", "process")
 
 
 class TimePoint(msgspec.Struct, frozen=True, order=True, cache_hash=True, gc=False):
-    """A node of the dependency graph: a transaction's snapshot or commit, or a point in real time.
+    """A node of the dependency graph: a transaction's snapshot, its commit, or a clock tick for real-time order.
 
-    `position` estimates where in the history it happened, which gives the search its initial order.
+    `position` is its approximate place in the history. The search first tries to order the nodes by this position.
     """
 
     position: int
@@ -62,8 +62,8 @@ class WriteOrder(NamedTuple):
 class Dependency(msgspec.Struct, frozen=True, gc=False):
     """An edge of the dependency graph, which says that `source` happens before `target`.
 
-    `kind` is one of `KINDS`, or "" for an auxiliary edge. `choice` is the assumed order of writes that the edge depends
-    on, if any.
+    `kind` is the type of dependency, such as "ww", "wr" or "rw", or "" for an auxiliary edge. Where the order of two
+    writes is unknown, the search guesses it. If this edge follows from such a guess, `choice` is that guess.
     """
 
     source: TimePoint
@@ -74,7 +74,10 @@ class Dependency(msgspec.Struct, frozen=True, gc=False):
 
 
 class Conflict(NamedTuple):
-    """The reason why an order of two writes was ruled out: combined with `choices`, it creates one of `cycles`."""
+    """The reason why a guess about the order of two writes failed, which tells the search what to backtrack over.
+
+    Together with the earlier guesses in `choices`, the guess leads to one of the dependency cycles in `cycles`.
+    """
 
     choices: frozenset[WriteOrder]
     cycles: tuple[tuple[Dependency, ...], ...]
@@ -116,8 +119,9 @@ class DependencyGraph:
     def anomaly(self, max_staleness: int | None) -> Anomaly | None:
         """Search for a dependency cycle, and return it as an anomaly, or None. Call this method only once.
 
-        If `max_staleness` is given, each transaction must also follow all transactions that completed more than that
-        many events before it began. A cycle that does not depend on time is preferred.
+        `max_staleness` adds real-time order. With 0, a transaction must follow all those that completed before it
+        began. With n, it may miss those that completed in the last n events. With None, real time is ignored. If there
+        is a choice, a cycle of only ww, wr and rw edges is reported.
         """
         self._add_all(self._data_edges())
         self._add_all(self._time_edges(max_staleness))
@@ -133,13 +137,16 @@ class DependencyGraph:
     # Edges
 
     def _add(self, edge: Dependency) -> None:
-        """Add an edge that follows from an assumed order of writes, and charge it to the search budget."""
+        """Add an edge that follows from a guess about the order of two writes, counting it towards the search limit."""
         self._count(1)
         self._edges_from[edge.source].append(edge)
         self._edges_to[edge.target].append(edge)
 
     def _add_all(self, edges: Iterable[Dependency]) -> None:
-        """Add edges that are certain. They are not charged to the budget, since their number grows only linearly."""
+        """Add edges that follow directly from the history, before the search starts guessing the order of writes.
+
+        They do not count towards the search limit, because their number is only linear in the size of the history.
+        """
         for edge in edges:
             self._edges_from[edge.source].append(edge)
 
@@ -147,7 +154,7 @@ class DependencyGraph:
         return chain.from_iterable(self._edges_from.values())
 
     def _data_edges(self) -> Iterator[Dependency]:
-        """Yield the edges that follow from the reads."""
+        """Yield the data dependencies (wr, ww and rw) that follow from the values that transactions read."""
         for key, versions in enumerate(self._keys):
             known_orders = list(pairwise(versions.ordered))
             known_orders += [(versions.ordered[-1], later) for later in self._unordered[key]]
@@ -192,10 +199,10 @@ class DependencyGraph:
                 latest_commit[call.process] = self._commit[number]
 
     def _realtime_edges(self, max_staleness: int) -> Iterator[Dependency]:
-        """Yield edges that put each transaction after those that completed before it.
+        """Yield the real-time edges, which put each transaction after those that completed before it began.
 
-        Direct edges would be quadratic in number. So each commit precedes a tick of the clock, each tick the next one,
-        and each transaction follows the last tick before its invocation.
+        An edge for every such pair would take quadratic space. Instead, the graph gets a chain of extra nodes that act
+        as clock ticks, and the order is expressed as a path: commit -> tick -> ... -> tick -> later transaction.
         """
         commits = sorted(point for number, point in self._commit.items() if self._calls[number].completed)
         ticks = [TimePoint(commit.position, CLOCK) for commit in commits]
@@ -228,9 +235,9 @@ class DependencyGraph:
         return not any(waiting.values())
 
     def _order_versions(self) -> Conflict | None:
-        """Search for an order of each key's writes that creates no cycle.
+        """Search for an order of each key's writes that leaves the dependency graph free of cycles.
 
-        Return None on success, or else the conflict.
+        Return None if there is such an order. Otherwise, return a `Conflict` with the cycles that rule out every order.
         """
         is_execution = False
         while not is_execution:
@@ -243,7 +250,11 @@ class DependencyGraph:
         return None
 
     def _contradicted(self) -> Iterator[WriteOrder]:
-        """Yield the pairs of consecutive writes whose dependencies the current order of the nodes violates."""
+        """Yield the pairs of writes to a key whose order the search must decide next.
+
+        The graph's current topological order suggests an order for each key's writes, which in turn implies ww and rw
+        edges. Two consecutive writes are yielded if one of their edges would point backwards in the topological order.
+        """
         rank = self._rank
         for key, writers in enumerate(self._unordered):
             self._count(len(writers) // 16)  # sorting a writer is far less work than adding an edge
@@ -347,7 +358,10 @@ class DependencyGraph:
         return min(cycles, key=lambda cycle: (len(cycle), sum(edge.kind == "rw" for edge in cycle)))
 
     def _cycle(self, closing: Dependency, allowed: Collection[Dependency] | None = None) -> tuple[Dependency, ...]:
-        """Return a shortest cycle through the edge `closing`, preferring certain edges to assumed ones."""
+        """Return a shortest cycle that contains the edge `closing`.
+
+        Edges that follow directly from the history are preferred to those that rest on a guessed order of writes.
+        """
         reached_by = {closing.target: closing}
         frontier = deque([closing.target])
         while closing.source not in reached_by:

@@ -101,8 +101,8 @@ class MultiRegister(SingleValueModel):
     def _request_in(self, listed: Any, is_result: bool) -> tuple[Any, ...]:
         """Return what a transaction requested, so that its invocation and its completion can be compared.
 
-        The result is a flat tuple of all steps, without the values that reads returned. Raises ValueError for an
-        invalid step.
+        The result is a flat tuple of its reads and writes, without the values that the reads returned. For example,
+        [[:r :x 1] [:w :y 2]] becomes (:r :x :w :y 2). Raises ValueError for a malformed read or write.
         """
         require(isinstance(listed, tuple), "a list of reads and writes", listed)
         request: list[Any] = []
@@ -130,7 +130,10 @@ class KeyAnomaly(NamedTuple):
 
 
 def impossible_reads(reads: Sequence[VersionRead], versions: Versions) -> Iterator[KeyAnomaly]:
-    """Yield the anomalies that even dirty reads must not show: duplicate elements, and inconsistent orders."""
+    """Yield the anomalies in the reads of a list that are forbidden even under read uncommitted.
+
+    These are a list that contains an element twice, and transactions that disagree on the order of the elements.
+    """
     if not reads:
         return
     order: TopologicalSorter[Hashable] = TopologicalSorter()
@@ -205,7 +208,10 @@ class ReadWriteRegister(MultiRegister):
         yield from self._cycles(calls, list(keys.values()), level, count)
 
     def _forget_uncommitted(self, versions: Versions, calls: Sequence[ClientCall]) -> None:
-        """Remove from each read the values whose transactions failed, or may have failed."""
+        """Remove from each read the values written by aborted or timed-out transactions.
+
+        Read uncommitted allows such dirty reads, so the later checks must not see them.
+        """
         writers = versions.writers_by_value()
         store = calls[0].operation.key
 
@@ -235,10 +241,10 @@ class ReadWriteRegister(MultiRegister):
             yield anomaly
 
     def _add_read(self, versions: Versions, reader: int, value: Any, may_differ: bool) -> bool:
-        """Record a read, and return whether it agrees with the earlier steps of its own transaction.
+        """Add a read to `versions`, and return whether it is consistent with the rest of its transaction.
 
-        The read must see the transaction's own writes. Unless `may_differ` is set, it must also agree with earlier
-        reads.
+        If the transaction has already written the key, the read must return that write. Otherwise, it must return the
+        same value as the transaction's previous read of the key, unless `may_differ` allows non-repeatable reads.
         """
         if own := versions.writes.get(reader):
             return same(value, own[-1])

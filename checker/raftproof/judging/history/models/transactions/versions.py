@@ -1,6 +1,6 @@
-"""The versions of a key: their writers, their readers, and the part of their order that the reads show.
+"""Tracks, for one key, which transactions wrote and read each version, and what is known of the version order.
 
-A transaction is named by its index in the list of calls. A version is named by the transaction that wrote it.
+A transaction is identified by its index in the list of calls, and a version by the transaction that wrote it.
 """
 
 from collections import defaultdict
@@ -20,8 +20,8 @@ READ_UNCOMMITTED = "read-uncommitted"
 class VersionRead(NamedTuple):
     """One read of a key by the transaction `reader`.
 
-    `elements` are the values that it saw from other transactions, at most one for a register. `own` are the reader's
-    own appends, which follow them.
+    The list that was read is split in two: `elements` came from other transactions, and `own` is the tail that `reader`
+    itself had appended. For a register, `elements` has at most one value.
     """
 
     reader: int
@@ -38,7 +38,7 @@ class Versions:
         write_noun: The name of a write in reports: "write" or "append".
         writes: For each writer, its values in order.
         reads: The reads of the key, in the order of their transactions.
-        ordered: The first versions, whose order the reads show. All others follow them, in an unknown order.
+        ordered: The start of the version order, as far as the reads reveal it. The order of the rest is unknown.
         readers: For each version, the transactions that read it.
     """
 
@@ -50,12 +50,15 @@ class Versions:
     readers: dict[int, list[int]] = field(default_factory=lambda: defaultdict(list))
 
     def add_read(self, read: VersionRead, may_differ: bool) -> bool:
-        """Record a read. Return False if its transaction read a different value before, unless `may_differ` is set."""
+        """Add a read of this key. Return False if the same transaction's previous read saw a different value.
+
+        If `may_differ` is set, such non-repeatable reads are allowed, and the result is always True.
+        """
         if not may_differ and self.reads and self.reads[-1].reader == read.reader:
             return same(self.reads[-1].elements, read.elements)
         self.reads.append(read)
         return True
 
     def writers_by_value(self) -> dict[Hashable, int]:
-        """Map each written value, as `distinct(value)`, to the transaction that wrote it."""
+        """Map each value of this key to the transaction that wrote it. Look a value up with `distinct(value)`."""
         return {distinct(value): writer for writer, values in self.writes.items() for value in values}

@@ -20,10 +20,11 @@ from raftproof.judging.history.values import MappingItems, name_of
 
 
 class BankState(NamedTuple):
-    """The state of a bank, as pairs of an account and its balance. Zero balances are omitted.
+    """The state of a bank: `amounts` pairs each account with its balance, omitting zero balances.
 
-    Until the first read, the exact balances are unknown. `amounts` then holds the lower bounds that successful
-    transfers imply, and `most` the upper bounds that refused transfers imply.
+    The initial balances may be unknown, so until the first read, the state holds only bounds. A successful transfer of
+    5 shows that the payer had at least 5, and a refused one that the payer had less. During that time, `amounts` holds
+    the lower bounds and `most` the upper bounds.
     """
 
     amounts: frozenset[tuple[str, int]]
@@ -110,7 +111,7 @@ class Bank(Workload):
         return "{" + ", ".join(f"{account} {amount}" for account, amount in sorted(state.amounts)) + "}"
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        """Check that all reads show the same total, no negative balance, and no unexplained money in any account."""
+        """Yield an anomaly for each read with a wrong total, an invalid balance, or money in an unknown account."""
         reads = answered(calls, "read")
         transfers = [transfer_of(call.operation) for call in calls if call.operation.function == "transfer"]
         named = {transfer.payer for transfer in transfers} | {transfer.payee for transfer in transfers}

@@ -10,7 +10,10 @@ from raftproof.judging.history.values import distinct, short_text
 
 
 class Workload(Model):
-    """The base class of models that also define invariants. `first` is the initial state."""
+    """The base class of models for Jepsen workloads that have invariants, such as a bank's constant total.
+
+    Invariants can be checked without searching for a linearization. `first` is the initial state.
+    """
 
     consistencies: ClassVar[tuple[str, ...]] = (LINEARIZABLE, SEQUENTIAL, INVARIANTS)
     without_value = frozenset({"read", "dequeue", "drain"})
@@ -63,9 +66,10 @@ def by_key(history: ClientHistory) -> Iterable[list[ClientCall]]:
 
 
 def has_final_answer(calls: Sequence[ClientCall], *functions: str) -> bool:
-    """Return whether the history ends with a usable final read, where `functions` names the reading operations.
+    """Return whether the history's last read could have revealed lost writes.
 
-    The last such operation must have a result, and must complete after the first write began.
+    For that, it must have returned a result, and must have completed after the first write began. `functions` names the
+    operations that count as reads.
     """
     tried = [call for call in calls if call.operation.function in functions and not call.is_stale]
     first_other = next((call.invoked for call in calls if call.operation.function not in functions), 0)

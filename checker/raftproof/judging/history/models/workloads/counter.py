@@ -1,7 +1,7 @@
 """The model of a counter.
 
-Jepsen only checks that a read is between the least and the greatest possible sum. The invariant here is sharper: the
-read must be one of the possible sums. These are kept as intervals, which merge if the amounts are small.
+Jepsen only checks that a read lies between the least and the greatest possible sum. This model is stricter: the read
+must equal one of the possible sums. For example, while 5 is being added to 0, a read may return 0 or 5, but not 3.
 """
 
 from collections.abc import Iterator, Sequence
@@ -43,7 +43,7 @@ class Counter(Workload):
         return state if self._number(result) in (state, UNKNOWN) else None
 
     def _number(self, result: Any) -> Any:
-        """Return the number that a read saw. A key-value store has no entry for a counter before its first addition."""
+        """Return the counter value that a read saw. A result of nil (no such key yet) means the initial value."""
         return self.first if result is None else result
 
     def with_initial_value(self, value: Any) -> Model:

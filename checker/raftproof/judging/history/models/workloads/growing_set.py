@@ -1,8 +1,8 @@
-"""The model of a set that only grows.
+"""The model of a set that only grows, whose linearizability can be decided without a search.
 
-A later read contains every element of an earlier read. So the sizes of the reads fix their order, and each addition
-lies just before the first read that contains the added element. The history is linearizable if and only if that order
-respects real time.
+Elements are never removed, so sorting the reads by size gives the order in which they must have happened. Each addition
+belongs just before the first read that contains its element. The history is linearizable if and only if each read
+contains the previous one and this order respects real time.
 """
 
 from collections import Counter as Multiset
@@ -27,7 +27,7 @@ Additions = Mapping[Hashable, list[ClientCall]]
 
 
 class GrowingSet(Workload):
-    """A set with `add` v and `read`. The reads fix the order of all operations, so there is no search."""
+    """A grow-only set with the operations `add`, which inserts one element, and `read`, which returns all elements."""
 
     name = "set"
     functions = frozenset({"add", "read"})
@@ -63,8 +63,8 @@ class GrowingSet(Workload):
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """Yield anomalies for elements that are lost, stale, duplicated or were never added.
 
-        When only invariants are checked, reads may be stale, except that the last read must contain the elements of all
-        earlier additions and reads.
+        With the weaker `consistency` "invariants", only the last read has to be up to date: it must contain every
+        element that was added or read before it began.
         """
         reads = answered(calls, "read")
         adds: dict[Hashable, list[ClientCall]] = {}
@@ -116,7 +116,7 @@ class GrowingSet(Workload):
 
 
 def elements_in(read: Any) -> Collection[Hashable]:
-    """Return the elements that a read saw. A key-value store returns nil for a set before its first addition."""
+    """Return the elements that a read saw. A result of nil (no such key yet) means the empty set."""
     return read.result or ()
 
 
@@ -157,7 +157,11 @@ def invented(read: Any, known: set[Hashable], adds: Additions) -> Iterator[Anoma
 def missed(
     first: ClientCall | None, later: Sequence[ClientCall], name: str, shown_by: Sequence[ClientCall] = ()
 ) -> Iterator[Anomaly]:
-    """Yield an anomaly for each operation in `later` that actually completed before `first` began."""
+    """Yield an anomaly wherever the order that the reads imply contradicts real time.
+
+    According to the reads, `first` took effect before all operations in `later`. That is impossible for any of them
+    that completed before `first` was invoked.
+    """
     if first is None:
         return
     for call in later:

@@ -1,12 +1,12 @@
-"""The model of a queue.
+"""The model of a FIFO queue.
 
-A queue is hard for the search: each order of concurrent enqueues is a different state, and a wrong order becomes
-apparent only when the elements are taken, much later. So the first attempt of the search looks ahead at the order in
-which they are taken.
+Searching for a linearization of a queue is slow, because a wrong guess about the order of concurrent enqueues shows
+only much later, when the elements are dequeued. So the search first tries to enqueue elements in the order in which
+they were dequeued.
 
-With unique elements and no drain, no search is needed. Such a history is linearizable unless an element is invented,
-repeated or overtaken, or the queue seems empty while it cannot be (Henzinger, Sezgin and Vafeiadis, "Aspect-Oriented
-Linearizability Proofs", 2013).
+If all elements are unique and there is no `drain` operation, no search is needed. The history is then linearizable
+unless a dequeue returns an element that was never enqueued, returns one a second time, skips an older element, or
+wrongly finds the queue empty (Henzinger, Sezgin and Vafeiadis, "Aspect-Oriented Linearizability Proofs", 2013).
 """
 
 import math
@@ -44,7 +44,7 @@ MAX_COMPARED = 32
 
 
 class Taken(NamedTuple):
-    """An element that a dequeue or a drain returned, and its place in that result."""
+    """An element that `call` removed from the queue. A drain returns a list, and `place` is the index in that list."""
 
     call: ClientCall
     place: int
@@ -82,7 +82,11 @@ class Queue(Workload):
         return guide
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Keep an enqueue of unknown outcome only if its element is dequeued, and order it before that dequeue."""
+        """Return an equivalent history that is faster to search, by simplifying the enqueues that timed out.
+
+        If no client dequeued the element, its enqueue is dropped. If a client did, and the element is unique, its
+        enqueue is treated as complete by the end of that dequeue.
+        """
         taken = [(element.value, element.call) for element in taken_in(calls)]
         elements = {distinct(value) for value, _ in taken}
         needed = [
@@ -212,7 +216,7 @@ def taken_in(calls: Sequence[ClientCall]) -> Iterator[Taken]:
 def reordered(unique_enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
     """Yield an anomaly for each element that leaves the queue ahead of an element that was enqueued before it."""
     taken_by_value = {distinct(taken.value): taken for taken in taken_in(calls)}
-    # Of the completed enqueues, only the one whose element is taken last can show a fault.
+    # Of the completed enqueues, only the one whose element is taken last can show a violation.
     last_enqueue: Any = None
     last: Taken | None = None
     for position, enqueue in in_order_of_events(unique_enqueues):
@@ -247,8 +251,8 @@ class Stay(NamedTuple):
 def stays_in(calls: Sequence[ClientCall]) -> list[Stay]:
     """Pair each enqueue with the dequeue that removed its element.
 
-    An element that no dequeue returned may have been removed by a dequeue of unknown outcome. The oldest such element
-    is paired with the earliest such dequeue, which is the most lenient choice.
+    A dequeue that timed out may have removed an element without reporting it. So the elements that no client received
+    are paired with the timed-out dequeues, oldest first. This gives the queue the benefit of the doubt.
     """
     takers = {distinct(taken.value): taken.call for taken in taken_in(calls)}
     unknown = (call for call in calls if call.completed is None and call.operation.function == "dequeue")
