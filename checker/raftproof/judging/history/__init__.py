@@ -7,7 +7,7 @@ Read `judge` first. A file goes through these modules:
 - `key_groups` splits the history by key, and `linearizability` searches each group; `unique_values` is a fast path.
   `sequential_consistency` checks sequential consistency, and `watches` checks etcd's watches.
 - `explanation` finds the first impossible event, and `shrinking` finds the few operations that cause it.
-- `gaps` finds what an accepted history did not cover, and `report_text` describes the `result`.
+- `caveats` finds what an accepted history did not cover, and `report_text` describes the `result`.
 """
 
 from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation
