@@ -4,7 +4,7 @@ Both clusters run on this machine, one after the other, several times; what coun
 one program in Go, with etcd's own client library (benchmarks/etcd_load), whose clients spread over all three servers.
 Needs Go, which also builds etcd 3.5.
 
-    python -m benchmarks.cluster [--rounds N] [--clients N ...] [--puts N]
+    python -m benchmarks.cluster [--iterations N] [--clients N ...] [--puts N]
     python -m benchmarks.cluster --fsync-ms 50 --clients 1 --puts 100       a slow disk; needs strace
     python -m benchmarks.cluster --soak 60            write the same keys for 60 minutes: does anything grow?
     python -m benchmarks.cluster --failover 20        the leader is killed: how soon is a put elsewhere done?
@@ -29,7 +29,7 @@ from tests.system.differential.systems import SYSTEMS, Member, cluster, post
 
 from examples.libraries.toolchains import go_program
 
-SOAK_ROUND_S = 5
+SOAK_ITERATION_S = 5
 """Time in which --soak makes as many puts as there are keys."""
 
 KEYS = 1_000
@@ -85,17 +85,17 @@ def load(members: Sequence[Member], clients: int, puts: int, value_bytes: int = 
     return LoadStatistics(*(reported[field] for field in LoadStatistics._fields))
 
 
-def compare(rounds: int, clients: Sequence[int], puts: int, fsync_ms: float) -> None:
+def compare(iterations: int, clients: Sequence[int], puts: int, fsync_ms: float) -> None:
     """Measure both systems in turn, and print medians and their ratios."""
     measured: dict[tuple[str, int], list[LoadStatistics]] = {}
-    for number in range(1, rounds + 1):
+    for number in range(1, iterations + 1):
         for name in SYSTEMS:
             with running(name, fsync_ms=fsync_ms) as (members, _):
                 load(members, min(clients), puts // 10)
                 for count in clients:
                     stats = load(members, count, puts)
                     measured.setdefault((name, count), []).append(stats)
-                    print(f"round {number}  {name:10} {count:5} clients  {stats}", flush=True)
+                    print(f"iteration {number}  {name:10} {count:5} clients  {stats}", flush=True)
     for count in clients:
         etcd, ours = (middle(measured[name, count]) for name in SYSTEMS)
         print(
@@ -122,15 +122,15 @@ def soak(minutes: int) -> None:
                 done += stats.puts - stats.failed
                 memory = max(memory, *map(resident, members))
                 size = max(size, *(directory_size(directory / member.name) for member in members))
-                time.sleep(-time.monotonic() % SOAK_ROUND_S)
+                time.sleep(-time.monotonic() % SOAK_ITERATION_S)
             print(f"{tenth * minutes / 10:7g} {done:10,} {memory >> 20:8,} MiB {size >> 20:8,} MiB", flush=True)
 
 
-def failover(rounds: int) -> None:
+def failover(iterations: int) -> None:
     """Kill the leader of each system again and again, and print how long the next put at another server takes."""
     for name in SYSTEMS:
         seconds = []
-        for _ in range(rounds):
+        for _ in range(iterations):
             with running(name) as ((leader, follower, _), _):
                 os.kill(leader.pid, signal.SIGKILL)
                 began = time.monotonic()
@@ -138,7 +138,7 @@ def failover(rounds: int) -> None:
                 seconds.append(time.monotonic() - began)
         print(
             f"{name:10} a put after the leader was killed: median {median(seconds):.2f} s, "
-            f"longest {max(seconds):.2f} s, over 2 s {sum(each > 2 for each in seconds)} of {rounds}",
+            f"longest {max(seconds):.2f} s, over 2 s {sum(each > 2 for each in seconds)} of {iterations}",
             flush=True,
         )
 
@@ -173,7 +173,7 @@ def directory_size(directory: Path) -> int:
 def main() -> None:
     """Measure what the command line asks for."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=3, help="how often each system is started and measured")
+    parser.add_argument("--iterations", type=int, default=3, help="how often each system is started and measured")
     parser.add_argument("--clients", type=int, nargs="+", default=[64, 500])
     parser.add_argument("--puts", type=int, default=20_000, help="puts of each measurement")
     parser.add_argument("--fsync-ms", type=float, default=0, help="delay each fsync of both systems by this time")
@@ -189,7 +189,7 @@ def main() -> None:
     elif options.soak:
         soak(options.soak)
     else:
-        compare(options.rounds, options.clients, options.puts, options.fsync_ms)
+        compare(options.iterations, options.clients, options.puts, options.fsync_ms)
 
 
 if __name__ == "__main__":

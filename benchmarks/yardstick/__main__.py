@@ -90,7 +90,7 @@ class Measurement:
         write_atomically(path, msgspec.msgpack.encode(recording))
         requests = sum(run.length for run in recording.runs)
         own_rules = sorted({*recording.violated_rules, *(kind.guard for kind in recording.deviations)})
-        news = f"{len(recording.runs):,} runs with {requests:,} requests, {recording.irreproducible} left out as "
+        news = f"{len(recording.runs):,} runs with {requests:,} requests, {recording.irreproducible} omitted as "
         self._save("recording", news + f"irreproducible; the library itself breaks {', '.join(own_rules) or 'no rule'}")
         return recording
 

@@ -66,7 +66,7 @@ class RecordedRun(msgspec.Struct):
 class Recording(msgspec.Struct):
     """The distinct runs of one suite, and what the judge has found in the unmutated library.
 
-    `irreproducible` counts the runs that were left out because the adapter answered differently the second time.
+    `irreproducible` counts the runs that were omitted because the adapter answered differently the second time.
     """
 
     runs: list[RecordedRun]

@@ -152,7 +152,7 @@ def compile_mutants(files: Sequence[SourceFile], adapter: Path, build: Sequence[
     """Rewrite the files and build the program; return the mutants in it.
 
     `mutate` does not know types, so a few of its changes are invalid, for example those of a constant expression. The
-    mutants on the lines that the compiler refuses are left out.
+    mutants on the lines that the compiler refuses are omitted.
     """
     mutate = toolchains.go_program(GO_TOOLS, "mutate", "./mutate")
     omitted: set[int] = set()

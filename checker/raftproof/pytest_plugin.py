@@ -33,9 +33,9 @@ if TYPE_CHECKING:
 
 J = TypeVar("J", bound="Judgement")
 
-GAPS_PROPERTY = "raftproof_gaps"
+CAVEATS_PROPERTY = "raftproof_caveats"
 
-unreported_gaps: list[str] = []
+unreported_caveats: list[str] = []
 """The caveats with which the running test has passed so far, one line each, for pytest's final summary."""
 
 
@@ -170,8 +170,8 @@ def judged(judge: Callable[[], J], allow_inconclusive: bool) -> J:
         conclusion = replace(conclusion, open_conditions=())
     if not conclusion.is_positive:
         pytest.fail(str(judgement), pytrace=False)
-    if judgement.gaps or not judgement.is_accepted:
-        unreported_gaps.append(str(judgement).partition("\n")[0])
+    if judgement.caveats or not judgement.is_accepted:
+        unreported_caveats.append(str(judgement).partition("\n")[0])
     return judgement
 
 
@@ -187,10 +187,10 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_makereport(item: pytest.Item) -> None:
     """Attach a test's caveats to its report, so that they reach JUnit XML and the main process of pytest-xdist."""
     if testing := sys.modules.get("raftproof.testing.integration"):
-        unreported_gaps.extend(testing.GAPS)
-        testing.GAPS.clear()
-    item.user_properties.extend((GAPS_PROPERTY, line) for line in unreported_gaps)
-    unreported_gaps.clear()
+        unreported_caveats.extend(testing.CAVEATS)
+        testing.CAVEATS.clear()
+    item.user_properties.extend((CAVEATS_PROPERTY, line) for line in unreported_caveats)
+    unreported_caveats.clear()
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
@@ -199,7 +199,7 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
         f"{report.nodeid}: {line}"
         for report in terminalreporter.stats.get("passed", ())
         for name, line in report.user_properties
-        if name == GAPS_PROPERTY
+        if name == CAVEATS_PROPERTY
     ]
     if lines:
         terminalreporter.section("raftproof: passed with caveats")
@@ -226,8 +226,8 @@ def torture_machine_fixture() -> Callable[..., MachineResult]:
         result = torture_machine(*arguments, **options)
         if not result.conclusion.is_positive:
             pytest.fail(str(result), pytrace=False)
-        if result.gaps:
-            unreported_gaps.append(str(result))
+        if result.caveats:
+            unreported_caveats.append(str(result))
         return result
 
     return torture

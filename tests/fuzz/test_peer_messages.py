@@ -34,7 +34,7 @@ from raftimpl.node.records import Batch, Member
 from raftimpl.node.replica import Replica
 from raftimpl.node.storage.data_dir import Members
 from raftimpl.node.transport.dialer import Dialer
-from raftimpl.node.transport.protocol import VERSION, ClockedMessage, EpochProof, Handshake, decode_message
+from raftimpl.node.transport.protocol import VERSION, ClockedMessage, Handshake, IncarnationProof, decode_message
 from raftimpl.node.transport.tcp import TcpTransport
 from tests.conftest import cases
 from tests.impl.node.driver.cluster import Nodes, in_virtual_time, nodes
@@ -77,13 +77,13 @@ class Trusting(Dialer):
 class Storage:
     seen_peers = frozenset({1})
 
-    async def publish_epochs(self) -> tuple[int, ...]:
+    async def publish_incarnation_ids(self) -> tuple[int, ...]:
         return (1,)
 
-    async def accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
+    async def accept_peer(self, server: int, incarnation_ids: Sequence[int]) -> bool:
         return True
 
-    def epoch_of(self, server: int) -> None:
+    def incarnation_id_of(self, server: int) -> None:
         return None
 
     def read_snapshot(self, name: bytes) -> Iterable[bytes]:
@@ -158,7 +158,7 @@ def test_connections() -> None:
         ({"question": 7}, []),
         ({"question": 0, "measures_read": True}, []),
         ({"member": peer}, []),
-        ({"unique_id": 9, "challenge": EpochProof(1, 0).challenge}, []),
+        ({"unique_id": 9, "challenge": IncarnationProof(1, 0).challenge}, []),
         ({"initial_member": peer}, []),
         ({"joins_at": peer.peer_urls}, []),
         ({"token_to_confirm": 7}, []),

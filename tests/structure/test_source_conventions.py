@@ -1,4 +1,4 @@
-"""Rules for the source code: purity, size and documentation. The rules for imports are in .importlinter."""
+"""Conventions for the source code: purity, size and documentation. Those for imports are in .importlinter."""
 
 import ast
 import importlib

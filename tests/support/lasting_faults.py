@@ -147,13 +147,13 @@ class FaultyServers:
     async def find_serving(self) -> frozenset[int]:
         serving = set()
 
-        async def probe(server: int) -> None:
+        async def check_health(server: int) -> None:
             if await try_write(self.servers[server]):
                 serving.add(server)
 
-        probes = [asyncio.create_task(probe(server)) for server in self.scenario.live]
-        self.tasks += probes
-        await asyncio.wait(probes, timeout=1 + self.scenario.fault.pause.length)
+        health_checks = [asyncio.create_task(check_health(server)) for server in self.scenario.live]
+        self.tasks += health_checks
+        await asyncio.wait(health_checks, timeout=1 + self.scenario.fault.pause.length)
         return frozenset(serving)
 
     async def stop(self) -> None:

@@ -1,4 +1,4 @@
-"""Marks for single cases of a parametrized test. A case with the mark `thorough` is left out of `make test`."""
+"""Marks for single cases of a parametrized test. A case with the mark `thorough` is omitted of `make test`."""
 
 from collections.abc import Callable, Iterable
 from typing import Any

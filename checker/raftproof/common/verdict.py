@@ -6,8 +6,8 @@ established, and what remains open. The verdict, the JSON document, the JUnit fi
 from that conclusion.
 
 Three things do not count as open conditions, because they are part of the claim: the stated assumptions of a theorem,
-the bounds that were announced or requested, and *gaps*. A gap is something that an input did not exercise, even though
-the whole input was checked.
+the bounds that were announced or requested, and *caveats*. A caveat is something that an input did not exercise, even
+though the whole input was checked.
 
 In Python, the truth of a result follows the exit code; see `HasVerdict`. So code that asks whether there is a result
 must write `result is not None`.

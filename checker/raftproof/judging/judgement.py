@@ -1,9 +1,9 @@
 """The result of `raftproof judge`: accept, deviates, reject or inconclusive, with its reasons and assumptions.
 
-A judgement can have two kinds of caveats:
+A judgement can have two kinds of limitations:
 
-- A *gap* means that the whole input was checked, but shows little, for example because no leader was elected. The first
-  line of the report names the gaps, and they do not change the verdict.
+- A *caveat* means that the whole input was checked, but shows little, for example because no leader was elected. The
+  first line of the report names the caveats, and they do not change the verdict.
 - An *open condition* means that a part of the input was not checked, or that the judge had to guess something about the
   input. An open condition makes the verdict inconclusive.
 """
@@ -133,9 +133,9 @@ def titled(title: str, items: Iterable[str]) -> Iterator[str]:
     yield from (f"  {item}" for item in items)
 
 
-def with_gaps(summary: str, gaps: Sequence[str]) -> str:
+def with_caveats(summary: str, caveats: Sequence[str]) -> str:
     """Return the summary of a check that found no fault, followed by what the check does not cover."""
-    return f"{summary}, but {'; '.join(gaps)}" if gaps else summary
+    return f"{summary}, but {'; '.join(caveats)}" if caveats else summary
 
 
 class OpenCondition(NamedTuple):
@@ -187,9 +187,9 @@ class Judgement(BaseResult):
         details: Additional results, whose type depends on what was checked.
         seconds: How long the check took.
         deviations: The ways in which the implementation departed from the specification without violating a property.
-        gaps: What an "accept" verdict does not cover. For example, if no compare-and-set ever succeeded, that case was
-            never tested. These caveats appear in the report's first line, and do not change the verdict. For a
-            rejected history, the gaps name the input that was skipped.
+        caveats: What an "accept" verdict does not cover. For example, if no compare-and-set ever succeeded, that case
+            was never tested. These caveats appear in the report's first line, and do not change the verdict. For a
+            rejected history, the caveats name the input that was skipped.
         has_unconfirmed_violation: Whether one of the open conditions is a violation that the judge saw but could not
             confirm, for example because the failing run was not reproducible.
     """
@@ -204,7 +204,7 @@ class Judgement(BaseResult):
     details: Details = Details()
     seconds: float = 0.0
     deviations: tuple[Deviation, ...] = ()
-    gaps: tuple[str, ...] = ()
+    caveats: tuple[str, ...] = ()
     has_unconfirmed_violation: bool = False
 
     @property
@@ -259,7 +259,7 @@ class Judgement(BaseResult):
         warnings = [f"{there_are} ({'; '.join(names)})"] if names else []
         if self.open_conditions:
             return "; ".join([self.inconclusive_reason, *warnings])
-        return with_gaps(self._passed(self._checked_text), [*warnings, *self.gaps])
+        return with_caveats(self._passed(self._checked_text), [*warnings, *self.caveats])
 
     @property
     def headline(self) -> str:
@@ -274,10 +274,10 @@ class Judgement(BaseResult):
         return join_lines(self._lines())
 
     def _passed(self, checked: str) -> str:
-        """Describe a check that found no violation. The description does not list the gaps."""
+        """Describe a check that found no violation. The description does not list the caveats."""
         if self.deviations:
             return f"no property is violated in {checked}"
-        if self.gaps:
+        if self.caveats:
             return f"no violation in {checked}"
         return f"{checked} is allowed" if self.checked == 1 else f"all {checked} are allowed"
 
@@ -325,7 +325,8 @@ class Judgement(BaseResult):
 
     def _deviation_lines(self, is_brief: bool) -> Iterator[str]:
         if self.deviations and is_brief and self.is_accepted:
-            yield f"Allowed deviations: {', '.join(deviation.guard for deviation in self.deviations)}"
+            guards = ", ".join(deviation.guard for deviation in self.deviations)
+            yield f"Allowed deviations from the specification: {guards}"
         elif self.deviations:
             lines = [line for deviation in self.deviations for line in deviation.lines()]
             yield from titled("Deviations from the specification", lines)

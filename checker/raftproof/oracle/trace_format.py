@@ -226,9 +226,9 @@ Message = (
 
 
 def acknowledged_index(message: Message) -> int | None:
-    """Return the index up to which the sender of `message` promises to keep its log, or None if it promises nothing.
+    """Return the index up to which the sender of `message` guarantees to keep its log, or None if there is none.
 
-    A Fetch that names an entry of an older term is no promise: that entry may diverge from the leader's log, and no
+    A Fetch that names an entry of an older term is no guarantee: that entry may diverge from the leader's log, and no
     leader may commit it by counting.
     """
     if type(message) is AppendEntriesResponse and message.success:

@@ -29,7 +29,7 @@ from raftproof.judging.report.text import narration_block
 from raftproof.kit import Cluster, Host, Server
 from raftproof.narration.terminal_layout import SEE_THE_PAGE
 from raftproof.testing.cluster_schedules import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
-from raftproof.testing.integration import GAPS, is_reported
+from raftproof.testing.integration import CAVEATS, is_reported
 from raftproof.testing.reports import advice_row, example_lines, report_columns
 
 Tested = type[Server] | Callable[[Host], Server] | type[Raft] | Cluster
@@ -175,7 +175,7 @@ def require_distinct_data(run: FinishedRun) -> None:
 def note_skipped_events(schedule: WrittenSchedule, run: FinishedRun) -> None:
     executed = {event.number for event in run.cluster.events}
     if skipped := [str(event.number) for event in schedule.schedule.events if event.number not in executed]:
-        GAPS[f"these events of a script were not possible: {listed_briefly(skipped)}"] = None
+        CAVEATS[f"these events of a script were not possible: {listed_briefly(skipped)}"] = None
 
 
 def shrink_and_narrate(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> str:

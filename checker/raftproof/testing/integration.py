@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 CHECKS = frozenset({"assert_allowed", "assert_follows_raft"})
 
-GAPS: dict[str, None] = {}
+CAVEATS: dict[str, None] = {}
 """What the present test has skipped although it passes. raftproof's pytest plugin lists and clears these lines."""
 
 IS_WORTH_SHRINKING = WeakKeyDictionary[SearchStrategy[Any], bool]()

@@ -1,7 +1,7 @@
 """Pipelining and flow control for log replication (thesis 10.2.2), modelled on etcd's `Progress`: see `Flow`.
 
 A leader sends more entries without waiting for an acknowledgement, and advances next_index as it sends. The entries
-after match_index and before next_index are *in flight*, and a window limits how many there can be. If a message is
+after match_index and before next_index are in flight, and a window limits how many there can be. If a message is
 lost, the follower finds a gap and rejects the next message, which is at the latest the next heartbeat. Only then does
 the leader resend entries.
 

@@ -153,7 +153,7 @@ class LeaderMonitor:
     @property
     def present(self) -> bool:
         """Whether there is a leader. After a start, true until a read times out, so clients can reconnect early."""
-        if self._backend.is_stalled:
+        if self._backend.is_unresponsive:
             return False
         return bool(self._backend.leader) or self._backend.measurements().leader_changes == 0
 

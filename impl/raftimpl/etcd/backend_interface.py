@@ -60,7 +60,7 @@ class Backend(Protocol):
         """Whether this server is a non-voting member, which includes a new server that is still catching up."""
 
     @property
-    def is_stalled(self) -> bool:
+    def is_unresponsive(self) -> bool:
         """Whether this server does not lead and its reads time out, as when it is cut off or its disk hangs."""
 
     @property

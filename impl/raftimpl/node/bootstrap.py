@@ -25,7 +25,7 @@ from raftimpl.node.membership import membership_view_of
 from raftimpl.node.replica import NewMachine, Replica
 from raftimpl.node.storage.data_dir import DataDir, Members, is_new_directory, recorded_members, require_may_rejoin
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
-from raftimpl.node.transport.dialer import NO_EPOCHS, AppliedClusterId, Dialer, ask
+from raftimpl.node.transport.dialer import NO_INCARNATIONS, AppliedClusterId, Dialer, ask
 from raftimpl.node.transport.protocol import NO_CONNECTION, VERSION, Handshake, HandshakeAnswer
 from raftimpl.node.transport.tls import client_context, require_usable
 from raftspec.quorum import majority
@@ -168,7 +168,7 @@ async def bootstrap(configuration: NodeConfiguration) -> Members:
     As in etcd, peers that do not respond are ignored, because in a new cluster they may not have started yet.
     """
     own = configuration.members
-    question = Handshake(VERSION, own.cluster_id, own.number, NO_SERVER, NO_EPOCHS, initial_member=own.me)
+    question = Handshake(VERSION, own.cluster_id, own.number, NO_SERVER, NO_INCARNATIONS, initial_member=own.me)
     await ask_others(configuration, question)
     return own
 
@@ -176,7 +176,7 @@ async def bootstrap(configuration: NodeConfiguration) -> Members:
 async def join(configuration: NodeConfiguration) -> Members:
     """Return the identity of the member that was added with the peer URLs of this server."""
     me = configuration.me
-    question = Handshake(VERSION, 0, NO_SERVER, NO_SERVER, NO_EPOCHS, joins_at=me.peer_urls)
+    question = Handshake(VERSION, 0, NO_SERVER, NO_SERVER, NO_INCARNATIONS, joins_at=me.peer_urls)
     reasons: dict[str, str] = {}
     for attempt in range(JOIN_ATTEMPTS):
         await asyncio.sleep(attempt * configuration.timing.election_timeout)

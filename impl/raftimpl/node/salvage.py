@@ -73,7 +73,7 @@ def salvage(found: Inspection, target: Path, name: str | None = None, system: Sy
         hard = wal.WalHardState(term, None, log.snapshot, log.snapshot.last_included_index)
         data_dir.create_files(files, target, members, hard)
         write_entries(files, target, members.identity, log, term)
-        files.replace_json(target / data_dir.EPOCHS, data_dir.Epochs(max(found.openings, incarnation)))
+        files.replace_json(target / data_dir.INCARNATIONS, data_dir.Incarnations(max(found.openings, incarnation)))
         files.replace(target / data_dir.SALVAGED, b"This directory can only begin a new cluster.\n")
         for marker in found.comparison_markers:
             files.replace(target / marker, files.read(found.path / marker))

@@ -104,7 +104,7 @@ class Readiness:
         self._driver = driver
         self._now = running_clock(asyncio.get_running_loop())
         self._served_at = -math.inf
-        self.is_stalled = False  # a health check has failed, and no request has succeeded since then
+        self.is_unresponsive = False  # a health check has failed, and no request has succeeded since then
 
     @property
     def is_ready(self) -> bool:
@@ -115,7 +115,7 @@ class Readiness:
 
     def on_served(self) -> None:
         self._served_at = self._now()
-        self.is_stalled = False
+        self.is_unresponsive = False
 
     async def keep_checking(self) -> None:
         """Make a linearizable read once per election timeout, until cancelled."""
@@ -124,7 +124,7 @@ class Readiness:
             try:
                 await driver.confirm_read(is_health_check=True)
             except RequestFailedError:
-                self.is_stalled = True
+                self.is_unresponsive = True
                 await asyncio.sleep(driver.timing.heartbeat_interval)  # so that the end of the fault is noticed at once
                 continue
             if on_disk := driver.replica.on_disk:  # a client's query may block the thread

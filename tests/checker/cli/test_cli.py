@@ -461,7 +461,7 @@ sys.exit(main())
     [
         (
             ["check", "--servers", "5", "--terms", "3", "--writes", "3", "--workers", "1"],
-            r"([\d,]+) abstract states \(up",
+            r"([\d,]+) abstract states \(sets",
         ),
         thorough(["simulate", "--servers", "7", "--walks", "100000"], r" ([\d,]+) steps in all"),
     ],

@@ -1,4 +1,4 @@
-"""One rule for all results: an open condition never gives exit code 0, a positive JSON verdict or a passed test."""
+"""For all results: an open condition never gives exit code 0, a positive JSON verdict or a passed test."""
 
 import ast
 from collections import Counter

@@ -7,7 +7,7 @@ from raftproof.judging.history import ClientEvent
 from raftproof.judging.history.judge import judge_history
 from raftproof.judging.judgement import Judgement, Violation
 
-VIOLATION = Violation("step 2", "an event", "a rule", "a reason")
+VIOLATION = Violation("step 2", "an event", "a property", "a reason")
 
 
 @pytest.mark.parametrize(

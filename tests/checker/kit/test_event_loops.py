@@ -1,4 +1,4 @@
-"""The kits for Python, JavaScript and Java own the time and the calls of a library, and follow the same rules.
+"""The kits for Python, JavaScript and Java own the time and the calls of a library, and behave alike.
 
 Each test runs the template of each language, whose tiny Raft has five timers and makes remote calls.
 """

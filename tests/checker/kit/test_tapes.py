@@ -59,16 +59,18 @@ def test_a_tape_gives_the_same_events_as_in_python(language: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("code", "rule"),
+    ("code", "requirement"),
     [
         (" && r.termAt(index) == r.Term", "Leader Completeness"),
         ("r.next[id] = r.match[id] + 1", "Liveness Under Synchrony"),
     ],
 )
-def test_the_oracle_confirms_what_a_kit_suspects(tmp_path: Path, code: str, rule: str) -> None:
+def test_the_oracle_confirms_what_a_kit_suspects(tmp_path: Path, code: str, requirement: str) -> None:
     judgement = judge_adapter([built_without(tmp_path, "go", code)], only=["random"], effort=0.05, workers=1)
     assert judgement.played.confirmed > 0 == judgement.played.dismissed
-    assert rule in {found.violation.requirement for finding in judgement.findings for found in finding.reproductions}
+    assert requirement in {
+        found.violation.requirement for finding in judgement.findings for found in finding.reproductions
+    }
 
 
 def test_the_findings_are_the_same_with_any_number_of_workers(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from msgspec import Struct
 from raftproof import FORBID, Deliver, LabelledConstraint, Send, Step, System, always, always_step, check
 from raftproof.common.errors import ModelError
 from raftproof.model.equality import is_identical
-from tests.support.models.small import FunctionConstraint, Rules, every_engine, is_violated, run
+from tests.support.models.small import FunctionConstraint, LookupProcess, every_engine, is_violated, run
 
 
 class Candidate(NamedTuple):
@@ -110,7 +110,7 @@ EQUAL: dict[str, Callable[[], tuple[Any, Any]]] = {
 every_pair = pytest.mark.parametrize("pair", [make() for make in EQUAL.values()], ids=list(EQUAL))
 some_pairs = pytest.mark.parametrize("pair", [(1, True), EQUAL["named tuples"](), EQUAL["field without compare"]()])
 
-CHOOSER = Rules("new", {"new": {"first": Step(0), "second": Step(1)}})
+CHOOSER = LookupProcess("new", {"new": {"first": Step(0), "second": Step(1)}})
 
 
 def assert_refused(noun: str, engine: str, system: System) -> None:
@@ -137,14 +137,14 @@ def test_caches_and_layout_are_not_contents() -> None:
 @every_engine
 @every_pair
 def test_equal_states_are_refused(pair: tuple[Any, Any], engine: str) -> None:
-    process = Rules("new", {"new": {"first": Step(pair[0]), "second": Step(pair[1])}})
+    process = LookupProcess("new", {"new": {"first": Step(pair[0]), "second": Step(pair[1])}})
     assert_refused("states", engine, System([process] * 2))
 
 
 @every_engine
 def test_a_change_that_only_the_hash_shows_is_refused(engine: str) -> None:
     start = HashedProposal("A")
-    assert_refused("states", engine, System([Rules(start, {start: {"go": Step(HashedProposal("B"))}})]))
+    assert_refused("states", engine, System([LookupProcess(start, {start: {"go": Step(HashedProposal("B"))}})]))
     constraint = FunctionConstraint(lambda *_: HashedProposal("B"), start)
     assert_refused("ghosts", engine, System([CHOOSER], constraint=constraint))
 
@@ -152,10 +152,10 @@ def test_a_change_that_only_the_hash_shows_is_refused(engine: str) -> None:
 @every_engine
 @some_pairs
 def test_equal_messages_inputs_and_ghosts_are_refused(pair: tuple[Any, Any], engine: str) -> None:
-    sender = Rules(0, {number: {"go": Step(number + 1, (Send(0, pair[number]),))} for number in range(2)})
+    sender = LookupProcess(0, {number: {"go": Step(number + 1, (Send(0, pair[number]),))} for number in range(2)})
     assert_refused("messages", engine, System([sender]))
 
-    class EqualInputs(Rules):
+    class EqualInputs(LookupProcess):
         def inputs(self, state: Any) -> Any:
             return pair
 
@@ -170,7 +170,7 @@ def test_equal_messages_inputs_and_ghosts_are_refused(pair: tuple[Any, Any], eng
 @every_engine
 @every_pair
 def test_equal_views_are_told_apart(pair: tuple[Any, Any], engine: str) -> None:
-    system = System([Rules(0, {0: {"go": Step(1)}})] * 2, constraint=FunctionConstraint(lambda *_: 1))
+    system = System([LookupProcess(0, {0: {"go": Step(1)}})] * 2, constraint=FunctionConstraint(lambda *_: 1))
     second = pair[1]
     for checked in (
         always("one at most", lambda a, b: not (a is second and b is second), "pair", view=pair.__getitem__),
@@ -191,7 +191,7 @@ def test_equal_labels_outputs_and_summaries_hide_no_violation(pair: tuple[Any, A
         def update(self, ghost: Any, label: Any) -> Any:
             return "seen" if label[0] is pair[1] else ghost
 
-    process = Rules(0, {0: {"first": Step(1, (), pair[:1]), "second": Step(1, (), pair[1:])}})
+    process = LookupProcess(0, {0: {"first": Step(1, (), pair[:1]), "second": Step(1, (), pair[1:])}})
     system = System([process], constraint=Second(), abstraction_key=lambda _, state: pair[state])
     assert is_violated(engine, system, [always("ghost", lambda _, ghost: ghost != "seen", "cluster")])
     assert is_violated(engine, system, [always_step("output", lambda _, __, step: step.outputs[0] is not pair[1])])
@@ -199,18 +199,20 @@ def test_equal_labels_outputs_and_summaries_hide_no_violation(pair: tuple[Any, A
 
 @pytest.mark.parametrize("results", [(Step(1), Step(True)), (Step(0), Step(False))])
 def test_abstraction_mode_does_not_take_one_message_for_another(results: Any) -> None:
-    sender = Rules(
+    sender = LookupProcess(
         "new",
         {
             "new": {"a": Step("done", (Send(1, "a"),)), "waits": Step("late")},
             "late": {"b": Step("done", (Send(1, "b"),))},
         },
     )
-    assert_refused("states", "abstraction", System([sender, Rules(0, {0: {"!a": results[0], "!b": results[1]}})]))
+    assert_refused(
+        "states", "abstraction", System([sender, LookupProcess(0, {0: {"!a": results[0], "!b": results[1]}})])
+    )
 
 
 def test_a_permute_that_changes_a_type_is_refused() -> None:
-    class Server(Rules):
+    class Server(LookupProcess):
         def initial(self, pid: int) -> Any:
             return Leader(pid)
 
@@ -235,7 +237,7 @@ def test_values_that_are_never_compared_may_be_equal(engine: str) -> None:
         crashes += input == 0
         return crashes if crashes <= 1 else FORBID
 
-    counter = Rules(0, {0: {"!1.0": Step(1, (Send(0, True),))}})
+    counter = LookupProcess(0, {0: {"!1.0": Step(1, (Send(0, True),))}})
     system = System([Lamp(), counter], constraint=FunctionConstraint(one_crash))
     assert not is_violated(engine, system, [always("types", lambda s, _: list(map(type, s)) == [bool, int], "cluster")])
     assert is_violated(engine, system, [always("not the number", lambda state: repr(state) != "1")])

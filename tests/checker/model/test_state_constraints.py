@@ -103,7 +103,7 @@ def test_liveness_is_vacuous_if_every_fair_behaviour_is_cut_off(mode: Any, liven
     assert check(counter(fairness="none"), negative, mode=mode).verdict == "violated"
 
 
-def test_the_report_names_the_constraint_and_what_it_left_out() -> None:
+def test_the_report_names_the_constraint_and_what_it_omitted() -> None:
     result = check(counter(fairness="none"), [always_eventually("Small", is_small)])
     assert "HOLDS: all properties are true within the state constraint is_small; behaviours beyond it" in text_of(
         result

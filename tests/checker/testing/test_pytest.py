@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from raftproof.kit.projects import write_project
 from raftproof.testing import assert_follows_raft, deliveries, schedules, script
-from raftproof.testing.integration import GAPS
+from raftproof.testing.integration import CAVEATS
 from tests.checker.testing.planted import CLUSTER_BUGS, template_server
 from tests.conftest import ROOT
 from tests.structure.test_examples import BLOCK, add_to_file, examples
@@ -79,7 +79,7 @@ def test_a_printed_example_names_all_strategies_unless_the_schedule_is_the_last_
 
 def test_the_skipped_events_of_a_script_are_listed() -> None:
     assert_follows_raft(template_server("python"), script("timeout 1; AppendEntries 3->2"))
-    assert GAPS.popitem() == ("these events of a script were not possible: 2", None)
+    assert CAVEATS.popitem() == ("these events of a script were not possible: 2", None)
 
 
 def run_pytest(folder: Path, *arguments: str, input: str = "") -> subprocess.CompletedProcess[str]:

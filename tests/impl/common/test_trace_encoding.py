@@ -206,10 +206,10 @@ def test_wrong_walks_with_snapshots_are_rejected(mutant: str, tmp_path: Path) ->
     file = tmp_path / "walk.jsonl"
     options = ["--mutant", mutant, "--servers", "3", "--property", "Election Safety", "--trace", str(file)]
 
-    def violated_rule(seed: int) -> str | None:
+    def violated_requirement(seed: int) -> str | None:
         main(["simulate", *WALK, "--steps", "3000", "--transfers", "50", "--seed", str(seed), *options])
         violation = judge_trace(file, strict=True).violation
         return violation.requirement if violation else None
 
-    discover(violated_rule, lambda rule: rule == REJECTED[mutant], of=60, start=2)
+    discover(violated_requirement, lambda requirement: requirement == REJECTED[mutant], of=60, start=2)
     assert judge_trace(file).verdict in ("reject", "deviates")

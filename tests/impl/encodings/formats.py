@@ -77,7 +77,7 @@ def record_log_contents() -> dict[str, str]:
 
 
 def record_peer_messages(_: Path) -> dict[str, str]:
-    proof = protocol.EpochProof(epoch=1, token=2)
+    proof = protocol.IncarnationProof(incarnation_id=1, token=2)
     return {
         **encode_records(*records_in(protocol)),
         **record_log_contents(),
@@ -103,7 +103,7 @@ def record_data_directory(directory: Path) -> dict[str, str]:
     files = [path for path in directory.rglob("*") if path.is_file() and path.name != data_dir.LOCK]
     return {
         **encode_records(
-            wal.SegmentHeader, Persist, data_dir.Owner, data_dir.Epochs, ReplicaDispute, ReplicaDivergence
+            wal.SegmentHeader, Persist, data_dir.Owner, data_dir.Incarnations, ReplicaDispute, ReplicaDivergence
         ),
         **record_log_contents(),
         **{f"name {name}": "reserved" for name in data_dir.NAMES},
@@ -115,7 +115,7 @@ async def fill_data_directory(directory: Path) -> None:
     system = SystemCalls()
     system.random = Random(1)
     with closing(data_dir.DataDir.create_or_open(directory, MEMBERS, system)) as disk:
-        await disk.publish_epochs()
+        await disk.publish_incarnation_ids()
         await disk.accept_peer(1, [42])
         name = await disk.save_snapshot(1, make_replica().to_snapshot())
         disk.append(Persist(1, None, 2, (), Snapshot(1, 1, name)))

@@ -10,6 +10,9 @@ from msgspec import inspect as schema
 
 from raftimpl.common.codec import ENCODER
 
+RECORDED_NAMES = {"Incarnations": "Epochs"}
+"""The names under which renamed classes were recorded. They are not part of the encodings."""
+
 
 def records_in(*modules: ModuleType) -> Iterator[type]:
     """Yield the record types that the modules define."""
@@ -31,9 +34,10 @@ def encode_records(*roots: Any) -> dict[str, str]:
         required = {
             field.name: make_example(field.type, field.encode_name) for field in record.fields if field.required
         }
-        encodings[f"{kind.__name__} layout"] = f"({fields}); other fields are {others}"
-        encodings[f"{kind.__name__} with all fields"] = show(ENCODER.encode(make_example(record, "")))
-        encodings[f"{kind.__name__} with defaults"] = show(ENCODER.encode(kind(**required)))
+        name = RECORDED_NAMES.get(kind.__name__, kind.__name__)
+        encodings[f"{name} layout"] = f"({fields}); other fields are {others}"
+        encodings[f"{name} with all fields"] = show(ENCODER.encode(make_example(record, "")))
+        encodings[f"{name} with defaults"] = show(ENCODER.encode(kind(**required)))
     return encodings
 
 

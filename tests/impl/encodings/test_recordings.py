@@ -116,7 +116,7 @@ def test_a_recorded_data_directory_is_read(recording: Path, tmp_path: Path) -> N
         assert tuple(map(disk.durable.log.entry_at, (2, 3, 4))) == formats.ENTRIES
         assert (disk.durable.current_term, disk.durable.voted_for, disk.commit_index) == (2, 1, 3)
         assert (disk.disputes, disk.divergence, disk.is_copy) == ((formats.DISPUTE,), formats.DIVERGENCE, True)
-        assert (disk.incarnation, disk.epoch_of(1), disk.forced_from) == (2, 42, 4)
+        assert (disk.incarnation, disk.incarnation_id_of(1), disk.forced_from) == (2, 42, 4)
 
 
 @for_each_version("library-backup")

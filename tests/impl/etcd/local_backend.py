@@ -28,7 +28,7 @@ class LocalBackend:
     member_id = MEMBER.id
     quota_bytes = -1
     is_learner = False
-    is_stalled = False
+    is_unresponsive = False
     is_disputed = False
 
     def __init__(self) -> None:

@@ -141,7 +141,7 @@ async def test_a_retry_after_a_restart_is_not_applied_again(cluster: Cluster) ->
     assert await rows(node) == [7]
 
 
-class Stalling(Database):
+class Hanging(Database):
     """Its snapshot has empty pieces until the database has 20 rows."""
 
     def snapshot(self) -> Iterator[bytes]:
@@ -153,7 +153,7 @@ class Stalling(Database):
 
 @with_cluster("a")
 async def test_commands_continue_during_a_snapshot_and_are_not_in_it(cluster: Cluster) -> None:
-    node = await cluster.start("a", Stalling)
+    node = await cluster.start("a", Hanging)
     await fill(node, range(20))
     await compact(node)
     await node.stop()

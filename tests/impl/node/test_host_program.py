@@ -76,7 +76,7 @@ def test_uvloop_and_lost_connections(tmp_path: Path, certificates: Path, scheme:
             await until(lambda: transport._links[1]._writer)
             writer = transport._links[1]._writer
             reset_connections()
-            for _ in range(20):  # in every round of the loop, until long after the connection is closed
+            for _ in range(20):  # in every iteration of the loop, until long after the connection is closed
                 transport.send(1, RequestVote(1, 0, 0), 0)
                 await asyncio.sleep(0)
             with pytest.raises(ConnectionResetError):

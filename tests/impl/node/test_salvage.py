@@ -145,7 +145,7 @@ def test_replaced_entries_that_return_are_reported() -> None:
     assert (saved, found.may_have_replaced_entries, found.is_complete) == (up_to(4), True, False)
 
 
-def test_entries_that_a_later_record_contradicts_are_left_out() -> None:
+def test_entries_that_a_later_record_contradicts_are_omitted() -> None:
     life, offset = replaced_after_two()
     grow(life, 1)
     overwrite(life, offset + 20, b"\xff")

@@ -138,7 +138,7 @@ def states(draw: st.DrawFn) -> State:
     return state
 
 
-# The plain evaluator: every quantifier goes through the whole product, nothing is left out
+# The plain evaluator: every quantifier goes through the whole product, nothing is omitted
 
 
 class Plain:

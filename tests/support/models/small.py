@@ -15,7 +15,7 @@ every_mode = pytest.mark.parametrize("mode", PROCESS_MODES)
 every_engine = pytest.mark.parametrize("engine", [*PROCESS_MODES, "simulate"])
 
 
-class Rules:
+class LookupProcess:
     """A process given by a table: {state: {input or message: result of `step`}}. Messages begin with "!"."""
 
     def __init__(self, start: Any, rules: dict[Any, dict[str, Any]]) -> None:

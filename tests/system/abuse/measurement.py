@@ -19,7 +19,7 @@ from tests.system.abuse.attacks import Scenario
 from tests.system.abuse.connections import Connection, PoliteClient
 from tests.system.differential.systems import System
 
-ROUNDS = 3
+ITERATIONS = 3
 UNDISTURBED_S = 0.3
 ATTACKED_S = 0.7
 
@@ -49,7 +49,7 @@ class AttackResult(NamedTuple):
         return self.attacked / self.undisturbed
 
 
-def measure(system: System, scenario: Scenario, rounds: int = ROUNDS) -> AttackResult:
+def measure(system: System, scenario: Scenario, iterations: int = ITERATIONS) -> AttackResult:
     """Attack a cluster while a polite client uses its first server.
 
     Raises ConnectionError if the polite client is refused, or if a server does not serve afterwards.
@@ -62,7 +62,7 @@ def measure(system: System, scenario: Scenario, rounds: int = ROUNDS) -> AttackR
     with PoliteClient(ports[0]) as client:
         fill(client, scenario.keys)
         polite = Observer(client, system.members[0].pid)
-        for _ in range(rounds):
+        for _ in range(iterations):
             with Attacker(scenario, ports) as attacker:
                 undisturbed.append(typical(polite.latencies(UNDISTURBED_S)))
                 attacker.begin()

@@ -26,7 +26,7 @@ def test_a_polite_client_is_served(name: str, tmp_path: Path) -> None:
     scenario = ATTACKS[name]
     with systems.raftproof(scenario.servers, tmp_path) as system:
         for _ in range(MEASUREMENTS):
-            result = measure(system, scenario, rounds=cases(3, part=3))
+            result = measure(system, scenario, iterations=cases(3, part=3))
             if result.ratio <= MAX_LATENCY_RATIO:
                 break
     assert result.ratio <= MAX_LATENCY_RATIO, result

@@ -86,7 +86,7 @@ def fields_of_a_leader(program: Path) -> list[str]:
 
 
 @pytest.mark.thorough
-def test_no_field_that_is_left_out_hides_a_fault(etcd_raft: Path) -> None:
+def test_no_field_that_is_omitted_hides_a_fault(etcd_raft: Path) -> None:
     fields = fields_of_a_leader(etcd_raft)
     assert {"raft.Vote", "HardState.Vote", "Progress.Match", "ProgressTracker.Votes"} <= set(fields)
     for field in fields:

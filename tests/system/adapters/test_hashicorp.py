@@ -46,7 +46,7 @@ def test_a_saved_schedule_shows_its_bug(name: str) -> None:
 
 
 @pytest.mark.usefixtures("half_written_vote")
-def test_seeds_repeat_and_random_rounds_find_the_loop_of_snapshots(tmp_path: Path) -> None:
+def test_seeds_repeat_and_random_runs_find_the_loop_of_snapshots(tmp_path: Path) -> None:
     program = build_simulation(FOLDER, tmp_path)
     generated = (schedule_for(seed, FAULT_KINDS) for seed in range(1, 400))
     schedules = [schedule for part, schedule in generated if part == RANDOM_FAULTS]

@@ -17,11 +17,11 @@ RAFT_RS = ("--async-ready", "--check-quorum", "--step-down-on-removal")
 
 def lead_a_term_twice(cluster: ScriptedCluster, first: str, second: str) -> None:
     """Server 1 leads without its disk, and reaches the group `first`. After a crash it reaches `second`, then all."""
-    cluster.stalled.add("1")
+    cluster.hanging_disks.add("1")
     if cluster.campaign("1", cluster.setup.members):
         cluster.replicate("1", first, "a")
     cluster.reboot("1")
-    cluster.stalled.clear()
+    cluster.hanging_disks.clear()
     cluster.waiting.clear()
     cluster.elect("1", second)
     cluster.replicate("1", second, "b")
@@ -74,7 +74,7 @@ def test_raft_rs_panics_at_an_election_timeout_while_it_writes_a_snapshot(is_pen
         cluster.elect("1", "12")
         cluster.replicate("1", "12", "a")
         cluster.ask("compact", "1")
-        cluster.stalled.add("3")
+        cluster.hanging_disks.add("3")
         for _ in range(10):
             if cluster.states["3"].commit == 0:  # the snapshot has not arrived
                 while cluster.pending["3"]:

@@ -1,6 +1,6 @@
 """Kill a server repeatedly while clients write, and damage its log: no acknowledged write is lost.
 
-The environment variable KILLS sets the number of rounds.
+The environment variable KILLS sets the number of iterations.
 """
 
 import os

@@ -193,8 +193,10 @@ def main() -> int:
         planes = [ControlPlane(program, system, directory / system, stack) for system in systems.SYSTEMS]
         print(f"\n{'':62}{'etcd':>13}{'raftproof':>13}{'ratio':>7}")
         for scenario in SCENARIOS + FAULTS:
-            rounds = [[seconds(scenario, plane) for plane in planes] for _ in range(5 if scenario is list_many else 1)]
-            etcd, ours = map(median, zip(*rounds, strict=True))
+            iterations = [
+                [seconds(scenario, plane) for plane in planes] for _ in range(5 if scenario is list_many else 1)
+            ]
+            etcd, ours = map(median, zip(*iterations, strict=True))
             ratios[scenario] = ours / etcd
             print(f"{scenario.__doc__:62}  ok {etcd:6.2f} s  ok {ours:6.2f} s{ours / etcd:7.2f}", flush=True)
     shutil.rmtree(directory)

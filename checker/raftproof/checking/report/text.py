@@ -124,7 +124,7 @@ def _exploration_blocks(result: Result, bounds: str, rows: Sequence[Block], verb
     yield ReportRow("limit", limit_text(result) or "")
     yield ReportRow("warning", result.warning or "")
     if result.clock_failure:
-        yield ReportRow("fallback", f"the epoch-by-epoch search gave up, because {result.clock_failure}")
+        yield ReportRow("fallback", f"the search of one term at a time gave up, because {result.clock_failure}")
     yield _bounds_row(bounds)
     yield ReportRow("cut off", _constraint_text(result))
     yield from rows
@@ -151,12 +151,15 @@ def _exploration_blocks(result: Result, bounds: str, rows: Sequence[Block], verb
 
 def _summary_text(result: Result) -> str:
     cases = f", summed over {result.cases:,} cases" if result.cases > 1 else ""
-    return f"{_states_text(result)}{cases}, {_depth_text(result)}, in {result.seconds:.1f} s"
+    depth = "" if result.is_abstract and not result.counterexample else f", {_depth_text(result)}"
+    return f"{_states_text(result)}{cases}{depth}, in {result.seconds:.1f} s"
 
 
 def _states_text(result: Result) -> str:
-    symmetry = " (up to symmetry)" if result.symmetry else ""
-    return counted_states(result.states, result.is_abstract) + symmetry
+    remarks = ["sets of states"] if result.is_abstract else []
+    if result.symmetry:
+        remarks.append("up to symmetry")
+    return counted_states(result.states, result.is_abstract) + (f" ({', '.join(remarks)})" if remarks else "")
 
 
 def _depth_text(result: Result) -> str:
@@ -194,8 +197,6 @@ def _constraint_text(result: Result | Simulation) -> str:
 
 def _explored_text(result: Result) -> str:
     statistics = [f"search algorithm: {result.mode}"]
-    if result.is_abstract:
-        statistics.append("each abstract state stands for many real states")
     if result.by_epochs:
         statistics.append("one epoch (term) at a time")
     if result.symmetry and result.all_states:

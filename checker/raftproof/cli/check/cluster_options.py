@@ -46,7 +46,7 @@ class BoundOptions(OptionsRecord):
     forwarding: bool = FEATURES.flag("Let clients send requests to followers, which forward them to the leader.")
     learners: bool = FEATURES.flag("Let servers join as learners, which receive the log but do not vote.")
     promotions_only: bool = FEATURES.flag(
-        "Allow only two kinds of membership change: adding a spare server as a learner, and promoting that learner."
+        "Allow only two kinds of membership change: adding a new server as a learner, and promoting that learner."
     )
     joint: bool = FEATURES.flag("Let a membership change replace several voters at once, by joint consensus.")
     replacements_only: bool = FEATURES.flag(

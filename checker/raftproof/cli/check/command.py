@@ -87,7 +87,7 @@ def check(options: CheckOptions) -> int:
     well, name the property with --property.
 
     If you leave --terms, --writes or --crashes unset, the command chooses values with which it ends in about a minute,
-    up to their defaults. With --changes, it may also add a spare server. With --rules or --mutant, it always goes up to
+    up to their defaults. With --changes, it may also add a new server. With --rules or --mutant, it always goes up to
     the defaults. The check starts with smaller bounds, and grows in levels. --max-seconds and --max-states limit the
     total over all levels. If the check stops early, the report names the largest bounds that were fully checked.
 

@@ -132,7 +132,7 @@ def prove(options: ProveOptions) -> int:
     give no name to prove everything, which takes minutes.
 
     `prove quorum` proves that any two quorums share a server, and that 2k+1 servers survive k failures. It also checks
-    your own quorums and deployments: see `raftproof prove quorum -h`.
+    custom quorums and deployments: see `raftproof prove quorum -h`.
 
     `prove raft` proves that the specification is safe: it shows that an invariant holds initially, is preserved by
     every action, and implies the safety properties. The command takes only seconds, because Z3 rechecks stored proofs

@@ -20,7 +20,7 @@ class JunitCase(NamedTuple):
     verdict: str = ""
     """Becomes the `type` attribute of the outcome."""
     seconds: float | None = None
-    has_gaps: bool = False
+    has_caveats: bool = False
     """Whether to show the message even though the test passed."""
 
 
@@ -44,7 +44,7 @@ def junit_xml(name: str, seconds: float, cases: Iterable[JunitCase]) -> str:
             outcome.text = "\n".join(map(printable, case.text.splitlines()))
             if case.verdict:
                 outcome.set("type", case.verdict)
-        elif case.has_gaps:
+        elif case.has_caveats:
             ElementTree.SubElement(test, "system-out").text = printable(case.message)
     suite.set("tests", str(len(suite)))
     for attribute, tag in (("failures", "failure"), ("errors", "error"), ("skipped", "skipped")):

@@ -322,5 +322,5 @@ def judgement_of_replay(
         entries=tuple(entries),
         reproductions=tuple(reproductions),
         adapter_errors=errors,
-        gaps=("the test was limited to one schedule",),
+        caveats=("the test was limited to one schedule",),
     )

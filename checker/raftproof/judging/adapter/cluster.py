@@ -127,8 +127,8 @@ class AdapterCluster:
         clocks: Decides which servers may tick, in a run with ticks.
         pending: The number of incomplete writes on each server.
         failed: The servers on which a write has failed since they started. These servers are allowed to stop.
-        stalled: The servers whose disk writes are held back. Macro steps, which execute many events at once (such as
-            a whole election), complete the writes of all other servers.
+        hanging_disks: The servers whose disk writes are held back. Macro steps, which execute many events at once (such
+            as a whole election), complete the writes of all other servers.
         lagging: The servers that are kept from applying entries. Macro steps let all other servers apply theirs.
         changes: The number of steps that have changed a state, a log or a disk.
         start: The steps that the servers took when the run began.
@@ -180,7 +180,7 @@ class AdapterCluster:
         self.paused: set[str] = set()
         self.pending = dict.fromkeys(self.servers, 0)
         self.failed: set[str] = set()
-        self.stalled: set[str] = set()
+        self.hanging_disks: set[str] = set()
         self.lagging: set[str] = set()
         self.changes = 0
         self.executed: list[Executed] = []

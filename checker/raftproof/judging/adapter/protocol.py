@@ -133,7 +133,7 @@ class ClusterSetup(NamedTuple):
     def __str__(self) -> str:
         text = counted(len(self.members), "server")
         if self.spares:
-            text += f" and {counted(len(self.spares), 'non-member')}"
+            text += f" and {counted(len(self.spares), 'joining server')}"
         return ", ".join([text, *self.options.describe()])
 
 

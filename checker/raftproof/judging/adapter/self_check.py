@@ -241,16 +241,16 @@ class QuestionScripts:
     def pending(self) -> None:
         expect("pending_writes" in self.begin().can, "the writes complete at once", NotApplicableError)
         cluster = self.begin(self.setup._replace(options=ClusterOptions(pending_writes=True)))
-        cluster.stalled.add("1")
+        cluster.hanging_disks.add("1")
         first_term = cluster.states["1"].term
         steps = cluster.steps_of("timeout", "1")
         if cluster.states["1"].term > first_term:  # a library may ask for pre-votes first
             is_written = any(step.pending or step.disk for step in steps)
             expect(is_written, '1 begins a term, but reports no "pending" write and no "disk"')
-        cluster.stalled.clear()
+        cluster.hanging_disks.clear()
         cluster.expect_progress("with pending writes")
         expect(any(step.disk for step in cluster.steps), 'writes have completed, but no step reports its "disk"')
-        cluster.stalled.update(cluster.servers)
+        cluster.hanging_disks.update(cluster.servers)
         cluster.steps_of("propose", cluster.running_leaders()[0])
         complete(deliver_until_quiet(cluster, cluster.servers))
         expect(cluster.writers, "no server has a pending write after a proposal")

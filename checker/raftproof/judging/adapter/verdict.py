@@ -213,8 +213,8 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
     return replace(
         judgement,
         open_conditions=tuple(dict.fromkeys(open_conditions(suite, judgement, errors))),
-        gaps=tuple(find_gaps(suite, judgement)),
-        minor_gaps=frozenset(counted_gaps(suite, judgement)),
+        caveats=tuple(find_caveats(suite, judgement)),
+        minor_caveats=frozenset(counted_caveats(suite, judgement)),
     )
 
 
@@ -225,7 +225,7 @@ def counted_entries(suite: AdapterSuite) -> Iterator[CheckedEntry]:
         )
 
 
-def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+def find_caveats(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     """Yield short notes on what this run has not tested, for the first line of the report."""
     plan, can = suite.plan, suite.capabilities.can
     if set(plan.methods) != set(METHODS):
@@ -241,23 +241,23 @@ def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]
         yield f"known findings ended {counted(shortened, 'run')} early"
     if "applied" not in can:
         yield "the state machine was not checked"
-    yield from coverage_gaps(suite, judgement)
+    yield from coverage_caveats(suite, judgement)
 
 
 def abandoned_runs(suite: AdapterSuite) -> int:
     return sum(result.abandoned_runs for result in suite.results)
 
 
-def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+def coverage_caveats(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     plan = suite.plan
     if plan.servers is not None:
         yield f"all clusters began with {counted(plan.servers, 'server')}"
     if untested := [feature for name, feature in MAIN_FEATURES.items() if not judgement.statistics.get(name)]:
         yield f"no run had {listed(untested, 'or')}"
-    yield from counted_gaps(suite, judgement)
+    yield from counted_caveats(suite, judgement)
 
 
-def counted_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+def counted_caveats(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     """Yield the minor notes on what went untested, which nearly every run has."""
     if unjudged := judgement.played.unjudged:
         yield f"{counted(unjudged, 'suspicious run')} resembled confirmed ones, and went unjudged"

@@ -8,7 +8,7 @@ from typing import Generic, NamedTuple
 from raftproof.common.wording import counted, listed, printable
 from raftproof.judging.findings.deduplication import Finding, R
 from raftproof.judging.findings.symptoms import FailureClass
-from raftproof.judging.judgement import Judgement, with_gaps
+from raftproof.judging.judgement import Judgement, with_caveats
 
 FINDING_NOUNS: Mapping[FailureClass, str] = {
     "safety": "safety violation",
@@ -43,14 +43,14 @@ class SuiteJudgement(Judgement, Generic[R]):
         skipped: The features and test methods that were not tested, each with the reason.
         statistics: How often servers were elected, restarted and so on.
         cluster_sizes: The numbers of servers with which the scripts and the random runs started.
-        minor_gaps: The gaps that the first line of a brief report need not name, because its body does.
+        minor_caveats: The caveats that the first line of a brief report need not name, because its body does.
     """
 
     findings: tuple[Finding[R], ...] = ()
     skipped: tuple[SkippedPart, ...] = ()
     statistics: Mapping[str, int] = field(default_factory=dict)
     cluster_sizes: frozenset[int] = frozenset()
-    minor_gaps: frozenset[str] = frozenset()
+    minor_caveats: frozenset[str] = frozenset()
 
     @property
     def summary(self) -> str:
@@ -61,13 +61,15 @@ class SuiteJudgement(Judgement, Generic[R]):
             listed([counted(kinds[kind], new + noun) for kind, noun in FINDING_NOUNS.items() if kinds[kind]]) + known
         )
         unsafe = ", ".join(self._accepted_unsafe_guards)
-        gaps = [f"unsafe deviations are accepted: {unsafe}", *self.gaps] if unsafe else self.gaps
+        caveats = [f"unsafe deviations are accepted: {unsafe}", *self.caveats] if unsafe else self.caveats
         return {
             "reject": found,
-            "deviates": with_gaps(f"{found}; no property is violated in {counted(self.checked, 'step')}", self.gaps),
+            "deviates": with_caveats(
+                f"{found}; no property is violated in {counted(self.checked, 'step')}", self.caveats
+            ),
             "inconclusive": self.inconclusive_reason,
             "vacuous": "a situation that should occur never did",
-        }.get(self.verdict, with_gaps(self._claim if known else "no problems found", gaps))
+        }.get(self.verdict, with_caveats(self._claim if known else "no problems found", caveats))
 
     @property
     def baseline_summary(self) -> str:

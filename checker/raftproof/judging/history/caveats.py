@@ -24,11 +24,11 @@ A few unread writes are normal at the end of a test without final reads.
 """
 
 
-def find_gaps(history: ClientHistory, model: Model, consistency: str) -> Iterator[str]:
+def find_caveats(history: ClientHistory, model: Model, consistency: str) -> Iterator[str]:
     """Yield the caveats of an accepted history as short clauses for the report, the most important first."""
-    yield from success_gaps(history.attempted, history.succeeded)
-    yield from history.gaps
-    yield from model.gaps(history, consistency)
+    yield from success_caveats(history.attempted, history.succeeded)
+    yield from history.caveats
+    yield from model.caveats(history, consistency)
     if history.unanswered_final_reads:
         yield f"{counted(history.unanswered_final_reads, 'final read')} got no result"
     yield from unread_writes(history, model)
@@ -38,7 +38,7 @@ def hardly_succeeded(succeeded: int, attempted: int) -> bool:
     return succeeded < MIN_SUCCESS_SHARE * attempted
 
 
-def success_gaps(attempted: Mapping[str, int], succeeded: Mapping[str, int]) -> Iterator[str]:
+def success_caveats(attempted: Mapping[str, int], succeeded: Mapping[str, int]) -> Iterator[str]:
     """Yield a warning if few operations succeeded, or if some kind of operation never succeeded.
 
     Both arguments map operation names to counts.

@@ -197,7 +197,7 @@ class ClientHistory:
         independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. If None, the
             parser decides by looking at the values.
         assumptions: What the parser had to guess about the file.
-        gaps: Short notes on what the parser skipped because it cannot affect the verdict, such as log messages.
+        caveats: Short notes on what the parser skipped because it cannot affect the verdict, such as log messages.
             These notes appear in the report's first line.
         allowable_conditions: What the parser skipped although it might change the verdict, such as a line that looks
             like an event.
@@ -222,7 +222,7 @@ class ClientHistory:
     initial: Any = UNKNOWN
     independent: bool | None = None
     assumptions: list[str] = field(default_factory=list)
-    gaps: list[str] = field(default_factory=list)
+    caveats: list[str] = field(default_factory=list)
     allowable_conditions: list[OpenCondition] = field(default_factory=list)
     times: list[Any] = field(default_factory=list)
     ordered_by: Literal["lines", "times"] = "lines"

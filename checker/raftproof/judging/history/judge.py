@@ -21,7 +21,7 @@ from raftproof.common.errors import UsageError, known_name
 from raftproof.common.line_reader import Record
 from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
 from raftproof.judging.history.catalogue import resolve_names
-from raftproof.judging.history.caveats import CONDITION_NAMES, find_gaps
+from raftproof.judging.history.caveats import CONDITION_NAMES, find_caveats
 from raftproof.judging.history.events import (
     UNKNOWN,
     ClientEvent,
@@ -116,7 +116,7 @@ def judge_history(
     Returns:
         A judgement with the verdict "accept", "reject" or "inconclusive", and the reasons for it. The verdict is
         inconclusive if a limit is reached, if a part of the history was not checked, or if there is nothing to check,
-        for example because every operation timed out. The judgement's `gaps` attribute lists any caveats to an
+        for example because every operation timed out. The judgement's `caveats` attribute lists the limitations of an
         "accept", such as "no cas succeeded", and the input that a "reject" has skipped.
 
     Raises:
@@ -151,14 +151,14 @@ def judge_history(
     try:
         judgement = judge.decide(blank, shrink and not describe_unallowed(blank.allowable_conditions, allow))
     except KeyboardInterrupt as interrupt:
-        judgement = with_caveats(judgement_so_far(blank, interrupt), loaded.history, allow)
+        judgement = with_limitations(judgement_so_far(blank, interrupt), loaded.history, allow)
         judgement = replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
         raise JudgeInterrupt(judgement) from interrupt
-    judgement = with_caveats(judgement, loaded.history, allow)
+    judgement = with_limitations(judgement, loaded.history, allow)
     return replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
 
 
-def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Collection[str]) -> HistoryJudgement:
+def with_limitations(judgement: HistoryJudgement, history: ClientHistory, allow: Collection[str]) -> HistoryJudgement:
     """Return `judgement` with notes about anything that was not checked.
 
     If the checker skipped input that could change the verdict, such as a damaged event, the verdict becomes
@@ -179,13 +179,15 @@ def with_caveats(judgement: HistoryJudgement, history: ClientHistory, allow: Col
                 has_unconfirmed_violation=True,
             )
         return replace(
-            judgement, gaps=(*history.gaps, *(condition.text for condition in judgement.allowable_conditions))
+            judgement, caveats=(*history.caveats, *(condition.text for condition in judgement.allowable_conditions))
         )
     conditions = (*judgement.open_conditions, *describe_unallowed(judgement.allowable_conditions, allow))
     if conditions:
-        return replace(judgement, open_conditions=conditions, gaps=())
-    gaps = find_gaps(history, judgement.model, judgement.consistency)
-    return replace(judgement, gaps=(*gaps, *describe_allowed(judgement.allowable_conditions, allow), *judgement.gaps))
+        return replace(judgement, open_conditions=conditions, caveats=())
+    caveats = find_caveats(history, judgement.model, judgement.consistency)
+    return replace(
+        judgement, caveats=(*caveats, *describe_allowed(judgement.allowable_conditions, allow), *judgement.caveats)
+    )
 
 
 def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> HistoryJudgement:

@@ -41,7 +41,7 @@ class HistoryJudgement(Judgement):
         explanation: The first impossible event, if the search found no linearization.
         anomaly: The operations that violate an invariant or an isolation level.
         allowable_conditions: The parts of the history that were not checked. Each is also among the `open_conditions`,
-            or among the `gaps` if you allowed it.
+            or among the `caveats` if you allowed it.
     """
 
     model: Model = field(repr=False, compare=False)
@@ -62,7 +62,7 @@ class HistoryJudgement(Judgement):
     @property
     def summary(self) -> str:
         """A short explanation of the verdict. For a violation, the text also names any input that was skipped."""
-        return "; ".join([self.violation.where, *self.gaps]) if self.violation else super().summary
+        return "; ".join([self.violation.where, *self.caveats]) if self.violation else super().summary
 
     def _state_lines(self, violation: Violation) -> Iterator[str]:
         if violation.before:  # the result is already part of the operation's line
@@ -72,6 +72,6 @@ class HistoryJudgement(Judgement):
         attempted, succeeded = self.history.attempted.total(), self.history.succeeded.total()
         if succeeded == attempted:
             return super()._passed(checked)
-        if hardly_succeeded(succeeded, attempted):  # the first gap states both numbers
+        if hardly_succeeded(succeeded, attempted):  # the first caveat states both numbers
             return "no violation"
         return f"no violation in {counted(attempted, 'operation')}, of which {succeeded:,} succeeded"

@@ -162,7 +162,7 @@ def cause_facts(found: Reproduction) -> Iterator[ReportRow]:
     if found.obstacle:
         yield ReportRow("obstacle", found.obstacle)
     if step := found.turning_point:
-        yield ReportRow("trigger", f"step {step}. If the faults end before it, the cluster does not stall.")
+        yield ReportRow("trigger", f"step {step}. If the faults end before it, the cluster makes progress.")
     for step, deviation in found.causes:
         subject = f"In step {step}, server {found.server_of(step)}" if step else "A server"
         if deviation.is_neglect:
@@ -264,7 +264,7 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     if judgement.played.tapes:
         yield f"Played: {kit_search_text(judgement.played)}"
     if judgement.restored_features:
-        states = counted(judgement.restored_features, "abstract state")
+        states = counted(judgement.restored_features, "kind of state", "kinds of states")
         yield f"The random runs continued from a saved corpus of {states}."
     if steps := judgement.queue_steps[False]:
         yield f"Pending writes: {beyond_queue_model_text(steps)}."
@@ -273,7 +273,7 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     if accepted := [
         deviation.guard for deviation in judgement.deviations if deviation.is_allowed and deviation.guard in allowed
     ]:
-        yield f"Accepted deviations: {listed_briefly(accepted, most=3)}."
+        yield f"Accepted deviations from the specification: {listed_briefly(accepted, most=3)}."
     if judgement.code_coverage is not None:
         yield unseen_code_summary(judgement.code_coverage)
     kinds = counted(len(judgement.unseen_inputs), "kind of input", "kinds of input")

@@ -32,7 +32,8 @@ def duty_summary(judgement: AdapterJudgement) -> Iterator[str]:
     if due := [name for name in DUTIES if times_due(name, counts)]:
         total = counted(sum(times_due(name, counts) for name in due), "time")
         idle = f" Never tested: {listed_briefly(judgement.idle_duties, most=3)}." if judgement.idle_duties else ""
-        yield f"Promised duties: {len(due)} of {len(due) + len(judgement.idle_duties)} tested, {total} in all.{idle}"
+        promised = len(due) + len(judgement.idle_duties)
+        yield f"Promised duties (what servers must do): {len(due)} of {promised} tested, {total}.{idle}"
     neglected = unpromised_neglects(counts)
     notes = [name for name in neglected if counts[name, False, True]][:MAX_NOTES]
     yield from (f"Note: {name} (not promised) was {outcome_text(name, counts, False)}." for name in notes)

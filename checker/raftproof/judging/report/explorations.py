@@ -65,6 +65,8 @@ def extent_rows(result: AdapterResult, verbose: bool) -> Iterator[Block]:
         yield ReportRow("", f"{limit}, because {listed(growing, 'or') or 'a field'} is unbounded")
     is_abstract = any(summary.abstract for summary in summaries)
     states = counted_states(sum(summary.states for summary in summaries), is_abstract)
+    if is_abstract:
+        states += " (sets of states)"
     steps = counted(sum(summary.library_steps for summary in summaries), "step")
     yield ReportRow("explored", f"{states}, from {steps} of the library, in {result.seconds:.1f} s")
 

@@ -33,8 +33,8 @@ class FileReport(NamedTuple):
         return str(self.document["verdict"])
 
     @property
-    def has_gaps(self) -> bool:
-        return self.conclusion.is_positive and bool(self.document.get("gaps"))
+    def has_caveats(self) -> bool:
+        return self.conclusion.is_positive and bool(self.document.get("caveats"))
 
     @property
     def headline(self) -> str:
@@ -98,8 +98,8 @@ def summary_line(reports: Sequence[FileReport]) -> str:
     listed = ", ".join(
         f"{counts[verdict]} {PARTICIPLES.get(verdict, verdict)}" for verdict in WORST_FIRST if verdict in counts
     )
-    if with_gaps := sum(report.has_gaps for report in reports):
-        listed += f" ({with_gaps} with caveats)"  # only accepts are counted, and they are listed last
+    if with_caveats := sum(report.has_caveats for report in reports):
+        listed += f" ({with_caveats} with caveats)"  # only accepts are counted, and they are listed last
     advice = "\nTo see a counterexample, run the command on a single file." if "reject" in counts else ""
     return f"{len(reports)} histories: {listed}{advice}"
 
@@ -115,7 +115,7 @@ def junit_report(reports: Sequence[FileReport]) -> str:
             text=report.text,
             verdict=report.label,
             seconds=report.document["seconds"],
-            has_gaps=report.has_gaps,
+            has_caveats=report.has_caveats,
         )
         for report in reports
     ]

@@ -50,7 +50,7 @@ def reproduction_document(label: str, shown: ShownReproduction) -> dict[str, Any
 def cases_of(report: FindingsReport) -> Iterator[JunitCase]:
     judgement = report.judgement
     outcome = junit_outcome(judgement.conclusion)
-    yield JunitCase("verdict", "verdict", outcome, judgement.headline, has_gaps=bool(judgement.gaps))
+    yield JunitCase("verdict", "verdict", outcome, judgement.headline, has_caveats=bool(judgement.caveats))
     for finding in report.findings:
         name = f"{finding.number}. {finding.main.title}"
         outcome = "error" if finding.kind == "adapter" else "failure"

@@ -80,7 +80,7 @@ def entry_tests(judgement: AdapterJudgement) -> Iterator[JunitCase]:
         if checked.status == "known":
             yield JunitCase("known", name, "skipped", reason_of(checked), entry_words(checked), EXPECTED_FAILURE)
         elif checked.status == "fixed":
-            yield JunitCase("known", name, message=f"fixed: {reason_of(checked)}", has_gaps=True)
+            yield JunitCase("known", name, message=f"fixed: {reason_of(checked)}", has_caveats=True)
         else:
             yield JunitCase("known", name, "skipped", f"outdated: {checked.remark}")
 

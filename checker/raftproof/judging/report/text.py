@@ -38,9 +38,9 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
     """
     judgement = report.judgement
     columns = text_columns()
-    if is_brief and len(minor := judgement.minor_gaps.intersection(judgement.gaps)) > 1:
-        major = [gap for gap in judgement.gaps if gap not in minor]
-        judgement = replace(judgement, gaps=(*major, f"this report lists {'further ' if major else ''}caveats"))
+    if is_brief and len(minor := judgement.minor_caveats.intersection(judgement.caveats)) > 1:
+        major = [caveat for caveat in judgement.caveats if caveat not in minor]
+        judgement = replace(judgement, caveats=(*major, f"this report lists {'further ' if major else ''}caveats"))
     blocks = [verdict_lines(judgement)]
     blocks.append([part for line in judgement.further_condition_lines() for part in hanging_lines(line)])
     blocks.append(list(list_lines(report)) if len(report.findings) > 1 else [])

@@ -123,7 +123,7 @@ def judge_trace(
         details=validator.details,
         seconds=time.monotonic() - started,
         deviations=tuple(validator.deviations.values()),
-        gaps=() if violation or conditions else (*validator.gaps, *describe_allowed(allowable, allow)),
+        caveats=() if violation or conditions else (*validator.caveats, *describe_allowed(allowable, allow)),
     )
     if is_interrupted:
         raise JudgeInterrupt(judgement)

@@ -124,7 +124,7 @@ class ServerPast(msgspec.Struct, frozen=True):
         servers = (state.server for state in reversed(self.states))
         return next((server for server in servers if server.leader and server.current_term == term), None)
 
-    def is_old_promise(self, message: msg.Message, now: SpecServer) -> bool:
+    def is_old_guarantee(self, message: msg.Message, now: SpecServer) -> bool:
         """Return whether `message` is a delayed vote or acknowledgement that was valid in the earlier term it names."""
         origin = self.origin_of(message, now).server
         if origin.current_term >= now.current_term:

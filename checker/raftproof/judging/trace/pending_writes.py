@@ -2,7 +2,7 @@
 
 A server with pending writes has two states. The in-memory state takes the actions of the specification as usual. The
 on-disk state follows later, and a restart returns to it. This module defines the guards that connect the two: each
-vote, acknowledgement and commit is a *promise*, which the disk must keep from then on. In addition, the disk must
+vote, acknowledgement and commit is a guarantee, which the disk must keep from then on. In addition, the disk must
 contain nothing that was not in memory before.
 
 The guards on the log come from the *queue model*, which is proved for every size. docs/design/disks.md derives that
@@ -28,7 +28,7 @@ from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server_state import SpecServer, TermIndex
 
 
-class Promise(msgspec.Struct, frozen=True):
+class StorageGuarantee(msgspec.Struct, frozen=True):
     """What a server's disk must keep, because other servers rely on it.
 
     The saved term must be at least `term`, the vote in that term must be `vote`, and the log must reach index `last`.
@@ -38,19 +38,19 @@ class Promise(msgspec.Struct, frozen=True):
     vote: str | None = None
     last: int = 0
 
-    def joined(self, other: "Promise") -> "Promise":
-        later = max(self, other, key=lambda promise: (promise.term, promise.vote is not None))
-        return Promise(later.term, later.vote, max(self.last, other.last))
+    def joined(self, other: "StorageGuarantee") -> "StorageGuarantee":
+        later = max(self, other, key=lambda guarantee: (guarantee.term, guarantee.vote is not None))
+        return StorageGuarantee(later.term, later.vote, max(self.last, other.last))
 
 
-class DiskPromises:
+class DiskGuarantees:
     """Checks that one server's disk holds everything that its votes, acknowledgements and commits rely on."""
 
     def __init__(self, first_term: int) -> None:
         self._disk = SpecServer(first_term)
         self._old_disk = self._disk
         """The disk contents before the current step."""
-        self._promised = Promise()
+        self._guaranteed = StorageGuarantee()
         self._past = deque[SpecServer](maxlen=MAX_STATES_WHILE_WRITING)
         """Earlier in-memory states that a pending write may still put on disk: one for each term and truncation."""
         self._is_idle = True
@@ -106,7 +106,7 @@ class DiskPromises:
         acknowledged them.
         """
         if after.log is not before.log and (kept := after.log.common_with(before.log)) < before.log.last:
-            self._promised = replace(self._promised, last=min(self._promised.last, kept))
+            self._guaranteed = replace(self._guaranteed, last=min(self._guaranteed.last, kept))
             self._past.append(before)
         elif before.current_term != after.current_term:
             self._past.append(before)
@@ -138,7 +138,7 @@ class DiskPromises:
             reason = f"its disk has term {disk.current_term} and {vote}, which it never had"
             yield StepViolation(PENDING_WRITES, reason, "invented")
 
-    def broken_promises(
+    def broken_guarantees(
         self, step: msg.TraceStep, now: SpecServer, past: ServerPast, counted_itself: int
     ) -> Iterator[StepViolation]:
         """Yield a violation for each vote, acknowledgement or commit that relies on data that is not on disk.
@@ -146,22 +146,24 @@ class DiskPromises:
         `counted_itself` is the server's new commit index if the server had to count itself to reach a quorum. Otherwise
         it is 0.
         """
-        if step.disk is not None and (lack := self._lack(self._promised, now)):
+        if step.disk is not None and (lack := self._lack(self._guaranteed, now)):
             yield StepViolation(
                 PENDING_WRITES, f"a disk write undoes something that the server had promised: {lack}", "taken back"
             )
-            self._promised = Promise()
-        promises = [made for message in step.sends for made in self._promises_in(message, past.origin_of(message, now))]
+            self._guaranteed = StorageGuarantee()
+        guarantees = [
+            made for message in step.sends for made in self._guarantees_in(message, past.origin_of(message, now))
+        ]
         if counted_itself:
-            promise = Promise(now.current_term, last=counted_itself)
-            promises.append(("commit", f"it counts itself to commit entry {counted_itself}", promise))
-        for guard, deed, promise in promises:
-            if lack := self._lack(promise, now):
+            guarantee = StorageGuarantee(now.current_term, last=counted_itself)
+            guarantees.append(("commit", f"it counts itself to commit entry {counted_itself}", guarantee))
+        for guard, deed, guarantee in guarantees:
+            if lack := self._lack(guarantee, now):
                 yield StepViolation(PENDING_WRITES, f"{deed}, but {lack}", guard)
             else:
-                self._promised = self._promised.joined(promise)
+                self._guaranteed = self._guaranteed.joined(guarantee)
 
-    def _promises_in(self, message: msg.Message, origin: PastState) -> Iterator[tuple[str, str, Promise]]:
+    def _guarantees_in(self, message: msg.Message, origin: PastState) -> Iterator[tuple[str, str, StorageGuarantee]]:
         """Yield what the sender must have on disk before it sends `message`, such as the vote that it grants.
 
         The tuple holds the name of the check, a phrase for the report, and the required disk contents.
@@ -169,24 +171,24 @@ class DiskPromises:
         term = message.term
         match message:
             case msg.AppendEntriesResponse() | msg.Fetch() if index := msg.acknowledged_index(message):
-                promise = Promise(term, last=min(index, origin.kept))
-                yield "acknowledgement", f"it acknowledges entry {index} in term {term}", promise
+                guarantee = StorageGuarantee(term, last=min(index, origin.kept))
+                yield "acknowledgement", f"it acknowledges entry {index} in term {term}", guarantee
             case msg.RequestVoteResponse(granted=True):
-                yield "vote", f"it votes for {message.to} in term {term}", Promise(term, message.to)
+                yield "vote", f"it votes for {message.to} in term {term}", StorageGuarantee(term, message.to)
             case msg.RequestVote():
-                yield "campaign", f"it asks for votes in term {term}", Promise(term, origin.server.voted_for)
+                yield "campaign", f"it asks for votes in term {term}", StorageGuarantee(term, origin.server.voted_for)
             case msg.AppendEntries() | msg.Heartbeat() | msg.InstallSnapshot():
-                yield "lead", f"it acts as the leader of term {term}", Promise(term, origin.server.voted_for)
+                yield "lead", f"it acts as the leader of term {term}", StorageGuarantee(term, origin.server.voted_for)
 
-    def _lack(self, promise: Promise, now: SpecServer) -> str:
-        """Say how the disk lacks the term, vote or entries that `promise` requires, or return "" if it has them."""
+    def _lack(self, guarantee: StorageGuarantee, now: SpecServer) -> str:
+        """Say how the disk lacks the term, vote or entries that `guarantee` requires, or return "" if it has them."""
         disk = self._disk
-        if disk.current_term < promise.term:
+        if disk.current_term < guarantee.term:
             return f"its disk has term {disk.current_term}"
-        if disk.current_term == promise.term and promise.vote not in (None, disk.voted_for):
+        if disk.current_term == guarantee.term and guarantee.vote not in (None, disk.voted_for):
             return f"its disk has {f'a vote for {disk.voted_for}' if disk.voted_for else 'no vote'}"
-        if disk.log.common_with(now.log) < promise.last:
-            return f"its disk has the log {disk.log}, not {now.log.cut(promise.last)}"
+        if disk.log.common_with(now.log) < guarantee.last:
+            return f"its disk has the log {disk.log}, not {now.log.cut(guarantee.last)}"
         return ""
 
 

@@ -104,7 +104,7 @@ class SafetyProperties:
     def committed(self) -> SpecLog:
         return self._committed
 
-    def find_gaps(self, silent_servers: Collection[str], initial_entries: int = 0) -> Iterator[str]:
+    def find_caveats(self, silent_servers: Collection[str], initial_entries: int = 0) -> Iterator[str]:
         """Yield warnings that the trace tests very little, such as "no leader was elected"."""
         if not self._leaders:
             yield "no leader was elected"
@@ -197,8 +197,8 @@ class SafetyProperties:
         """
         self.lose_unsynced(server)
         vote = self._votes.get(server)
-        promised = max(vote.term if vote else 0, self._acknowledged.get(server, NOTHING_ACKNOWLEDGED).term)
-        term = min(before.current_term, max(promised, after.current_term))
+        guaranteed = max(vote.term if vote else 0, self._acknowledged.get(server, NOTHING_ACKNOWLEDGED).term)
+        term = min(before.current_term, max(guaranteed, after.current_term))
         if server in self._led_terms and self._led_terms[server].term > term:
             del self._led_terms[server]
             self._forget_unsent(server, term)

@@ -108,7 +108,7 @@ class SafetyValidator:
         if self._has_pending_writes:
             self._check_with_pending_writes(step, known, after)
         else:
-            properties.check(step.server, known, after, self._without_old_promises(step, after), starts)
+            properties.check(step.server, known, after, self._without_old_guarantees(step, after), starts)
         if type(step.message) is msg.InstallSnapshot:
             check_installed(step.message, known, after, step.state.configuration)
         if starts or step.applied is not None or step.read is not None or step.answers:
@@ -131,14 +131,14 @@ class SafetyValidator:
         self._properties.lose_unsynced(start.server, kept=server.log.common_with(reported.log))
         return server
 
-    def _without_old_promises(self, step: msg.TraceStep, after: SpecServer) -> Sequence[msg.Message]:
+    def _without_old_guarantees(self, step: msg.TraceStep, after: SpecServer) -> Sequence[msg.Message]:
         """Return the messages that `step` sends, except delayed votes and acknowledgements from earlier terms.
 
         Those were valid when they were built, so they must not be checked against the server's current state.
         """
         for message in step.sends:
             if message.term < after.current_term:
-                return [sent for sent in step.sends if not self._pasts[step.server].is_old_promise(sent, after)]
+                return [sent for sent in step.sends if not self._pasts[step.server].is_old_guarantee(sent, after)]
         return step.sends
 
     def _remember(self, step: msg.TraceStep, before: SpecServer, log: SpecLog) -> None:

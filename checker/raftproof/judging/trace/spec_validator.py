@@ -27,7 +27,7 @@ from raftproof.judging.trace.formats import SUPPORTED_FORMATS, require_no_histor
 from raftproof.judging.trace.guards import Guard, allowed_guards, guard_of
 from raftproof.judging.trace.late_messages import find_unsent, is_timely
 from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
-from raftproof.judging.trace.pending_writes import DiskPromises, own_count
+from raftproof.judging.trace.pending_writes import DiskGuarantees, own_count
 from raftproof.judging.trace.properties import SafetyMonitorState, Vote
 from raftproof.judging.trace.read_quorums import ReadConfirmations
 from raftproof.judging.trace.safety_only_validator import SafetyValidator, described, without_id
@@ -105,7 +105,7 @@ class TraceValidator(SafetyValidator):
         self._step: msg.TraceStep
         self._false_guards: list[FalseGuard] = []
         self._action_counts = defaultdict[str, int](int)
-        self._writes: dict[str, DiskPromises] = {}
+        self._writes: dict[str, DiskGuarantees] = {}
         self._allowed = allowed_guards(allow)
         self._is_strict = strict
         self._confirmations = confirmations
@@ -118,11 +118,11 @@ class TraceValidator(SafetyValidator):
         return TraceDetails(len(self._servers), actions, self.queue_steps[True], self.queue_steps[False])
 
     @property
-    def gaps(self) -> tuple[str, ...]:
-        gaps = list(self._properties.find_gaps(set(self._actions.servers) - self._servers.keys()))
+    def caveats(self) -> tuple[str, ...]:
+        caveats = list(self._properties.find_caveats(set(self._actions.servers) - self._servers.keys()))
         if beyond := self.queue_steps[False]:
-            gaps.append(f"the proof does not cover the pending writes of {counted(beyond, 'step')}")
-        return tuple(gaps)
+            caveats.append(f"the proof does not cover the pending writes of {counted(beyond, 'step')}")
+        return tuple(caveats)
 
     @property
     def step_deviations(self) -> Sequence[Deviation]:
@@ -221,7 +221,7 @@ class TraceValidator(SafetyValidator):
     def _state_before_first_start(self, step: msg.TraceStep) -> SpecServer:
         server = super()._state_before_first_start(step)
         self._actions.reached.add(server.current_term)
-        self._writes[step.server] = DiskPromises(server.current_term)
+        self._writes[step.server] = DiskGuarantees(server.current_term)
         return server
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
@@ -370,7 +370,7 @@ class TraceValidator(SafetyValidator):
             self._check_sent(ActionSequence(self._actions, step.server, origin, self._note_unless_pre_vote), message)
         leader = now if now.leader else sequence.led
         counted_itself = own_count(step.server, start, leader) if leader else 0
-        for violation in writes.broken_promises(step, now, past, counted_itself):
+        for violation in writes.broken_guarantees(step, now, past, counted_itself):
             self._note_deviation(violation)
         self.queue_steps[writes.is_within_queue_model(step)] += 1
         return sequence

@@ -83,7 +83,7 @@ type player[M any] struct {
 	*world[M]
 	cut                       [maxServers]set // the receivers that each sender cannot reach
 	heldTypes                 int
-	stalled, lagging, hearing set
+	hanging, lagging, hearing set
 	absent                    set // the servers that take no part in the liveness test
 }
 
@@ -166,7 +166,7 @@ func (p *player[M]) interpret(kind, server, x, y int) {
 	case opHold:
 		p.heldTypes = y<<8 | x
 	case opStallDisks:
-		p.stalled = group
+		p.hanging = group
 	case opStallMachines:
 		p.lagging = group
 	case opHearLeader:
@@ -293,7 +293,7 @@ func (p *player[M]) advance(waitingMachines *set) bool {
 		switch {
 		case !p.isActive(server):
 		case len(n.host.writes) > 0:
-			if !p.stalled.has(server) {
+			if !p.hanging.has(server) {
 				return p.request("complete", server)
 			}
 		case p.hasUnapplied(n) && !(p.lagging | *waitingMachines).has(server):

@@ -140,7 +140,7 @@ def any_batch_size(result: Value, entries: Value, *_: Value) -> Value:
     size = length(entries)
     if not (is_number(result) and path.proves(any_of(result == size, all_of(result >= 1, result <= size)))):
         return result
-    omitted = natural("left_out")
+    omitted = natural("omitted")
     return for_examples(if_else(omitted < size, size - omitted, size), result)
 
 

@@ -11,8 +11,8 @@ from raftproof.common.report.model import Block, InlineList, Paragraph, render
 from raftproof.common.report.wrapping import keep_verdict_on_screen, wrapped
 from raftproof.common.verdict import BaseResult, Conclusion, Verdict
 from raftproof.common.wording import counted, listed, sentence, span
-from raftproof.judging.history.caveats import success_gaps
-from raftproof.judging.judgement import with_gaps
+from raftproof.judging.history.caveats import success_caveats
+from raftproof.judging.judgement import with_caveats
 from raftproof.serving.torture.checks import HISTORY_FILE, TRACE_FILE
 from raftproof.serving.torture.lasting_cuts import cut_text, leaves_connected_majority
 from raftproof.serving.torture.mutants import MUTANTS
@@ -122,12 +122,12 @@ def cut_summary(plan: TorturePlan, runs: Sequence[TortureRun]) -> str:
     return f"{summary}; this was not required, because no majority is fully connected"
 
 
-def find_gaps(series: TortureSeries) -> Iterator[str]:
+def find_caveats(series: TortureSeries) -> Iterator[str]:
     """Yield what a series without a violation does not cover."""
     plan, runs = series.plan, series.runs
     if not series.conclusion.is_positive:
         return
-    yield from success_gaps(totals(runs)["operations"], sum((run.successes for run in runs), Counter()))
+    yield from success_caveats(totals(runs)["operations"], sum((run.successes for run in runs), Counter()))
     if not plan.cut and not any(run.faults for run in runs):
         yield "no fault was injected"
     if plan.cut and not leaves_connected_majority(plan.cut, plan.servers):
@@ -158,8 +158,8 @@ def verdict_line(series: TortureSeries) -> str:
     if series.is_interrupted:
         progress = f"after {count} without a violation" if runs else "before the first run had finished"
         return f"INCONCLUSIVE: interrupted {progress}; {cluster_text(plan)} {took}"
-    caveats = series.conclusion.open_conditions[:1] or list(find_gaps(series))
-    return f"{series.verdict.upper()}: {cluster_text(plan)}, {with_gaps(count, caveats)} {took}"
+    caveats = series.conclusion.open_conditions[:1] or list(find_caveats(series))
+    return f"{series.verdict.upper()}: {cluster_text(plan)}, {with_caveats(count, caveats)} {took}"
 
 
 def summary_blocks(series: TortureSeries) -> Iterator[Block]:
@@ -219,7 +219,7 @@ def torture_document(series: TortureSeries) -> dict[str, Any]:
         **series.conclusion.to_dict(),
         "interrupted": series.is_interrupted,
         "what": cluster_text(plan),
-        "gaps": list(find_gaps(series)),
+        "caveats": list(find_caveats(series)),
         "seconds": round(series.seconds, 1),
         **totals(runs),
         **({"cut": cut_summary(plan, runs)} if plan.cut else {}),

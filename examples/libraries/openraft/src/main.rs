@@ -246,7 +246,7 @@ fn position(id: Option<LogId>) -> (u64, u64) {
     id.map_or((0, 0), |id| (id.index, id.leader_id.term))
 }
 
-/// Entry 0 is left out: a trace has the initial members in its header.
+/// Entry 0 is omitted: a trace has the initial members in its header.
 fn traced_entries(entries: &[Entry]) -> Vec<kit::Entry> {
     let traced = entries.iter().filter(|entry| entry.log_id.index > 0).map(|entry| {
         let term = entry.log_id.leader_id.term;

@@ -69,7 +69,7 @@ MAX_RESPONSE_BYTES = 128 * MIB
 SMALL_RESPONSE_BYTES = 64 * KIB
 """Responses up to this size are never refused."""
 
-STALLED_TIMEOUT_S = 10.0
+STUCK_TIMEOUT_S = 10.0
 """Time without reading after which a client is closed while MAX_RESPONSE_BYTES is exceeded."""
 
 MAX_UNREAD_BYTES = 64 * KIB
@@ -231,7 +231,7 @@ class SharedBudgets:
         self.max_body_bytes = MAX_BODY_BYTES
         self.turns = Turns()
         self._connections = connections
-        self._stall_check: asyncio.TimerHandle | None = None
+        self._stuck_check: asyncio.TimerHandle | None = None
         self._reserving = asyncio.Lock()
         self._memory_freed = asyncio.Event()
 
@@ -245,7 +245,7 @@ class SharedBudgets:
     def count_responses(self, more: int) -> None:
         self.response_bytes += more
         if more > 0 and self.response_bytes > MAX_RESPONSE_BYTES:
-            self._watch_stalled()
+            self._watch_stuck()
         if more < 0:
             self._memory_freed.set()
 
@@ -265,20 +265,20 @@ class SharedBudgets:
         """Return whether there is memory to hold a response of `size` bytes, even if the client is slow to read it."""
         return size <= SMALL_RESPONSE_BYTES or self.response_bytes <= MAX_RESPONSE_BYTES
 
-    def _watch_stalled(self) -> None:
-        """After STALLED_TIMEOUT_S, close stalled connections if the budget is still exceeded."""
-        if self._stall_check is None:
+    def _watch_stuck(self) -> None:
+        """After STUCK_TIMEOUT_S, close stuck connections if the budget is still exceeded."""
+        if self._stuck_check is None:
             before = {client: client.bytes_read() for client in self._connections() if client.response_bytes}
             loop = asyncio.get_running_loop()
-            self._stall_check = loop.call_later(STALLED_TIMEOUT_S, self._close_stalled, before)
+            self._stuck_check = loop.call_later(STUCK_TIMEOUT_S, self._close_stuck, before)
 
-    def _close_stalled(self, before: dict[LimitedConnection, int]) -> None:
-        self._stall_check = None
+    def _close_stuck(self, before: dict[LimitedConnection, int]) -> None:
+        self._stuck_check = None
         limit = f"{MAX_RESPONSE_BYTES // MIB} MiB, and this client reads nothing"
         still_open = set(self._connections())
-        stalled = [client for client in before if client in still_open and client.bytes_read() == before[client]]
-        for connection in sorted(stalled, key=lambda client: client.response_bytes, reverse=True):
+        stuck = [client for client in before if client in still_open and client.bytes_read() == before[client]]
+        for connection in sorted(stuck, key=lambda client: client.response_bytes, reverse=True):
             if self.response_bytes > MAX_RESPONSE_BYTES or self._reserving.locked():
                 connection.shut_down(BudgetExceededError(BudgetName.ALL_RESPONSE_BYTES, limit))
         if self.response_bytes > MAX_RESPONSE_BYTES:
-            self._watch_stalled()
+            self._watch_stuck()

@@ -124,9 +124,9 @@ class NodeBackend:
         return leader.id if leader else 0
 
     @property
-    def is_stalled(self) -> bool:
+    def is_unresponsive(self) -> bool:
         # No server is ahead of a leader that has its quorum, and a diverged server has its own errors.
-        return self.node.readiness.is_stalled and self.leader != self.member_id and not self.diverged.is_set()
+        return self.node.readiness.is_unresponsive and self.leader != self.member_id and not self.diverged.is_set()
 
     @property
     def is_disputed(self) -> bool:

@@ -291,7 +291,7 @@ class ReplicaComparison:
         return descriptions
 
     def _is_open(self, dispute: ReplicaDispute, reconciled: Servers = frozenset()) -> bool:
-        """Return whether a dispute still casts doubt on this server's copy. The `reconciled` servers agree again."""
+        """Return whether a dispute leaves this server's copy in doubt. The `reconciled` servers agree again."""
         opponents = dispute.opponents - self._configuration.removed - self.diverged_peers - reconciled
         agreeing = self._agreeing_since(dispute.checksum.log_index, dispute.checksum.kind)
         return bool(opponents or dispute.is_final) and not self._is_decisive(agreeing & self._witnesses)

@@ -42,7 +42,7 @@ class Snapshotter:
 
     If snapshots are too slow, or restarts keep interrupting them, the log becomes full: see `is_log_full`.
 
-    While `is_state_in_doubt`, the log is retained too. A doubtful state then does not replace the history from which
+    While `is_state_in_doubt`, the log is retained too. Such a state then does not replace the history from which
     this server can be rebuilt, and from which another server can compute a deciding checksum.
     """
 

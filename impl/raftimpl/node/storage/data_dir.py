@@ -2,8 +2,8 @@
 
     lock           locked by the process that uses the directory
     identity       the cluster and server to which the directory belongs
-    epochs         how many times the directory was opened, and its latest epochs
-    peers          the latest epochs of the other servers
+    epochs         how many times the directory was opened, and its latest incarnation ids
+    peers          the latest incarnation ids of the other servers
     wal/           the write-ahead log, in segments
     synced         the position up to which the log is durable
     committed      the index up to which the log is known to be committed
@@ -19,9 +19,10 @@
 
 `identity` is written last; a directory without it was never fully created.
 
-Epochs detect a server that has lost data. A new data directory, or an old copy, lacks votes and entries that other
-servers rely on, so using it could lose acknowledged writes. To prevent this, a random epoch is added each time the
-directory is opened. The other servers remember the latest epoch, and refuse a server that connects without it.
+Incarnation ids detect a server that has lost data. A new data directory, or an old copy, lacks votes and entries that
+other servers rely on, so using it could lose acknowledged writes. To prevent this, a random *incarnation id* is added
+each time the directory is opened. The other servers remember the latest incarnation id, and refuse a server that
+connects without it.
 """
 
 import asyncio
@@ -56,7 +57,7 @@ T = TypeVar("T")
 
 LOCK = "lock"
 IDENTITY = "identity"
-EPOCHS = "epochs"
+INCARNATIONS = "epochs"
 PEERS = "peers"
 WAL = "wal"
 SYNCED = "synced"
@@ -71,7 +72,7 @@ DISPUTED = "disputed"
 COPIED = "copied"
 REMOVED = "removed"
 MARKERS = (SALVAGED, UNFINISHED, FORCING, DIVERGED, DISPUTED, COPIED, REMOVED)
-NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHINE, *MARKERS)
+NAMES = (LOCK, IDENTITY, INCARNATIONS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHINE, *MARKERS)
 
 LOST_AND_FOUND = "lost+found"
 """A new file system has this directory in its root, which operators use as the data directory."""
@@ -80,8 +81,8 @@ LOST_AND_FOUND = "lost+found"
 RESTORED_INDEX = 1
 RESTORED_TERM = 1
 
-MAX_EPOCHS = 4_096
-"""Epochs that a directory keeps. A server that restarts more often while another one is down will be refused by it."""
+MAX_INCARNATIONS = 4_096
+"""How many ids a directory keeps. A server that restarts more often while another one is down is refused by it."""
 
 
 class Members(
@@ -136,22 +137,22 @@ class Owner(Value, frozen=True, omit_defaults=True, rename={"initial_size": "fou
             int(digits, 16)  # msgspec turns the ValueError into an error of the file
 
 
-class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "marks"}):
-    """The content of the file `epochs`: how often the directory was opened, and its latest epochs, oldest first.
+class Incarnations(Value, frozen=True, rename={"is_published": "is_shown", "incarnation_ids": "marks"}):
+    """The file `epochs`: how often the directory was opened, and its latest incarnation ids, oldest first.
 
-    `records` is the number of log records at the last opening: later, there can only be more. An epoch that no other
-    server has seen is not kept, because a server that fails to start may be restarted very often.
+    `records` is the number of log records at the last opening: later, there can only be more. An incarnation id that no
+    other server has seen is not kept, because a server that fails to start may be restarted very often.
     """
 
     count: int = 0
     records: int = 0
     is_published: bool = False
-    epochs: tuple[int, ...] = ()
+    incarnation_ids: tuple[int, ...] = ()
 
-    def opened_again(self, records: int, epoch: int) -> "Epochs":
-        """Return the epochs after another opening, with this number of log records."""
-        kept = self.epochs if self.is_published else self.epochs[:-1]
-        return Epochs(self.count + 1, records, False, (*kept, epoch)[-MAX_EPOCHS:])
+    def opened_again(self, records: int, incarnation_id: int) -> "Incarnations":
+        """Return the incarnation ids after another opening, with this number of log records."""
+        kept = self.incarnation_ids if self.is_published else self.incarnation_ids[:-1]
+        return Incarnations(self.count + 1, records, False, (*kept, incarnation_id)[-MAX_INCARNATIONS:])
 
 
 class DataDir:
@@ -174,19 +175,19 @@ class DataDir:
         self.divergence = files.read_json(path / DIVERGED, ReplicaDivergence) if DIVERGED in names else None
         self.forced_from = files.read_json(path / FORCING, int) if FORCING in names else None
         """The generation before an unfinished `force_new_cluster`; None if there is no such attempt."""
-        epochs = files.read_json(path / EPOCHS, Epochs)
-        self._peer_epochs = files.read_json(path / PEERS, dict[int, int])
+        incarnations = files.read_json(path / INCARNATIONS, Incarnations)
+        self._peer_incarnation_ids = files.read_json(path / PEERS, dict[int, int])
         self._log = wal.WriteAheadLog(files, path / WAL, path / SYNCED, identity)
         self._snapshots = Snapshots(self._files, path / SNAPSHOTS)
-        if self._log.records < epochs.records:
+        if self._log.records < incarnations.records:
             raise DamageError(
-                f"{path / WAL} ends with record {self._log.records}, but had {epochs.records} when the directory was"
-                " last opened: it is an old copy",
+                f"{path / WAL} ends with record {self._log.records}, but had {incarnations.records} when the"
+                " directory was last opened: it is an old copy",
                 wal.LOST_STATE_ADVICE,
             )
-        self._epochs = epochs.opened_again(self._log.records, files.system.random.getrandbits(63))
-        self.incarnation = self._epochs.count
-        self._epochs_lock = files.system.new_lock()  # several threads of `_storing` change both files of epochs
+        self._incarnations = incarnations.opened_again(self._log.records, files.system.random.getrandbits(63))
+        self.incarnation = self._incarnations.count
+        self._incarnations_lock = files.system.new_lock()  # several threads of `_storing` change both files of ids
         self.durable = self._log.recovered.durable
         self._committed = CommitFile(files, path / COMMITTED, self.durable.log.last_index)
         self.commit_index = self._committed.recovered
@@ -206,7 +207,7 @@ class DataDir:
             self._log.discard()
             files.remove_temporary(path)
             # Before any use: batch numbers and read ids must never repeat.
-            files.replace_json(path / EPOCHS, self._epochs)
+            files.replace_json(path / INCARNATIONS, self._incarnations)
             self._committed.open()
             unless_opened.pop_all()
         self._failure: BaseException | None = None  # final: after a failed fsync, a later success proves nothing
@@ -236,46 +237,46 @@ class DataDir:
                 ) from error.__cause__
             raise
 
-    async def publish_epochs(self) -> tuple[int, ...]:
-        """Return this directory's epochs, oldest first, for sending to other servers. Raises DiskError.
+    async def publish_incarnation_ids(self) -> tuple[int, ...]:
+        """Return this directory's incarnation ids, oldest first, for sending to other servers. Raises DiskError.
 
-        The latest epoch is made durable first, because other servers may remember it.
+        The latest incarnation id is made durable first, because other servers may remember it.
         """
-        if not self._epochs.is_published:
-            await self._run(self._storing, self._persist_epoch)
-        return self._epochs.epochs
+        if not self._incarnations.is_published:
+            await self._run(self._storing, self._persist_incarnation_id)
+        return self._incarnations.incarnation_ids
 
-    def _persist_epoch(self) -> None:
-        with self._epochs_lock:
-            if not self._epochs.is_published:
-                published = replace(self._epochs, is_published=True)
-                self._files.replace_json(self.path / EPOCHS, published)
-                self._epochs = published
+    def _persist_incarnation_id(self) -> None:
+        with self._incarnations_lock:
+            if not self._incarnations.is_published:
+                published = replace(self._incarnations, is_published=True)
+                self._files.replace_json(self.path / INCARNATIONS, published)
+                self._incarnations = published
 
     @property
     def seen_peers(self) -> frozenset[int]:
         """The numbers of the servers that have ever connected to this one."""
-        return frozenset(self._peer_epochs)
+        return frozenset(self._peer_incarnation_ids)
 
-    def epoch_of(self, server: int) -> int | None:
-        """Return the latest epoch that another server has shown; None if it has never connected."""
-        return self._peer_epochs.get(server)
+    def incarnation_id_of(self, server: int) -> int | None:
+        """Return the latest incarnation id that another server has shown; None if it has never connected."""
+        return self._peer_incarnation_ids.get(server)
 
-    async def accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
-        """Return whether a peer's `epochs` include the epoch last seen from it. If so, remember its latest epoch.
+    async def accept_peer(self, server: int, incarnation_ids: Sequence[int]) -> bool:
+        """Return whether a peer's `incarnation_ids` include the one last seen from it. If so, remember its latest.
 
         Raises DiskError.
         """
-        return await self._run(self._storing, self._accept_peer, server, epochs)
+        return await self._run(self._storing, self._accept_peer, server, incarnation_ids)
 
-    def _accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
-        with self._epochs_lock:
-            remembered = self._peer_epochs.get(server)
-            if remembered is not None and remembered not in epochs:
+    def _accept_peer(self, server: int, incarnation_ids: Sequence[int]) -> bool:
+        with self._incarnations_lock:
+            remembered = self._peer_incarnation_ids.get(server)
+            if remembered is not None and remembered not in incarnation_ids:
                 return False
-            if epochs[-1] != remembered:
-                self._peer_epochs[server] = epochs[-1]
-                self._files.replace_json(self.path / PEERS, self._peer_epochs)
+            if incarnation_ids[-1] != remembered:
+                self._peer_incarnation_ids[server] = incarnation_ids[-1]
+                self._files.replace_json(self.path / PEERS, self._peer_incarnation_ids)
             return True
 
     @property
@@ -348,8 +349,8 @@ class DataDir:
     def begin_generation(self, members: Members) -> None:
         """Record the next generation of this server, and forget its peers, whose numbers may be used again."""
         write_identity(self._files, self.path, members)
-        self._peer_epochs.clear()
-        self._files.replace_json(self.path / PEERS, self._peer_epochs)
+        self._peer_incarnation_ids.clear()
+        self._files.replace_json(self.path / PEERS, self._peer_incarnation_ids)
 
     def end_force(self) -> None:
         """Allow ordinary starts again. The new cluster must be durable, unless the attempt has changed nothing."""
@@ -513,7 +514,7 @@ def create_directory(files: Files, path: Path, members: Members, hard: wal.WalHa
 def create_files(files: Files, path: Path, members: Members, hard: wal.WalHardState) -> None:
     """Create all files of a data directory but the identity."""
     wal.create_log(files, path / WAL, path / SYNCED, members.identity, hard)
-    files.replace_json(path / EPOCHS, Epochs())
+    files.replace_json(path / INCARNATIONS, Incarnations())
     files.replace_json(path / PEERS, {})
     files.replace(path / COMMITTED, encode_index(0))
 

@@ -50,8 +50,8 @@ class Inspection:
             self.damage.append(f"the restore or salvage that creates {path} was interrupted")
         self.members = data_dir.recorded_members(path, files.system)
         self.identity = self._attempt(self._read_identity)
-        epochs = self._attempt(self._read_epochs) or data_dir.Epochs()
-        self.openings = epochs.count
+        incarnations = self._attempt(self._read_incarnations) or data_dir.Incarnations()
+        self.openings = incarnations.count
         self._attempt(lambda: files.read_json(path / data_dir.PEERS, dict[int, int]))
         self.commit_index = self._attempt(lambda: read_index(files, path / data_dir.COMMITTED))
         self.snapshots = self._attempt(lambda: Snapshots(files, path / data_dir.SNAPSHOTS))
@@ -59,7 +59,7 @@ class Inspection:
         self.knows_end = True
         self.highest_index = 0
         self._had_last_entry_at_end = True
-        self._read_log(epochs.records)
+        self._read_log(incarnations.records)
         if (self.commit_index or 0) > self.highest_index:
             self.highest_index = self.commit_index or 0
             self.knows_end = False
@@ -96,8 +96,8 @@ class Inspection:
         owner = data_dir.read_owner(self._files, self.path / data_dir.IDENTITY)
         return wal.Identity(int(owner.cluster, 16), int(owner.member, 16))
 
-    def _read_epochs(self) -> data_dir.Epochs:
-        return self._files.read_json(self.path / data_dir.EPOCHS, data_dir.Epochs)
+    def _read_incarnations(self) -> data_dir.Incarnations:
+        return self._files.read_json(self.path / data_dir.INCARNATIONS, data_dir.Incarnations)
 
     def _read_log(self, min_records: int) -> None:
         """Read the log as a server does. If that fails, search it for valid records."""

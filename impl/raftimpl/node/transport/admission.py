@@ -17,7 +17,7 @@ from raftimpl.core.checks import MAX_SERVER_ID
 from raftimpl.node.membership import MembershipView
 from raftimpl.node.records import Member
 from raftimpl.node.storage.data_dir import Members
-from raftimpl.node.transport.protocol import DistrustedError, EpochProof, Handshake, PeerError, RemovedPeerError
+from raftimpl.node.transport.protocol import DistrustedError, Handshake, IncarnationProof, PeerError, RemovedPeerError
 
 MAX_ANNOUNCED_URLS = 4
 """URLs in a handshake that this server tries. It connects to each of them."""
@@ -65,14 +65,14 @@ def require_same_kind_of_id(handshake: Handshake, own: Members, awaits_id: bool)
         )
 
 
-def proof_for(handshake: Handshake, epochs: Sequence[int]) -> bytes | None:
-    """Return the response to a handshake's challenge, or None if it matches none of this server's `epochs`."""
-    proofs = (EpochProof(epoch, handshake.token) for epoch in reversed(epochs))
+def proof_for(handshake: Handshake, incarnation_ids: Sequence[int]) -> bytes | None:
+    """Return the response to a handshake's challenge, or None if it matches none of this server's `incarnation_ids`."""
+    proofs = (IncarnationProof(incarnation_id, handshake.token) for incarnation_id in reversed(incarnation_ids))
     return next((proof.response for proof in proofs if proof.challenge == handshake.challenge), None)
 
 
 def may_be_guest(handshake: Handshake, own: Members, has_met: bool) -> bool:
-    """Return whether the sender knows a secret that refusals do not reveal: the unique id or one of our epochs.
+    """Return whether the sender knows a secret that refusals do not reveal: the unique id or our incarnation id.
 
     If this server does not know the unique id itself, it cannot require the id from the sender.
     """

@@ -30,8 +30,8 @@ from raftimpl.node.transport.admission import name_of
 MAX_RETRY_DELAY_S = 1.0
 MIN_RETRY_DELAY_S = 0.05
 
-NO_EPOCHS = (0,)
-"""For questions. Their receiver may be any machine, which could impersonate this server with its epochs."""
+NO_INCARNATIONS = (0,)
+"""For questions. Their receiver may be any machine, which could impersonate this server with its incarnation ids."""
 
 MIN_RENEWAL_WAIT_S = 0.25
 """A link whose certificates are about to expire is not replaced more often than this."""
@@ -152,10 +152,10 @@ class Dialer:
         self.names[number] = name_of(member)
         self.peers[number] = replace(member, peer_urls=valid_urls(member))
 
-    def _handshake(self, to: int, epochs: tuple[int, ...], **fields: Any) -> protocol.Handshake:
+    def _handshake(self, to: int, incarnation_ids: tuple[int, ...], **fields: Any) -> protocol.Handshake:
         own = self._own
         return protocol.Handshake(
-            protocol.VERSION, own.cluster_id, own.number, to, epochs, generation=own.generation, **fields
+            protocol.VERSION, own.cluster_id, own.number, to, incarnation_ids, generation=own.generation, **fields
         )
 
     async def dial(self, to: int, **purpose: Any) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
@@ -167,16 +167,16 @@ class Dialer:
         if peer is None or not peer.peer_urls:
             raise protocol.PeerError(f"server {to} has no known address")
         try:
-            epochs = await self._directory.publish_epochs()
+            incarnation_ids = await self._directory.publish_incarnation_ids()
         except DiskError as error:
             self.fail(error)
             raise
         token = self._random.getrandbits(63)
-        epoch = self._directory.epoch_of(to)
-        proof = None if epoch is None else protocol.EpochProof(epoch, token)
+        incarnation_id = self._directory.incarnation_id_of(to)
+        proof = None if incarnation_id is None else protocol.IncarnationProof(incarnation_id, token)
         handshake = self._handshake(
             to,
-            epochs,
+            incarnation_ids,
             client_urls=self._client_urls,
             token=token,
             member=self._me,
@@ -221,7 +221,7 @@ class Dialer:
 
         All URLs are tried at once, because an old URL may not respond in time. Raises PeerError if none confirms.
         """
-        question = self._handshake(sender.number, NO_EPOCHS, token_to_confirm=token)
+        question = self._handshake(sender.number, NO_INCARNATIONS, token_to_confirm=token)
 
         async def ask_in_time(url: str) -> protocol.HandshakeAnswer:
             with suppress(TimeoutError):  # the limit includes the name lookup, because the sender is waiting

@@ -31,7 +31,7 @@ CONFIRMATION_TIMEOUT_S = 3.0
 """For a server to confirm that a connection is its own. This happens during the handshake."""
 
 MAX_HANDSHAKE_BYTES = 128 << 10
-"""The epochs of a directory take at most 37 KiB."""
+"""The incarnation ids of a directory take at most 37 KiB."""
 
 MAX_FRAME_BYTES = 16 << 20
 """A longer frame is invalid. A message contains at most one entry of more than 1 MiB; that entry is a batch of at most
@@ -44,7 +44,12 @@ PIECE_BYTES = 64 << 10
 class Handshake(
     msgspec.Struct,
     frozen=True,
-    rename={"epochs": "marks", "token_to_confirm": "asks_about", "question": "lease", "initial_member": "founder"},
+    rename={
+        "incarnation_ids": "marks",
+        "token_to_confirm": "asks_about",
+        "question": "lease",
+        "initial_member": "founder",
+    },
 ):
     """The first frame of a connection: its sender, receiver and purpose.
 
@@ -59,20 +64,21 @@ class Handshake(
 
     The other fields describe the sender:
 
-    - `epochs`, `generation`: from the sender's data directory (see `raftimpl.node.storage.data_dir`)
+    - `incarnation_ids`, `generation`: from the sender's data directory (see `raftimpl.node.storage.data_dir`)
     - `client_urls`: the sender's client URLs
     - `token`: a random number that identifies this connection
     - `member`: the sender's member record, for a receiver that does not know the sender
     - `unique_id`: the id of the sender's cluster. If it is missing, either the sender is still waiting for the id
       (`awaits_id`), or an earlier version bootstrapped the cluster
-    - `challenge`: set if the sender has met the receiver before, and wants the receiver to prove it (see `EpochProof`)
+    - `challenge`: set if the sender has met the receiver before, and wants the receiver to prove it (see
+      `IncarnationProof`)
     """
 
     version: int
     cluster_id: int
     sender: int
     to: int
-    epochs: Annotated[tuple[int, ...], msgspec.Meta(min_length=1)]
+    incarnation_ids: Annotated[tuple[int, ...], msgspec.Meta(min_length=1)]
     client_urls: tuple[str, ...] = ()
     snapshot: bytes | None = None
     question: int | None = None
@@ -118,14 +124,14 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
     expires_in_s: float = inf
 
 
-class EpochProof(NamedTuple):
+class IncarnationProof(NamedTuple):
     """Shows a server that an answer comes from the data directory that it has met before, not just from that address.
 
-    Both servers know an `epoch` of that directory. Neither the challenge nor the response reveals the epoch, and both
-    are valid only for the connection with this `token`.
+    Both servers know an `incarnation_id` of that directory. Neither the challenge nor the response reveals the
+    incarnation id, and both are valid only for the connection with this `token`.
     """
 
-    epoch: int
+    incarnation_id: int
     token: int
 
     @property

@@ -364,7 +364,7 @@ class TcpTransport:
                 handshake = protocol.read_handshake(encoded, self._names)
                 certificate = writer.get_extra_info("peercert")
                 if handshake.challenge is not None:
-                    proof = admission.proof_for(handshake, await self._directory.publish_epochs())
+                    proof = admission.proof_for(handshake, await self._directory.publish_incarnation_ids())
                 answer = await self._answer(handshake, certificate, has_met=proof is not None)
                 answer = replace(answer, expires_in_s=seconds_until_expiry(writer))
             except protocol.PeerError as error:
@@ -383,7 +383,7 @@ class TcpTransport:
     async def _answer(self, handshake: protocol.Handshake, certificate: Any, has_met: bool) -> protocol.HandshakeAnswer:
         """Return the answer to a handshake that is accepted. Raises PeerError, with the reason, for others.
 
-        `has_met` is whether the sender has shown that it knows an epoch of this server.
+        `has_met` is whether the sender has shown that it knows an incarnation id of this server.
         """
         own = self._dialer.own
         if handshake.joins_at is not None:
@@ -413,7 +413,7 @@ class TcpTransport:
         return protocol.HandshakeAnswer(accepts_reports=True)
 
     def _require_possible_peer(self, handshake: protocol.Handshake) -> None:
-        """Raise PeerError unless a server that knows no epoch of this one may still be of the same cluster."""
+        """Raise PeerError unless a server that knows no incarnation id of this one may still be of the same cluster."""
         own = self._dialer.own
         if handshake.challenge is not None:
             sender = admission.sender_name(handshake, self.membership_view)
@@ -421,7 +421,8 @@ class TcpTransport:
                 f"{sender} has seen {own.me.name} with another data directory, or with a newer state of this one:"
                 " they belong to different clusters, or one has lost votes or entries"
             )
-        if self._directory.epoch_of(handshake.sender) is None:  # otherwise, the sender's epochs will tell
+        # If we have met the sender before, its incarnation ids will tell.
+        if self._directory.incarnation_id_of(handshake.sender) is None:
             admission.require_same_kind_of_id(handshake, own, self._dialer.applied_cluster_id().is_awaited)
 
     def _seen_servers(self) -> frozenset[int]:
@@ -436,11 +437,12 @@ class TcpTransport:
         url = await self._dialer.confirm(sender, handshake.token)
         name = admission.name_of(sender)
         me = self._dialer.own.me.name
-        # The epochs of an unknown guest are not recorded: the real member with its number would be refused permanently.
+        # Recording an unknown guest's incarnation ids would lock out the real member with its number permanently.
         is_unknown_guest = (
-            not self._dialer.is_known_at(sender.number, url) and self._directory.epoch_of(sender.number) is None
+            not self._dialer.is_known_at(sender.number, url)
+            and self._directory.incarnation_id_of(sender.number) is None
         )
-        if not (is_unknown_guest or await self._directory.accept_peer(sender.number, handshake.epochs)):
+        if not (is_unknown_guest or await self._directory.accept_peer(sender.number, handshake.incarnation_ids)):
             raise protocol.DistrustedError(  # the directory of this server may also be the old copy
                 f"{me} has seen {name} with another data directory, or with a newer state of this one: {name} or {me}"
                 " has an old data directory, and has lost votes or entries. Stop that server, and restore its directory"

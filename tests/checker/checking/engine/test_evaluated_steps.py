@@ -28,10 +28,10 @@ from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.clients import RecordCalls
 from raftproof.common.errors import ModelError
-from tests.support.models.small import FunctionConstraint, Rules, every_engine, every_mode, is_violated, run
+from tests.support.models.small import FunctionConstraint, LookupProcess, every_engine, every_mode, is_violated, run
 
-MOVER = Rules(0, {0: {"go": Step(1)}})
-TALKER = Rules(Step(0, (Send(0, "secret"),), ("output",)), MOVER.rules)
+MOVER = LookupProcess(0, {0: {"go": Step(1)}})
+TALKER = LookupProcess(Step(0, (Send(0, "secret"),), ("output",)), MOVER.rules)
 NO_SECRET = always_step("No secret", lambda _, __, step: Send(0, "secret") not in step.sends)
 
 
@@ -55,7 +55,7 @@ def test_the_page_shows_a_violation_at_the_start() -> None:
 
 
 def test_the_page_does_not_take_messages_in_flight_for_a_start() -> None:
-    sender = Rules(0, {0: {"tells": Step(1, (Send(0, "secret"),))}, 1: {"!secret": Step(2)}})
+    sender = LookupProcess(0, {0: {"tells": Step(1, (Send(0, "secret"),))}, 1: {"!secret": Step(2)}})
     narrator = Explorer(System([sender]), [NO_SECRET])
     events = check(System([sender]), [always("Early", lambda state: state < 2)]).counterexample.events
     assert "no path leads there" in find(narrator, narrator.address(events), "No secret is violated").text
@@ -87,17 +87,17 @@ def test_an_exception_counts_only_if_the_constraint_allows_the_input(
     permute: Any, wrap: Any, engine: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
 
-    def raises(process: Rules, observe: Any) -> bool:
+    def raises(process: LookupProcess, observe: Any) -> bool:
         return is_violated(engine, System([process] * 2, constraint=wrap(FunctionConstraint(observe)), permute=permute))
 
-    second_try = Rules(0, {0: {"go": Step(1)}, 1: {"go": ValueError()}})
+    second_try = LookupProcess(0, {0: {"go": Step(1)}, 1: {"go": ValueError()}})
     assert not raises(second_try, one_try)
     assert raises(second_try, lambda tries, *_: FORBID if tries == 2 else tries + 1)
     # These forbid an unchanged state, but nobody knows the state after an exception.
     assert raises(second_try, only_changes)
     assert raises(second_try, only_steps)
     if permute is None:
-        assert not raises(Rules(0, {0: {"go": Step(1, (Send(0, "m"),))}, 1: {"!m": ValueError()}}), cut_link)
+        assert not raises(LookupProcess(0, {0: {"go": Step(1, (Send(0, "m"),))}, 1: {"!m": ValueError()}}), cut_link)
 
 
 @every_engine
@@ -105,7 +105,9 @@ def test_an_exception_that_is_forbidden_at_first_is_found_later(engine: str) -> 
     def after_the_other(ghost: int, pid: int, *_: Any) -> Any:
         return FORBID if pid == 0 and not ghost else 1
 
-    system = System([Rules(0, {0: {"fails": ValueError()}}), MOVER], constraint=FunctionConstraint(after_the_other))
+    system = System(
+        [LookupProcess(0, {0: {"fails": ValueError()}}), MOVER], constraint=FunctionConstraint(after_the_other)
+    )
     assert [event.input for event in run(engine, system).counterexample.events] == ["go", "fails"]
 
 

@@ -211,7 +211,7 @@ def test_too_many_states_are_refused_not_cut_off(symmetry: bool) -> None:
 
 
 @pytest.mark.thorough
-def test_the_limit_can_be_left_out() -> None:
+def test_the_limit_can_be_omitted() -> None:
     system = System([Walker(101)] * 2)
     assert len(state_graph(system, max_states=None)) == 101 * 101
     with pytest.raises(TooManyStatesError, match=r"limit of 10,000 states \(10,0.. found so far"):

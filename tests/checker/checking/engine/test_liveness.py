@@ -28,7 +28,7 @@ from raftproof.common.errors import UsageError
 from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind
 from tests.checker.proving.export.test_tlc import needs_tlc
 from tests.conftest import cases
-from tests.support.models.small import Rules
+from tests.support.models.small import LookupProcess
 
 
 class RandomProcess:
@@ -69,9 +69,9 @@ Empty == %s
 Has(box, m) == %s
 Take(box, m) == %s
 Put(box, m) == IF m = "" THEN box ELSE %s
-Rules(p, cause) == {r \in {%s} : r[1] = p /\ r[2] = at[p] /\ r[3] = cause}
-Input(p) == \E r \in Rules(p, "i") : at' = [at EXCEPT ![p] = r[4]] /\ UNCHANGED <<net, pending>>
-Deliver(p, m) == Has(net[p], m) /\ \E r \in Rules(p, m) :
+LookupProcess(p, cause) == {r \in {%s} : r[1] = p /\ r[2] = at[p] /\ r[3] = cause}
+Input(p) == \E r \in LookupProcess(p, "i") : at' = [at EXCEPT ![p] = r[4]] /\ UNCHANGED <<net, pending>>
+Deliver(p, m) == Has(net[p], m) /\ \E r \in LookupProcess(p, m) :
     at' = [at EXCEPT ![p] = r[4]] /\ net' = [net EXCEPT ![p] = Take(@, m), ![1 - p] = Put(@, r[5])]
     /\ pending' = IF Duplicates THEN [pending EXCEPT ![p] = @ \ {m}, ![1 - p] = Put(@, r[5])] ELSE pending
 First(p, m) == m \in pending[p] /\ Deliver(p, m)
@@ -186,7 +186,9 @@ WAKES = [
 @pytest.mark.parametrize("checked", WAKES)
 def test_progress_does_not_rely_on_a_duplicate(checked: Any, mode: Any) -> None:
     def result_of(boss: dict[str, Any], sleeper: dict[str, Any]) -> Any:
-        return check(System([Rules(WAKE_UP, {"boss": boss}), Rules("starting", sleeper)]), [checked], mode=mode)
+        return check(
+            System([LookupProcess(WAKE_UP, {"boss": boss}), LookupProcess("starting", sleeper)]), [checked], mode=mode
+        )
 
     early = result_of({}, SLEEPER).counterexample
     assert [event.input for event in early.events] == [Deliver(0, "wake up"), "falls asleep"]
@@ -199,18 +201,18 @@ def test_progress_does_not_rely_on_a_duplicate(checked: Any, mode: Any) -> None:
 
 
 def test_a_duplicate_may_still_prevent_progress() -> None:
-    worker = Rules(
+    worker = LookupProcess(
         "starting", {"starting": {"!wake up": Step("up")}, "up": {"!wake up": Step("x"), "go": Step("awake")}}
     )
     for checked in (WAKES[0], WAKES[2]):
-        assert check(System([Rules(WAKE_UP, {}), worker]), [checked]).verdict == "violated"
+        assert check(System([LookupProcess(WAKE_UP, {}), worker]), [checked]).verdict == "violated"
 
 
 def test_resending_forever_neither_avoids_an_input_nor_ends_a_deadlock() -> None:
-    refuser = Rules("starting", {"starting": {"!wake up": Step("starting", (Send(0, "no"),))}})
-    boss = Rules(WAKE_UP, {"boss": {"repeats": WAKE_UP, "gives up": Step("awake")}})
+    refuser = LookupProcess("starting", {"starting": {"!wake up": Step("starting", (Send(0, "no"),))}})
+    boss = LookupProcess(WAKE_UP, {"boss": {"repeats": WAKE_UP, "gives up": Step("awake")}})
     assert check(System([boss, refuser]), [WAKES[0]]).verdict == "holds"
-    stubborn = System([Rules(WAKE_UP, {"boss": {"repeats": WAKE_UP}}), refuser])
+    stubborn = System([LookupProcess(WAKE_UP, {"boss": {"repeats": WAKE_UP}}), refuser])
     assert check(stubborn, [no_deadlock()]).verdict == "violated"
     assert check(stubborn, [WAKES[0]]).verdict == "violated"
 

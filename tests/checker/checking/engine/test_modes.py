@@ -34,7 +34,7 @@ from raftproof.checking.engine.jit.cache import cache_directory, claim_first_use
 from raftproof.checking.engine.reference_search import STATES_PER_BUDGET_CHECK
 from tests.conftest import ROOT, cases
 from tests.support.models import tables
-from tests.support.models.small import PROCESS_MODES, FunctionConstraint, Rules, run
+from tests.support.models.small import PROCESS_MODES, FunctionConstraint, LookupProcess, run
 
 CLOCK = shared_variables(0, {"tick": lambda hour: (hour + 1) % 12})
 TWO_CLOCKS = replace(CLOCK, processes=[*CLOCK.processes] * 2)
@@ -111,7 +111,7 @@ def test_a_limit_of_states_just_before_a_check_of_the_budget_is_not_forgotten(mo
     width = STATES_PER_BUDGET_CHECK + 1
     steps = {"root": {f"to {leaf}": Step(leaf) for leaf in range(width)}, width - 2: {"on": Step("bad")}}
     good = always("Good", lambda state: state != "bad")
-    assert check(System([Rules("root", steps)]), [good], mode=mode, max_states=1 + width).verdict != "holds"
+    assert check(System([LookupProcess("root", steps)]), [good], mode=mode, max_states=1 + width).verdict != "holds"
 
 
 class Remembers:
@@ -144,7 +144,7 @@ def test_an_aborted_search_is_inconclusive(place: str, mode: Mode) -> None:
             raise SearchAborted("no answer")
         return value
 
-    process = Rules(0, {0: {"go": Step(1)}})
+    process = LookupProcess(0, {0: {"go": Step(1)}})
     process.step = lambda *_: answer("step", Step(1))  # type: ignore[method-assign]
     system = System([process], constraint=FunctionConstraint(lambda *_: answer("constraint", 0)))
     result = run(mode, system, [always("Any", lambda _: answer("property", True))])

@@ -88,7 +88,7 @@ class PreCandidateWithASnapshotAndAChangeNeverWins(Raft):
 
 
 class ChangeAfterAFullMessageIsNeverSent(Raft):
-    """With a tiny byte limit, a membership change that follows a write is left out of every message."""
+    """With a tiny byte limit, a membership change that follows a write is omitted of every message."""
 
     def entries_from(self, log, next_index, limit):
         term, entries = super().entries_from(log, next_index, limit)

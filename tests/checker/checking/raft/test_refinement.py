@@ -471,8 +471,8 @@ def test_the_actions_without_ghosts_do_all_that_is_real() -> None:
     for action in WITHOUT_GHOSTS.actions:
         whole = RAFT.action(action.name)
         assert action.guard is whole.guard
-        left_out = [a for a in whole.update if a not in action.update]
-        assert all(a.function.kind is FunctionKind.GHOST for a in left_out)
+        omitted = [a for a in whole.update if a not in action.update]
+        assert all(a.function.kind is FunctionKind.GHOST for a in omitted)
         read = [*action.guard.values(), *(x for a in action.update for x in (*a.arguments, a.value, a.where))]
         assert all(f.kind is not FunctionKind.GHOST for x in read for f in functions_in(x))
 

@@ -1,4 +1,4 @@
-"""For changed rules, the likely counterexample comes first, and nothing is left out."""
+"""For changed rules, the likely counterexample comes first, and nothing is omitted."""
 
 import signal
 from collections import Counter

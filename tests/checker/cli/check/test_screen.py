@@ -37,7 +37,7 @@ SMALL = "check --servers 2 --terms 1 --workers 1"
         ("simulate --seed 1 --walks 1 --steps 50", "NOT VIOLATED"),
     ],
 )
-def test_a_success_fits_the_screen_with_its_bounds_and_gaps(command: str, verdict: str, capsys: Capture) -> None:
+def test_a_success_fits_the_screen_with_its_bounds_and_caveats(command: str, verdict: str, capsys: Capture) -> None:
     code, out = run_on_screen(command, capsys)
     *_, not_covered, _, last = out.partition("The next larger check")[0].splitlines()
     assert (code, last.split(":")[0]) == (0, verdict)

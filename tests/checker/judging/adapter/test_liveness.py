@@ -213,12 +213,12 @@ def test_endless_messages_end_the_liveness_test() -> None:
     assert replay(Changed(chatter), schedule, patience=1).stall.goal == "election"
 
 
-def test_the_backlog_of_a_stalled_disk_is_no_flood(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_backlog_of_a_hanging_disk_is_no_flood(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.judging.adapter.liveness.stall_detection.MAX_MESSAGES", 200)
     cluster = ScriptedCluster(queued_adapter(), options=ClusterOptions(pending_writes=True), judged=False)
     cluster.elect("1", "123")
     cluster.replicate("1", "123")
-    cluster.stalled = {"2"}
+    cluster.hanging_disks = {"2"}
     cluster.ask("propose", "1", value="a")
     cluster.settle("123")
     for _ in range(400):

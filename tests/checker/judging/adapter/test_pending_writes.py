@@ -43,7 +43,7 @@ def result_of(cluster: ScriptedCluster) -> tuple[list[str], str | None]:
 
 def test_a_leader_may_commit_without_itself_and_then_lose_the_entry() -> None:
     cluster = cluster_of()
-    cluster.stalled.add("1")
+    cluster.hanging_disks.add("1")
     cluster.replicate("1", "123", "a")
     assert "a" in cluster.committed("1")
     cluster.reboot("1")
@@ -55,7 +55,7 @@ def test_a_leader_may_commit_without_itself_and_then_lose_the_entry() -> None:
 def test_an_overwritten_entry_may_return_at_a_restart() -> None:
     cluster = cluster_of()
     cluster.replicate("1", "1", "a")
-    cluster.stalled.add("1")
+    cluster.hanging_disks.add("1")
     cluster.take_over("2", "23")
     cluster.replicate("2", "123", "b")
     assert "a" not in cluster.values("1")
@@ -67,7 +67,7 @@ def test_an_overwritten_entry_may_return_at_a_restart() -> None:
 
 def test_a_sole_voter_may_lead_a_forgotten_term_again_if_nobody_has_seen_it() -> None:
     cluster = ScriptedCluster(queued_adapter(), "1", options=PENDING)
-    cluster.stalled.add("1")
+    cluster.hanging_disks.add("1")
     for value in "ab":
         cluster.elect("1", "1")
         cluster.ask("propose", "1", value=value)
@@ -101,7 +101,7 @@ def test_after_a_failed_write_a_server_may_try_again_or_stop(server: type[Queued
 
 def test_an_early_acknowledgement_deviates_and_a_crash_makes_it_a_violation() -> None:
     cluster = cluster_of(WRITE_MUTANTS["acknowledge-before-the-write"])
-    cluster.stalled.add("2")
+    cluster.hanging_disks.add("2")
     cluster.replicate("1", "12", "a")
     assert result_of(cluster) == (["acknowledge-before-the-write"], None)
     cluster.reboot("2")
@@ -110,10 +110,10 @@ def test_an_early_acknowledgement_deviates_and_a_crash_makes_it_a_violation() ->
 
 def test_a_leader_that_counts_its_pending_entry_loses_a_commit() -> None:
     cluster = cluster_of(WRITE_MUTANTS["count-pending-entries"])
-    cluster.stalled.add("1")
+    cluster.hanging_disks.add("1")
     cluster.replicate("1", "12", "a")
     cluster.reboot("1")
-    cluster.stalled.clear()
+    cluster.hanging_disks.clear()
     assert result_of(cluster) == (["count-pending-entries"], None)
     cluster.elect("3", "13")
     assert result_of(cluster)[1] == "Leader Completeness"
@@ -129,7 +129,7 @@ class CutsItsDisk(QueuedServer):
 def test_a_write_that_removes_an_acknowledged_entry_deviates() -> None:
     cluster = cluster_of(CutsItsDisk)
     cluster.replicate("1", "12", "a")
-    cluster.stalled.add("1")
+    cluster.hanging_disks.add("1")
     cluster.replicate("1", "12", "b")
     assert "overwrite-a-promise" in cluster.validator.deviations
 

@@ -53,7 +53,7 @@ def first_fault(name: str) -> tuple[FinishedRun, Symptom]:
 @pytest.mark.parametrize(
     "name", thorough_except(MAX_LENGTHS, "compare-term-only", "forget-log", "read-locally-without-leader")
 )
-def test_no_event_of_a_shrunk_schedule_can_be_left_out(name: str) -> None:
+def test_no_event_of_a_shrunk_schedule_can_be_omitted(name: str) -> None:
     run, symptom = first_fault(name)
     found = reproduce(mutant(name), run, symptom)
     assert found.is_repeated
@@ -82,7 +82,7 @@ def test_a_needed_event_without_a_visible_effect_stays_in_the_schedule() -> None
     assert judgement.findings[0].main.length == 2
 
 
-def test_servers_options_and_faults_that_do_not_matter_are_left_out() -> None:
+def test_servers_options_and_faults_that_do_not_matter_are_omitted() -> None:
     adapter = responding("heartbeat", {"error": "boom"})
     events = (ClusterEvent(1, "timeout", "2"), ClusterEvent(2, "heartbeat", "4", crash_after=1))
     run = replay(adapter, Schedule(ClusterSetup(options=ClusterOptions(pre_vote=True)).resized(5, 1), events))

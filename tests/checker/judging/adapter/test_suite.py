@@ -51,8 +51,8 @@ def test_the_report_names_missing_capabilities() -> None:
     assert judgement.is_accepted, str(judgement)
     assert ("removal of the leader", "not declared", 'capability "change"') in judgement.unseen_inputs
     assert not any("hash" in line for line in map(str, judgement.skipped))
-    for gap in ("but the state machine was not checked", "membership changes or reads"):
-        assert gap in judgement.headline
+    for caveat in ("but the state machine was not checked", "membership changes or reads"):
+        assert caveat in judgement.headline
 
 
 @pytest.mark.thorough

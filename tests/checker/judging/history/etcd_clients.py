@@ -1,4 +1,4 @@
-"""Histories of a simulated etcd, with all that the model knows. Its rules are written here a second time."""
+"""Histories of a simulated etcd, with all that the model knows. Its logic is written here a second time."""
 
 from collections.abc import Iterator
 from copy import deepcopy

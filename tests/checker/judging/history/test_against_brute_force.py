@@ -94,7 +94,7 @@ def test_the_first_impossible_event_is_the_first(name: str, seed: int, operation
 @pytest.mark.parametrize("name", NAMES)
 @settings(max_examples=cases(200, part=4))
 @given(SEEDS, st.integers(2, 6), st.integers(1, 4))
-def test_no_outcome_that_is_needed_can_be_left_out(name: str, seed: int, operations: int, processes: int) -> None:
+def test_no_outcome_that_is_needed_can_be_omitted(name: str, seed: int, operations: int, processes: int) -> None:
     found = rejected(name, seed, operations, processes)
     if not found:
         return

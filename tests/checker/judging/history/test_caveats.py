@@ -1,4 +1,4 @@
-"""The first line of an accept names its gaps; folders of runs are read, and unknown workloads are named."""
+"""The first line of an accept names its caveats; folders of runs are read, and unknown workloads are named."""
 
 import json
 from pathlib import Path
@@ -61,13 +61,13 @@ def test_the_first_line(operations: str, consistency: str | None, ending: str, t
     assert f"{ending} (" in str(judgement).splitlines()[0]
 
 
-@pytest.mark.parametrize(("prefix", "gaps"), [("", ()), ("a", ("1 written key was never read",))])
-def test_a_range_reads_only_the_keys_that_it_covers(prefix: str, gaps: tuple[str, ...]) -> None:
+@pytest.mark.parametrize(("prefix", "caveats"), [("", ()), ("a", ("1 written key was never read",))])
+def test_a_range_reads_only_the_keys_that_it_covers(prefix: str, caveats: tuple[str, ...]) -> None:
     records = tuple({"key": key, "value": 1} for key in "ab" if key.startswith(prefix))
     events = [event for key in "ab" for event in (ClientEvent("invoke", 0, "put", key, 1), ClientEvent("ok", 0, "put"))]
     events += [ClientEvent("invoke", 0, "list", prefix), ClientEvent("ok", 0, "list", result=records)]
     judgement = judge_history(events, model="etcd")
-    assert (judgement.verdict, judgement.gaps) == ("accept", gaps)
+    assert (judgement.verdict, judgement.caveats) == ("accept", caveats)
 
 
 @pytest.mark.parametrize(
@@ -123,12 +123,12 @@ def test_a_folder_of_runs(tmp_path: Path, capsys: pytest.CaptureFixture[str]) ->
     junit, document = tmp_path / "junit.xml", tmp_path / "report.json"
     assert main(["judge", "history", str(store), "--workers=1", f"--junit={junit}", f"--json={document}"]) == 2
     assert "3 histories: 1 unreadable, 2 accepted (1 with caveats)" in capsys.readouterr().out
-    gap = "1 line without an event was skipped"
-    assert gap in junit.read_text(encoding="utf-8")
-    assert json.loads(document.read_bytes())["histories"][1]["gaps"] == [gap]
+    caveat = "1 line without an event was skipped"
+    assert caveat in junit.read_text(encoding="utf-8")
+    assert json.loads(document.read_bytes())["histories"][1]["caveats"] == [caveat]
 
 
-def test_pytest_lists_the_gaps_of_passed_tests(pytester: pytest.Pytester) -> None:
+def test_pytest_lists_the_caveats_of_passed_tests(pytester: pytest.Pytester) -> None:
     write_run(pytester.path, "ok read nil")
     pytester.makepyfile("def test_store(judge): judge.history('history.edn')\ndef test_other(): pass")
     result = pytester.runpytest_subprocess()

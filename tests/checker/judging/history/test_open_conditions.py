@@ -37,9 +37,9 @@ def assert_open_unless_allowed(source: Path, name: str, text: str) -> None:
         "ok acquire nil :x 1; ok release nil :x 2",
     ],
 )
-def test_a_field_beside_the_result_is_a_gap(operations: str, tmp_path: Path) -> None:
+def test_a_field_beside_the_result_is_a_caveat(operations: str, tmp_path: Path) -> None:
     judgement = judge_history(write_run(tmp_path, operations))
-    assert (judgement.verdict, judgement.gaps) == ("accept", ("the field :x was ignored",))
+    assert (judgement.verdict, judgement.caveats) == ("accept", ("the field :x was ignored",))
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_an_annotation_of_a_record() -> None:
     read = {"process": 0, "f": "get", "key": "a"}
     judgement = judge_history([{"type": "invoke", **read}, {"type": "ok", **read, "result": None, "retries": 1}])
     assert judgement.is_accepted
-    assert "the field `retries` was ignored" in judgement.gaps
+    assert "the field `retries` was ignored" in judgement.caveats
 
 
 def test_an_unknown_process(tmp_path: Path) -> None:
@@ -83,7 +83,7 @@ def test_a_line_that_looks_like_an_event(line: str, tmp_path: Path) -> None:
     assert_open_unless_allowed(file, "skipped-lines", "1 line that looks like an event could not be read")
 
 
-def test_the_messages_of_a_jepsen_log_are_only_a_gap(tmp_path: Path) -> None:
+def test_the_messages_of_a_jepsen_log_are_only_a_caveat(tmp_path: Path) -> None:
     messages = [
         "2020-01-01 10:00:00,000{GMT}\tINFO\t[jepsen test runner] jepsen.core: Run complete, writing",
         "INFO jepsen.util - :nemesis\t:info\t:start\tnil",
@@ -93,7 +93,7 @@ def test_the_messages_of_a_jepsen_log_are_only_a_gap(tmp_path: Path) -> None:
     ]
     (tmp_path / "jepsen.log").write_text(TEXT + "\n".join(messages), encoding="utf-8")
     judgement = judge_history(tmp_path)
-    assert (judgement.verdict, judgement.gaps) == ("accept", ("4 lines without events were skipped",))
+    assert (judgement.verdict, judgement.caveats) == ("accept", ("4 lines without events were skipped",))
 
 
 def test_a_run_within_a_run(tmp_path: Path) -> None:
@@ -115,7 +115,7 @@ def test_a_folder_of_histories_is_judged(tmp_path: Path) -> None:
 
 def test_a_rejection_names_an_annotation(tmp_path: Path) -> None:
     judgement = judge_history(write_run(tmp_path, f"{STALE} :revision 7"))
-    assert (judgement.verdict, judgement.gaps) == ("reject", ("the field :revision was ignored",))
+    assert (judgement.verdict, judgement.caveats) == ("reject", ("the field :revision was ignored",))
     assert ":revision" in judgement.headline
     assert ":revision" in picture(judgement)
 

@@ -61,7 +61,7 @@ def test_a_stale_read_in_a_long_history_needs_three_operations(kind: str) -> Non
 @pytest.mark.parametrize("kind", KINDS)
 def test_unseen_writes_change_no_answer(kind: str) -> None:
     answers = set()
-    left_out = 0
+    omitted = 0
     for seed in range(400):
         random = Random(seed)
         world = with_unique_values(kind)
@@ -71,9 +71,9 @@ def test_unseen_writes_change_no_answer(kind: str) -> None:
         answer = search(calls, steps, Budget(SearchLimits(), None)).linearizable
         assert search(fewer, steps, Budget(SearchLimits(), None)).linearizable == answer, seed
         answers.add(answer)
-        left_out += len(calls) - len(fewer)
+        omitted += len(calls) - len(fewer)
     assert answers == {True, False}
-    assert left_out
+    assert omitted
 
 
 def test_at_a_limit_the_impossible_operation_is_shown_with_the_nearest(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -72,9 +72,9 @@ def test_a_legal_run_has_no_violation(case: str) -> None:
 
 @pytest.mark.parametrize("case", VIOLATED)
 def test_a_violation_is_found(case: str) -> None:
-    events, rule, detail = VIOLATED[case]
+    events, requirement, detail = VIOLATED[case]
     assert [(each.symptom.requirement, each.symptom.detail) for each in violations_in(run_of(*events))] == [
-        (rule, detail)
+        (requirement, detail)
     ]
 
 

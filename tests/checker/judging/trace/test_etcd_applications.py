@@ -39,7 +39,7 @@ def with_effect(events: list[Event], position: int) -> Event:
 @pytest.mark.parametrize("name", [f"{CANCELLED}.ndjson", f"{FROM_SNAPSHOT}.ndjson", "20-base.jsonl"])
 def test_the_format_is_detected(name: str) -> None:
     judgement = judge_trace(CASES / name)
-    assert (judgement.verdict, judgement.gaps) == ("accept", ())
+    assert (judgement.verdict, judgement.caveats) == ("accept", ())
 
 
 def test_a_server_may_not_apply_a_change_that_others_cancel(tmp_path: Path) -> None:
@@ -54,7 +54,7 @@ def test_a_change_that_counts_as_rejected_may_not_be_applied_later(tmp_path: Pat
     guess = "the application is assumed to have rejected 1 unapplied change"
     assert judge_events(events, tmp_path).inconclusive_reason.startswith(guess)
     allowed = judge_events(events, tmp_path, allow=["rejected-changes"])
-    assert (allowed.verdict, allowed.gaps) == ("accept", (guess,))
+    assert (allowed.verdict, allowed.caveats) == ("accept", (guess,))
     late = events[-1] | {"name": "ApplyConfChange", "msg": None, "prop": with_effect(events, 0)}
     assert broken_rule(judge_events([*events, late], tmp_path)) == "ChangeConfiguration"
 

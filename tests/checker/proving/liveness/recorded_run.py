@@ -373,7 +373,7 @@ class RecordedRun:
         return bool(self.value(fact.claim, *values, **functions))
 
     def violations(self, fact: RunFact, cases: Iterable[tuple[int, ...]]) -> list[tuple[int, ...]]:
-        """Return the cases for which a fact is false; cases that depend on the time after the run are left out."""
+        """Return the cases for which a fact is false; cases that depend on the time after the run are omitted."""
         found = []
         for values in cases:
             try:

@@ -16,7 +16,7 @@ def restricted_to(name: str) -> Specification:
     return restrict(RAFT, [PropositionId(name), *dependencies_of(PropositionId(name), RAFT, CERTIFICATE)])
 
 
-def test_the_closest_lemmas_come_first_and_unrelated_ones_are_left_out() -> None:
+def test_the_closest_lemmas_come_first_and_unrelated_ones_are_omitted() -> None:
     found = dependencies_of(PropositionId("Election Safety"), RAFT, CERTIFICATE)
     assert found[:2] == [PropositionId("Leaders Were Elected"), PropositionId("term has no winner", "BecomeLeader")]
     assert PropositionId("One Vote per Term") in found

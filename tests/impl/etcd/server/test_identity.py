@@ -63,7 +63,7 @@ def test_a_server_of_another_cluster_stops_nobody(has_id: bool, monkeypatch: pyt
         await twin.put(2, b"foreign")
         twin.kill(*twin)
         cluster.kill(2)
-        cluster.seed = "foreign"  # otherwise it would draw the epochs of the server that it replaces
+        cluster.seed = "foreign"  # otherwise it would draw the incarnation ids of the server that it replaces
         cluster.start(2, twin[2].options)
         cluster[2].disk.root = twin[2].disk.root
         await asyncio.sleep(10)
@@ -141,7 +141,7 @@ async def test_another_cluster_among_its_peers_does_not_keep_a_server_from_joini
 
 @pytest.mark.parametrize("is_removed", [True, False])
 def test_an_impostor_at_the_address_of_a_member_stops_nobody(is_removed: bool) -> None:
-    """It echoes all that it receives, so neither the id of the cluster nor the epochs of a server would verify it."""
+    """It echoes all that it receives, so neither the cluster's id nor a server's incarnation ids would verify it."""
 
     @on_machines
     async def scenario(cluster: Machines) -> None:

@@ -186,7 +186,7 @@ def test_others_have_their_turn_while_many_watches_are_notified(start: int) -> N
 
     async def scenario() -> None:
         backend = LocalBackend()
-        client = Client(backend, progress_interval_s=600)  # at 0, each round of the loop would visit all watches
+        client = Client(backend, progress_interval_s=600)  # at 0, each pass of the loop would visit all watches
         counting = asyncio.ensure_future(count_rounds())
         if start:
             backend.apply(Put(b"a"))

@@ -179,16 +179,16 @@ def test_a_request_must_arrive_in_time(
 def test_responses_that_nobody_reads_do_not_fill_the_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     """Large responses are refused, and clients that read nothing are disconnected."""
     monkeypatch.setattr(budgets, "MAX_RESPONSE_BYTES", 1_000_000)
-    monkeypatch.setattr(budgets, "STALLED_TIMEOUT_S", 0.5)
+    monkeypatch.setattr(budgets, "STUCK_TIMEOUT_S", 0.5)
     read = call(1, b"KV/Range", rpc.RangeRequest(key=b"large"))
 
     async def scenario(one: Served) -> None:
         one.backend.apply(Put(b"large", bytes(600_000)))
         shared = one.server._connections.budgets
-        stalled = []
+        stuck = []
         for number in range(1, 3):
-            stalled.append(await asyncio.open_connection("127.0.0.1", one.port))
-            stalled[-1][1].write(PREFACE + settings({Setting.INITIAL_WINDOW_SIZE: 0}) + read)
+            stuck.append(await asyncio.open_connection("127.0.0.1", one.port))
+            stuck[-1][1].write(PREFACE + settings({Setting.INITIAL_WINDOW_SIZE: 0}) + read)
             await eventually(lambda number=number: shared.response_bytes > number * 600_000)
         answer = await talk(one.port, START + read, enough=ends)
         assert b"etcdserver: too many requests" in answer
@@ -197,7 +197,7 @@ def test_responses_that_nobody_reads_do_not_fill_the_memory(monkeypatch: pytest.
         assert 0 < shared.exceeded[BudgetName.ALL_RESPONSE_BYTES] <= 2
         wide = START + settings({Setting.INITIAL_WINDOW_SIZE: 2**30}) + window_update(0, 2**30)
         assert sum(sizes(await talk(one.port, wide + read, enough=ends))) > 600_000
-        for _, writer in stalled:
+        for _, writer in stuck:
             writer.close()
 
     run(scenario)

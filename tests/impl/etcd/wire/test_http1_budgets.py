@@ -93,18 +93,18 @@ def test_the_largest_incomplete_body_is_refused(monkeypatch: pytest.MonkeyPatch)
 
 def test_responses_that_nobody_reads(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(budgets, "MAX_RESPONSE_BYTES", MIB)
-    monkeypatch.setattr(budgets, "STALLED_TIMEOUT_S", 0)
+    monkeypatch.setattr(budgets, "STUCK_TIMEOUT_S", 0)
 
     async def run() -> None:
         server = Server(bytes(2 * MIB))
-        (stalled, first), (late, second) = server.connect(), server.connect()
+        (stuck, first), (late, second) = server.connect(), server.connect()
         first.data_received(post(0))
-        await until(lambda: bool(stalled.written))
+        await until(lambda: bool(stuck.written))
         first.pause_writing()
         second.data_received(post(0))
-        await until(lambda: bool(late.written) and stalled.is_closed)
+        await until(lambda: bool(late.written) and stuck.is_closed)
         assert late.written.startswith(b"HTTP/1.1 429 ")
-        assert stalled.is_closed
+        assert stuck.is_closed
         assert server.shared.exceeded[BudgetName.ALL_RESPONSE_BYTES] == 1
         first.connection_lost(None)
         assert server.shared.response_bytes == 0

@@ -104,15 +104,15 @@ async def test_nothing_is_sent_before_it_is_durable() -> None:
 
 @in_virtual_time
 async def test_a_leader_sends_before_it_writes_and_commits_afterwards() -> None:
-    await write_with_a_stalled_leader(3)
+    await write_with_a_hanging_leader(3)
 
 
 @in_virtual_time
 async def test_a_sole_voter_writes_first() -> None:
-    await write_with_a_stalled_leader(1)
+    await write_with_a_hanging_leader(1)
 
 
-async def write_with_a_stalled_leader(servers: int) -> None:
+async def write_with_a_hanging_leader(servers: int) -> None:
     """The followers get the entry, but no server applies it before the leader's disk has it."""
     async with nodes(servers) as world:
         leader = await world.leader()
@@ -122,11 +122,11 @@ async def write_with_a_stalled_leader(servers: int) -> None:
         may_finish = asyncio.Event()
         sync = leader.disk.sync
 
-        async def stalled() -> None:
+        async def hanging() -> None:
             await may_finish.wait()
             await sync()
 
-        with patch.object(leader.disk, "sync", stalled):
+        with patch.object(leader.disk, "sync", hanging):
             write = asyncio.create_task(leader.write(Put(KEY, b"new")))
             await asyncio.sleep(TIMING.election_timeout / 2)
             others = [disk for server, disk in world.network.disks.items() if server != leader.state.id]

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from raftimpl.core.types import DurableState, Entry, InvariantViolationError, MalformedInputError, Persist, Snapshot
 from raftimpl.node.driver.interfaces import Disk
 from raftimpl.node.errors import DiskError, MissingSnapshotError
-from raftimpl.node.storage.data_dir import MAX_EPOCHS, DataDir, Epochs
+from raftimpl.node.storage.data_dir import MAX_INCARNATIONS, DataDir, Incarnations
 from raftimpl.node.storage.files import Files
 from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
 from tests.impl.node.replicas import load_replica
@@ -84,43 +84,43 @@ def test_syncs_at_the_same_time(tmp_path: Path) -> None:
     again.close()
 
 
-# Epochs, as other servers know them
+# Incarnation ids, as other servers know them
 
 
-def accepted(path: Path, epochs: Sequence[int]) -> bool:
+def accepted(path: Path, incarnation_ids: Sequence[int]) -> bool:
     directory = opened(path)
     try:
-        return asyncio.run(directory.accept_peer(2, epochs))
+        return asyncio.run(directory.accept_peer(2, incarnation_ids))
     finally:
         directory.close()
 
 
-def epochs_of(path: Path) -> tuple[int, ...]:
+def incarnation_ids_of(path: Path) -> tuple[int, ...]:
     directory = opened(path)
     try:
-        return asyncio.run(directory.publish_epochs())
+        return asyncio.run(directory.publish_incarnation_ids())
     finally:
         directory.close()
 
 
-def test_new_and_old_directories_are_detected_by_their_epochs(tmp_path: Path) -> None:
+def test_new_and_old_directories_are_detected_by_their_incarnation_ids(tmp_path: Path) -> None:
     """The current directory is accepted however often it was opened."""
     mine = tmp_path / "mine"
     other = tmp_path / "other"
     copy = tmp_path / "copy"
-    assert accepted(mine, epochs_of(other))
+    assert accepted(mine, incarnation_ids_of(other))
     shutil.copytree(other, copy)
-    assert accepted(mine, epochs_of(other))
+    assert accepted(mine, incarnation_ids_of(other))
     for _ in range(3):
-        assert not accepted(mine, epochs_of(copy))
-        assert not accepted(mine, epochs_of(tmp_path / "new"))
+        assert not accepted(mine, incarnation_ids_of(copy))
+        assert not accepted(mine, incarnation_ids_of(tmp_path / "new"))
     for _ in range(3):
-        epochs_of(other)
-    assert accepted(mine, epochs_of(other))
-    assert accepted(mine, epochs_of(other)[:7])
+        incarnation_ids_of(other)
+    assert accepted(mine, incarnation_ids_of(other))
+    assert accepted(mine, incarnation_ids_of(other)[:7])
 
 
-def test_epochs_of_several_servers_at_the_same_time(directory: DataDir) -> None:
+def test_incarnation_ids_of_several_servers_at_the_same_time(directory: DataDir) -> None:
     async def meet_all() -> list[bool]:
         return await asyncio.gather(*(directory.accept_peer(server, [server]) for server in range(50)))
 
@@ -128,12 +128,12 @@ def test_epochs_of_several_servers_at_the_same_time(directory: DataDir) -> None:
     assert not asyncio.run(directory.accept_peer(49, [0]))
 
 
-def test_failed_starts_do_not_displace_old_epochs(tmp_path: Path) -> None:
-    last = epochs_of(tmp_path)[-1]
+def test_failed_starts_do_not_displace_old_incarnation_ids(tmp_path: Path) -> None:
+    last = incarnation_ids_of(tmp_path)[-1]
     for _ in range(5):
         opened(tmp_path).close()
-    epochs = epochs_of(tmp_path)
-    assert (len(epochs), epochs[0]) == (2, last)
+    incarnation_ids = incarnation_ids_of(tmp_path)
+    assert (len(incarnation_ids), incarnation_ids[0]) == (2, last)
     assert opened_often(tmp_path) == 7
 
 
@@ -143,13 +143,13 @@ def opened_often(path: Path) -> int:
     return directory.incarnation - 1
 
 
-def test_the_oldest_epochs_are_removed() -> None:
-    epochs = Epochs()
-    for epoch in range(MAX_EPOCHS):
-        epochs = replace(epochs.opened_again(0, epoch), is_published=True)
-    later = epochs.opened_again(0, epoch=2**62)
-    assert (later.count, len(later.epochs)) == (MAX_EPOCHS + 1, MAX_EPOCHS)
-    assert later.epochs[:-1] == epochs.epochs[1:]
+def test_the_oldest_incarnation_ids_are_removed() -> None:
+    incarnation_ids = Incarnations()
+    for incarnation_id in range(MAX_INCARNATIONS):
+        incarnation_ids = replace(incarnation_ids.opened_again(0, incarnation_id), is_published=True)
+    later = incarnation_ids.opened_again(0, incarnation_id=2**62)
+    assert (later.count, len(later.incarnation_ids)) == (MAX_INCARNATIONS + 1, MAX_INCARNATIONS)
+    assert later.incarnation_ids[:-1] == incarnation_ids.incarnation_ids[1:]
 
 
 def test_an_old_copy_of_the_log_is_refused(tmp_path: Path) -> None:

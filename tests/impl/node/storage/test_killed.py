@@ -1,6 +1,6 @@
 """Kill a writing process repeatedly, and damage its log: fsynced records are recovered, or the damage is reported.
 
-The environment variable KILLS sets the number of rounds.
+The environment variable KILLS sets the number of iterations.
 """
 
 import os

@@ -35,11 +35,11 @@ class Life:
         self.incarnation = 0
         self.is_closing = False
 
-    async def live(self, system: MemoryFileSystem, rounds: int = 2) -> None:
+    async def live(self, system: MemoryFileSystem, iterations: int = 2) -> None:
         """Use all operations of a disk."""
         directory = opened(system)
         self.check(directory)
-        for _ in range(rounds):
+        for _ in range(iterations):
             await self.write(directory, 4)
             await self.write(directory, 1)
             await self.take_snapshot(directory)
@@ -135,7 +135,7 @@ def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
         system = crashed(life, stop_at)
         if system is not None:
             system = system.killed()
-            asyncio.run(life.live(system, rounds=0))
+            asyncio.run(life.live(system, iterations=0))
             check_after_power_loss(life, system)
 
 
@@ -152,7 +152,7 @@ def test_error_in_every_system_call(part: int, number: int) -> None:
             assert life.is_closing, f"{system.names[fail_at - 1]} failed without an error"
         check_after_power_loss(life, system)
         system = system.killed()
-        asyncio.run(life.live(system, rounds=0))
+        asyncio.run(life.live(system, iterations=0))
         check_after_power_loss(life, system)
 
 

@@ -49,20 +49,20 @@ class Storage:
 
     def __init__(self) -> None:
         self.kept: dict[bytes, bytes] = {}
-        self.needed_epoch = 1
+        self.needed_incarnation_id = 1
         self.divergence = None
         self.is_full = False
 
-    async def publish_epochs(self) -> tuple[int, ...]:
+    async def publish_incarnation_ids(self) -> tuple[int, ...]:
         return (1, 2)
 
-    def epoch_of(self, server: int) -> int:
+    def incarnation_id_of(self, server: int) -> int:
         return 2
 
-    async def accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
+    async def accept_peer(self, server: int, incarnation_ids: Sequence[int]) -> bool:
         if self.is_full:
             raise DiskError("no space left on device")
-        return self.needed_epoch in epochs
+        return self.needed_incarnation_id in incarnation_ids
 
     def read_snapshot(self, name: bytes) -> Iterable[bytes]:
         content = self.kept[name]
@@ -404,7 +404,7 @@ async def test_a_too_long_handshake_ends_the_connection() -> None:
 @on_a_loop
 async def test_servers_do_not_exchange_messages_if_one_has_lost_state() -> None:
     async with pair() as (first, second):
-        second.storage.needed_epoch = 3
+        second.storage.needed_incarnation_id = 3
         async with asyncio.timeout(10):
             while not first.distrusted_by:
                 await asyncio.sleep(0.01)
@@ -418,7 +418,7 @@ async def test_servers_do_not_exchange_messages_if_one_has_lost_state() -> None:
         assert first.received.qsize() < 100, "it must not accept messages any more"
         with pytest.raises(PeerError, match="s2 does not trust the data directory of s1, so s1 does not listen to s2"):
             await second.dialer.dial(0)
-        second.storage.needed_epoch = 1
+        second.storage.needed_incarnation_id = 1
         assert await sent_until_received(first, second, RequestVote(2, 0, 0))
         while first.received.qsize():
             first.received.get_nowait()

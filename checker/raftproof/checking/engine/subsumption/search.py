@@ -136,9 +136,8 @@ class SubsumptionSearch:
         steps = self._steps
         initial = self.semantics.initial()
         local_states = tuple(steps.local_states.number(local_state) for local_state in enumerate(initial.processes))
-        vector, _ = self._canonical(
-            local_states, steps.ghosts.number(initial.ghost)
-        )  # no permutation changes this state
+        # No permutation changes this state.
+        vector, _ = self._canonical(local_states, steps.ghosts.number(initial.ghost))
         self._add(vector, sum(steps.sent_by(pid, start.sends) for pid, start in self.semantics.first_steps), None)
         while self._waiting:
             for vector in list(self._waiting):

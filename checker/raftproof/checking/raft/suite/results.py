@@ -33,7 +33,7 @@ def collect_results(
     """
     by_name: dict[str, Result | None] = dict.fromkeys(exploration.name for exploration in suite)
     started = time.monotonic()
-    reason_for_gaps = WORKERS_LOST
+    reason_for_skipping = WORKERS_LOST
     violated = None
     try:
         for exploration, result in running:
@@ -44,12 +44,12 @@ def collect_results(
     except KeyboardInterrupt:
         if all(result is None for result in by_name.values()):
             raise
-        reason_for_gaps = INTERRUPTED
+        reason_for_skipping = INTERRUPTED
     if all(result is None for result in by_name.values()):
-        raise WorkerLostError(f"the check ran {reason_for_gaps}")
+        raise WorkerLostError(f"the check ran {reason_for_skipping}")
     if violated is not None:
         return SuiteResults(by_name, violated)
-    total = combined(list(by_name.values()), reason_for_gaps, time.monotonic() - started, "explorations")
+    total = combined(list(by_name.values()), reason_for_skipping, time.monotonic() - started, "explorations")
     bounds = total.bounds if total.deviation else {}
     return SuiteResults(by_name, replace(total, bounds=bounds, cases=1, symmetry=False))
 

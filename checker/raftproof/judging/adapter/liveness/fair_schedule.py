@@ -43,7 +43,7 @@ class FairSchedule(ABC):
     Attributes:
         down: The servers that stay down.
         live: The servers that take part, as of the last call of `is_progress_required`.
-        backlog: The number of extra deliveries that were needed for the messages that stalled disks had held back.
+        backlog: The number of extra deliveries that were needed for the messages that hanging disks had held back.
         expiries: How often the judge has let each server's election timer expire.
         timeout_rounds: The number of rounds in the longest election timeout.
     """
@@ -67,7 +67,7 @@ class FairSchedule(ABC):
     def end_faults(self) -> None:
         cluster = self.cluster
         cluster.messages.set_all_aside()
-        cluster.stalled.clear()
+        cluster.hanging_disks.clear()
         cluster.lagging.clear()
         for server in sorted(cluster.paused):
             cluster.execute_at("resume", server)
@@ -110,7 +110,7 @@ class FairSchedule(ABC):
                 self._ignored_messages[executed.event.server] += 1
 
     def _deliver_backlog(self) -> None:
-        """Deliver the old messages that are released when a long disk stall ends.
+        """Deliver the old messages that are released when a disk resumes after hanging for long.
 
         There can be thousands of them, so they do not count towards the liveness test's limit on messages.
         """

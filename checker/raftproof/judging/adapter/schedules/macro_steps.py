@@ -78,7 +78,9 @@ def complete_writes(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[N
     """Complete disk writes until the group has none left, and yield after each write. Hanging disks are skipped."""
     for server in group:
         for _ in range(MAX_DELIVERIES):
-            if server in cluster.stalled or not (cluster.pending[server] and cluster.execute_at("complete", server)):
+            if server in cluster.hanging_disks or not (
+                cluster.pending[server] and cluster.execute_at("complete", server)
+            ):
                 break
             yield
 
@@ -94,7 +96,7 @@ def apply_entries(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[Non
             if server in cluster.lagging or not cluster.has_unapplied_entries(server):
                 break
             cluster.execute_at("apply", server)
-            if cluster.applied[server] == before:  # the entry may be waiting for a stalled disk
+            if cluster.applied[server] == before:  # the entry may be waiting for a hanging disk
                 break
             yield
             yield from complete_writes(cluster, [server])

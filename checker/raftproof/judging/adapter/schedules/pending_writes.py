@@ -23,14 +23,14 @@ def sole_voter(cluster: ScriptedCluster) -> None:
 
 
 def lead_twice(cluster: ScriptedCluster, voters: str, first_follower: str, second_follower: str) -> None:
-    cluster.stalled.add("1")
+    cluster.hanging_disks.add("1")
     if not cluster.campaign("1", voters):
         return
     cluster.replicate("1", "1" + first_follower, "a")
     cluster.note("(a) 1 leads while its term is pending, and appends an entry")
 
     cluster.reboot("1")
-    cluster.stalled.clear()
+    cluster.hanging_disks.clear()
     if cluster.campaign("1", "1" + second_follower):
         cluster.replicate("1", "1" + second_follower, "b")
     cluster.note("(b) 1 has forgotten the term, leads it again, and appends another entry")
@@ -44,9 +44,9 @@ def returning_entry(cluster: ScriptedCluster) -> None:
     """
     cluster.take_over("1", "12345")
     cluster.settle("2")
-    cluster.stalled.add("2")
+    cluster.hanging_disks.add("2")
     cluster.replicate("1", "12", "a")
-    cluster.note("(a) 1 leads, and its entries reach only 2, whose disk stalls")
+    cluster.note("(a) 1 leads, and its entries reach only 2, whose disk hangs")
 
     cluster.take_over("5", "345")
     cluster.replicate("5", "52", "b")

@@ -233,7 +233,7 @@ def scripted(
             `cluster.violation`. Deviations from the specification are stored in `cluster.validator.deviations`.
         pending_writes: Whether disk writes are asynchronous. If True, a write completes later, for example when you
             call `cluster.settle`. To make a server's writes hang, add that server to the set
-            `cluster.stalled`.
+            `cluster.hanging_disks`.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Yields:

@@ -36,7 +36,7 @@ FIRST_SEARCH_REQUESTS = 2_500
 """The minimum budget for the search after a new kind of deviation, because it may not occur again."""
 
 MAX_SEARCH_STARTS = 6
-MOVES_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
+FRAGMENTS_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 
 
 def recheck_known_failures(runs: RunCollector) -> None:
@@ -106,7 +106,7 @@ def lose_or_stall_writes(cluster: AdapterCluster, loses: bool) -> None:
     With `loses`, the writing servers are rebooted now. Otherwise their disks hang, so a later crash can lose the
     writes.
     """
-    cluster.stalled = set() if loses else set(cluster.writers)
+    cluster.hanging_disks = set() if loses else set(cluster.writers)
     for server in sorted({*cluster.writers, *cluster.failed}) if loses else ():
         cluster.reboot(server)
 
@@ -126,8 +126,8 @@ def split_at_random(cluster: AdapterCluster, rng: Rng) -> None:
 
     One side often consists of the servers that store the whole log of a randomly chosen server.
     """
-    moves = TapePhase(cluster.setup, cluster.can, rng).write(rng.one_of(MOVES_BEFORE_SPLIT), is_focused=True)
-    TapeInterpreter(cluster).play(Tape(cluster.setup).with_operations(moves))
+    fragments = TapePhase(cluster.setup, cluster.can, rng).write(rng.one_of(FRAGMENTS_BEFORE_SPLIT), is_focused=True)
+    TapeInterpreter(cluster).play(Tape(cluster.setup).with_operations(fragments))
     side = holders_of(cluster, cluster.logs[rng.one_of(cluster.servers)])
     if len(side) == len(cluster.servers) or rng.chance(0.5):
         side = [server for server in cluster.servers if rng.chance(0.5)]

@@ -1,11 +1,11 @@
 """Generate random runs (tapes) by swarm testing (Groce et al., ISSTA 2012).
 
-A tape is built from *moves*: a few operations that belong together, such as a partition followed by an election. Moves
-tend to undo each other. For example, a restart empties the queue that a burst of writes was about to overflow. A tape
-that used every move a little would therefore reach few extreme states, so each phase of a tape uses only a few kinds of
-moves, and uses them heavily.
+A tape is built from fragments, each of a few operations that belong together, such as a partition followed by an
+election. Fragments tend to undo each other. For example, a restart empties the queue that a burst of writes was about
+to overflow. A tape that used every fragment a little would therefore reach few extreme states, so each phase of a tape
+uses only a few kinds of fragments, and uses them heavily.
 
-The generator never sees a cluster, and no move exists for the sake of a particular bug.
+The generator never sees a cluster, and no fragment exists for the sake of a particular bug.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -45,10 +45,10 @@ POKE_CHANCE = 0.4
 """The chance that a tape from the corpus is extended by just one input, for the server of its last event."""
 
 DENSITIES = (0.15, 0.3, 0.5)
-"""The possible probabilities that a kind of move is enabled. Each phase of a tape picks one of them."""
+"""The possible probabilities that a kind of fragment is enabled. Each phase of a tape picks one of them."""
 
 HEAVY_USE = 3
-"""The factor for the frequency of some of the enabled moves."""
+"""The factor for the frequency of some of the enabled fragments."""
 
 BURSTS = (1, 1, 1, 1, 2, 3)
 WRITE_BURSTS = (1, 1, 1, 2, 3, 5, 9)
@@ -62,7 +62,7 @@ HABITS = (
     TapeOperation(Do.READ, Selector.NEWEST_LEADER),
     TapeOperation(Do.READ, Selector.OLDEST_LEADER),
 )
-"""A phase may repeat one of these after most moves, as a busy client or a background task would."""
+"""A phase may repeat one of these after most fragments, as a busy client or a background task would."""
 
 MAX_LAST_TICKS = 100
 
@@ -193,8 +193,8 @@ class TapeGenerator:
                 operations[since:since] = self._phase(setup, 1 + rng.below(2))
         return setup, operations, since
 
-    def _phase(self, setup: ClusterSetup, moves: int, is_focused: bool = False) -> list[TapeOperation]:
-        return list(TapePhase(setup, self._capabilities.can, self._rng).write(moves, is_focused))
+    def _phase(self, setup: ClusterSetup, fragments: int, is_focused: bool = False) -> list[TapeOperation]:
+        return list(TapePhase(setup, self._capabilities.can, self._rng).write(fragments, is_focused))
 
     def _last_events(self, setup: ClusterSetup) -> Iterator[TapeOperation]:
         """Yield random crashes, compactions and timeouts to precede a liveness test, because many stalls need them.
@@ -225,14 +225,14 @@ class TapeGenerator:
         return operations[:pause] + [operation for operation in operations[pause:] if operation.kind != Do.READ]
 
 
-class Move(NamedTuple):
+class TapeFragment(NamedTuple):
     """A generator of a few related operations, such as a crash and a restart, and its relative frequency."""
 
     write: Callable[[], Iterator[TapeOperation]]
     rate: float
     is_possible: bool = True
     base_rate: float = 0
-    """A frequency that applies even if a phase has not enabled the move. Essential moves such as writes have one."""
+    """A frequency that applies even if a phase has not enabled the fragment. Essential ones, like writes, have it."""
 
 
 class TapePhase:
@@ -252,23 +252,25 @@ class TapePhase:
         """The first of these servers tend to stay together, which leaves the others far behind."""
         self._member = rng.one_of((rng.below(self._servers), NEWCOMER, NEWCOMER, ITSELF))
         """Most changes and transfers of a phase concern one server, so that it goes through several statuses."""
-        self._inputs_and_elections = [move for move in self._list_inputs_and_elections() if move.is_possible]
-        self._faults = [move for move in self._list_faults() if move.is_possible]
+        self._inputs_and_elections = [
+            fragment for fragment in self._list_inputs_and_elections() if fragment.is_possible
+        ]
+        self._faults = [fragment for fragment in self._list_faults() if fragment.is_possible]
         self._habit = rng.one_of(HABITS) if rng.chance(HABIT_CHANCE) else None
 
     def write(self, count: int, is_focused: bool) -> Iterator[TapeOperation]:
-        """Yield the operations of `count` random moves.
+        """Yield the operations of `count` random fragments.
 
-        With `is_focused`, the first moves tend to target the server at which the previous event happened.
+        With `is_focused`, the first fragments tend to target the server at which the previous event happened.
         """
         options = self._setup.options
-        for kind, has_effect in ((Do.STALL_MACHINES, options.lagging_apply), (Do.STALL_DISKS, options.pending_writes)):
+        for kind, has_effect in ((Do.HANG_MACHINES, options.lagging_apply), (Do.HANG_DISKS, options.pending_writes)):
             if has_effect and count and self._rng.chance(0.3 if is_focused else 0.6):
-                yield from self._slow_down(kind)  # without a stall, these modes change nothing
+                yield from self._slow_down(kind)  # unless something hangs, these modes change nothing
         rates = self._draw_rates(self._inputs_and_elections + self._faults)
         for number in range(count):
             self._focus_chance = 0.5 / (1 + number) if is_focused else 0
-            yield from self._move(self._inputs_and_elections + self._faults, rates)
+            yield from self._fragment(self._inputs_and_elections + self._faults, rates)
 
     def poke(self) -> Iterator[TapeOperation]:
         """Send one random input to the server of the last event, and then deliver the resulting messages.
@@ -284,59 +286,59 @@ class TapePhase:
         yield TapeOperation(Do.RESTART, 0, EVERYONE * (kind == Do.CRASH))
         yield self._run()
 
-    def _draw_rates(self, moves: list[Move]) -> list[float]:
+    def _draw_rates(self, fragments: list[TapeFragment]) -> list[float]:
         rng = self._rng
         density = rng.one_of(DENSITIES)
-        rates = [move.rate * rng.one_of((1, 1, HEAVY_USE)) if rng.chance(density) else 0 for move in moves]
-        return [rate + move.base_rate for rate, move in zip(rates, moves, strict=True)]
+        rates = [fragment.rate * rng.one_of((1, 1, HEAVY_USE)) if rng.chance(density) else 0 for fragment in fragments]
+        return [rate + fragment.base_rate for rate, fragment in zip(rates, fragments, strict=True)]
 
-    def _move(self, moves: list[Move], rates: list[float]) -> Iterator[TapeOperation]:
+    def _fragment(self, fragments: list[TapeFragment], rates: list[float]) -> Iterator[TapeOperation]:
         rng = self._rng
-        yield from moves[rng.weighted(rates)].write()
+        yield from fragments[rng.weighted(rates)].write()
         if rng.chance(self._run_chance):
             yield self._run()
         if self._habit is not None and rng.chance(0.6):
             yield self._habit
 
-    def _list_inputs_and_elections(self) -> Iterator[Move]:
+    def _list_inputs_and_elections(self) -> Iterator[TapeFragment]:
         can, options = self._can, self._setup.options
         has_changes = bool(self._setup.spares)
-        yield Move(lambda: self._inputs(Do.PROPOSE, WRITE_BURSTS), 2, base_rate=1)
-        yield Move(self._elect, 2, base_rate=0.5)
-        yield Move(self._time_out, 1)
-        yield Move(self._heartbeat, 1.5)
-        yield Move(lambda: self._inputs(Do.CHECK_QUORUM), 0.3, "check_quorum" in can and not options.ticks)
-        yield Move(lambda: self._inputs(Do.READ), 2, "read" in can)
-        yield Move(lambda: self._inputs(Do.COMPACT, (1,)), 2, "compact" in can)
-        yield Move(lambda: self._inputs(Do.TRANSFER), 1, "transfer" in can)
-        yield Move(lambda: self._inputs(Do.CHANGE), 4, has_changes, base_rate=1)
-        yield Move(lambda: self._inputs(Do.CHANGE_VOTERS), 2, has_changes and "change_voters" in can)
-        yield Move(self._crash, 1.5)
+        yield TapeFragment(lambda: self._inputs(Do.PROPOSE, WRITE_BURSTS), 2, base_rate=1)
+        yield TapeFragment(self._elect, 2, base_rate=0.5)
+        yield TapeFragment(self._time_out, 1)
+        yield TapeFragment(self._heartbeat, 1.5)
+        yield TapeFragment(lambda: self._inputs(Do.CHECK_QUORUM), 0.3, "check_quorum" in can and not options.ticks)
+        yield TapeFragment(lambda: self._inputs(Do.READ), 2, "read" in can)
+        yield TapeFragment(lambda: self._inputs(Do.COMPACT, (1,)), 2, "compact" in can)
+        yield TapeFragment(lambda: self._inputs(Do.TRANSFER), 1, "transfer" in can)
+        yield TapeFragment(lambda: self._inputs(Do.CHANGE), 4, has_changes, base_rate=1)
+        yield TapeFragment(lambda: self._inputs(Do.CHANGE_VOTERS), 2, has_changes and "change_voters" in can)
+        yield TapeFragment(self._crash, 1.5)
 
-    def _list_faults(self) -> Iterator[Move]:
+    def _list_faults(self) -> Iterator[TapeFragment]:
         can, options = self._can, self._setup.options
-        yield Move(self._short_terms, 4)
-        yield Move(self._crash_within, 1, "crash_after" in can and not options.pending_writes)
-        yield Move(self._pause, 2, options.ticks)
-        yield Move(self._partition, 2)
-        yield Move(self._isolate, 4)
-        yield Move(self._cut_links, 1)
-        yield Move(self._heal, 1.5)
-        yield Move(self._hold, 1)
-        yield Move(self._drop, 1)
-        yield Move(self._fail_calls, 4, "unreachable" in can)
-        yield Move(self._shuffle, 2)
-        yield Move(self._repeat, 2)
-        yield Move(self._replay, 1)
-        yield Move(self._split_brain, 4 if options.ticks else 1.5)
-        yield Move(lambda: self._slow_down(Do.HEAR_LEADER), 1, "hears_leader" in can and not options.ticks)
-        yield Move(lambda: self._slow_down(Do.STALL_MACHINES), 3, options.lagging_apply)
-        yield Move(lambda: self._work(Do.APPLY), 2, options.lagging_apply, base_rate=0.7)
-        yield Move(lambda: self._slow_down(Do.STALL_DISKS), 3, options.pending_writes)
-        yield Move(lambda: self._work(Do.COMPLETE, Do.COMPLETE, Do.SYNC), 3, options.pending_writes)
-        yield Move(self._lose_writes, 1.5, options.pending_writes)
+        yield TapeFragment(self._short_terms, 4)
+        yield TapeFragment(self._crash_within, 1, "crash_after" in can and not options.pending_writes)
+        yield TapeFragment(self._pause, 2, options.ticks)
+        yield TapeFragment(self._partition, 2)
+        yield TapeFragment(self._isolate, 4)
+        yield TapeFragment(self._cut_links, 1)
+        yield TapeFragment(self._heal, 1.5)
+        yield TapeFragment(self._hold, 1)
+        yield TapeFragment(self._drop, 1)
+        yield TapeFragment(self._fail_calls, 4, "unreachable" in can)
+        yield TapeFragment(self._shuffle, 2)
+        yield TapeFragment(self._repeat, 2)
+        yield TapeFragment(self._replay, 1)
+        yield TapeFragment(self._split_brain, 4 if options.ticks else 1.5)
+        yield TapeFragment(lambda: self._slow_down(Do.HEAR_LEADER), 1, "hears_leader" in can and not options.ticks)
+        yield TapeFragment(lambda: self._slow_down(Do.HANG_MACHINES), 3, options.lagging_apply)
+        yield TapeFragment(lambda: self._work(Do.APPLY), 2, options.lagging_apply, base_rate=0.7)
+        yield TapeFragment(lambda: self._slow_down(Do.HANG_DISKS), 3, options.pending_writes)
+        yield TapeFragment(lambda: self._work(Do.COMPLETE, Do.COMPLETE, Do.SYNC), 3, options.pending_writes)
+        yield TapeFragment(self._lose_writes, 1.5, options.pending_writes)
 
-    # Parts of moves
+    # Parts of fragments
 
     def _byte(self) -> int:
         return self._rng.below(256)
@@ -534,7 +536,7 @@ class TapePhase:
         """Yield the inputs and elections that happen while a fault lasts."""
         rates = self._draw_rates(self._inputs_and_elections)
         for _ in range(1 + self._rng.below(4)):
-            yield from self._move(self._inputs_and_elections, rates)
+            yield from self._fragment(self._inputs_and_elections, rates)
 
     def _cut_links(self) -> Iterator[TapeOperation]:
         yield TapeOperation(Do.CUT_LINKS, self._target(), self._byte(), 1 + self._rng.below(3))

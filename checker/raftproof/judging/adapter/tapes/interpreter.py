@@ -234,7 +234,7 @@ class TapeInterpreter:
         cluster = self._cluster
         for server in filter(self._is_active, cluster.servers):
             if cluster.pending[server]:
-                if server not in cluster.stalled:
+                if server not in cluster.hanging_disks:
                     return self._request("complete", server)
             elif cluster.has_unapplied_entries(server) and server not in cluster.lagging | waiting_machines:
                 applied = cluster.applied[server]
@@ -388,10 +388,10 @@ class TapeInterpreter:
         if Other in self._held_types:  # a bit of its own would change the meaning of saved tapes
             self._held_types = [*self._held_types, Fetch]
 
-    def _stall_disks(self, server: str, bits: int, flags: int) -> None:
-        self._cluster.stalled = self._group(server, bits, flags)
+    def _hang_disks(self, server: str, bits: int, flags: int) -> None:
+        self._cluster.hanging_disks = self._group(server, bits, flags)
 
-    def _stall_machines(self, server: str, bits: int, flags: int) -> None:
+    def _hang_machines(self, server: str, bits: int, flags: int) -> None:
         self._cluster.lagging = self._group(server, bits, flags)
 
     def _hear_leader(self, server: str, bits: int, flags: int) -> None:

@@ -62,8 +62,8 @@ class OperationKind(IntEnum):
     PARTITION = 23
     CUT_LINKS = 24
     HOLD = 25
-    STALL_DISKS = 26
-    STALL_MACHINES = 27
+    HANG_DISKS = 26
+    HANG_MACHINES = 27
     HEAR_LEADER = 28
     CRASH_WITHIN = 29
 

@@ -238,7 +238,9 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
             except ValueError as error:
                 raise FormatError(str(file), line, f"invalid operation: {error}") from error
     if history.other_lines:
-        history.gaps.append(f"{counted(history.other_lines, 'defragmentation was', 'defragmentations were')} skipped")
+        history.caveats.append(
+            f"{counted(history.other_lines, 'defragmentation was', 'defragmentations were')} skipped"
+        )
     timed.sort(key=lambda group: group[:2])
     history.watches += read_watches(folder, [group.time for group in timed for _ in group.events])
     for group in timed:

@@ -237,7 +237,7 @@ def note_skipped_lines(history: ClientHistory, skipped: Mapping[int, str], last_
         text = f"{subject} could not be read, starting at line {suspects[0]}"
         history.allowable_conditions.append(OpenCondition("skipped-lines", text, "if no client's event is among them"))
     if messages := len(skipped) - len(suspects):
-        history.gaps.append(f"{counted(messages, 'line without an event was', 'lines without events were')} skipped")
+        history.caveats.append(f"{counted(messages, 'line without an event was', 'lines without events were')} skipped")
 
 
 def error_column(event: str) -> Hashable:

@@ -61,7 +61,7 @@ class UnknownFields:
             text = f"{describe_ignored(suspects)}, and may contain the result of an operation"
             history.allowable_conditions.append(OpenCondition("unknown-fields", text, "if no result is recorded there"))
         if annotations := self._names - suspects:
-            history.gaps.append(describe_ignored(annotations))
+            history.caveats.append(describe_ignored(annotations))
 
 
 def returned_values(function: str, result: Any) -> list[Any]:

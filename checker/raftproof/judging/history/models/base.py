@@ -227,7 +227,7 @@ class Model:
             return "no write was acknowledged or seen"
         return ""
 
-    def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
+    def caveats(self, history: ClientHistory, consistency: str) -> Iterator[str]:
         """Yield short descriptions of what this model could not check in the history.
 
         If the history is accepted, the report lists these descriptions with the verdict.

@@ -191,7 +191,7 @@ class WatchEvidence:
             return 0 < end <= self._last_writes.get(watch.key, 0)
         return any(0 < end <= revision and watch.covers(key) for key, revision in reversed(self._last_writes.items()))
 
-    def gaps(self, order: Iterable[ClientCall]) -> Iterator[str]:
+    def caveats(self, order: Iterable[ClientCall]) -> Iterator[str]:
         """Yield caveats about the watches of an accepted history, such as "no watch received an event"."""
         watches = self._history.watches
         if not any(watch.events for watch in watches):

@@ -80,9 +80,9 @@ class WatchSearch:
         if not found.linearizable:
             return replace(self._blank, parts=parts, checked=0, open_conditions=reached_limits(parts, self._model))
         against = f"{self._blank.against}, and etcd's guarantees for {counted(len(self._watches), 'watch', 'watches')}"
-        gaps = tuple(self._evidence.gaps(found.order))
+        caveats = tuple(self._evidence.caveats(found.order))
         allowable = (*self._blank.allowable_conditions, *self._evidence.allowable_conditions())
-        return replace(self._blank, parts=parts, against=against, gaps=gaps, allowable_conditions=allowable)
+        return replace(self._blank, parts=parts, against=against, caveats=caveats, allowable_conditions=allowable)
 
     def _certain_violation(self) -> WatchViolation | None:
         return check_watches(self._watches, self._evidence.certain_changes())

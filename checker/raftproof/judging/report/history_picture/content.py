@@ -70,7 +70,7 @@ def content_of(judgement: HistoryJudgement) -> PictureContent:
     if not (violation and impossible):
         # The orders of several keys are independent: their numbers would look like one order.
         order = judgement.parts[0].found.order if len(judgement.parts) == 1 else ()
-        reason = f"but {'; '.join(judgement.gaps)}" if judgement.gaps else judgement.inconclusive_reason
+        reason = f"but {'; '.join(judgement.caveats)}" if judgement.caveats else judgement.inconclusive_reason
         return PictureContent(headline(judgement), judgement.subject, reason, recorded, calls[:MAX_DRAWN], order)
 
     arrows: Sequence[Precedence] = ()
@@ -111,7 +111,7 @@ def content_of(judgement: HistoryJudgement) -> PictureContent:
         marked=marked,
         impossible=impossible,
         arrows=arrows,
-        notes=[*notes, *(f"Note that {gap}." for gap in judgement.gaps)],
+        notes=[*notes, *(f"Note that {caveat}." for caveat in judgement.caveats)],
     )
 
 

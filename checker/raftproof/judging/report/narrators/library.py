@@ -74,11 +74,11 @@ class LibraryNarrator(Narrator):
             return
         if transition.event.lost:
             return
-        move = self._steps.library_input_of(node, input)
-        told.text = told.input = str(move)
-        if len(move.requests) > 1:
+        library_input = self._steps.library_input_of(node, input)
+        told.text = told.input = str(library_input)
+        if len(library_input.requests) > 1:
             told.kind = "crash"
-        outcome = self._steps.library.outcome(node.state, move)
+        outcome = self._steps.library.outcome(node.state, library_input)
         if outcome is not None and outcome.report is not None and outcome.report.steps:
             steps = outcome.report.steps
             told.changes = [describe_result(step) for step in steps]

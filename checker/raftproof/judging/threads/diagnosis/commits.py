@@ -79,7 +79,7 @@ def check_quorum(run: RunEvidence, commit: ServerStep, entry: RunEvent) -> Itera
     handlers = {step.server: step for step in run.steps[::-1] if step.call in calls and step.server != commit.server}
     if run.is_majority(1 + len(handlers)):
         for handler in [*handlers.values(), commit]:
-            yield from broken_promise(run, handler, entry)
+            yield from broken_guarantee(run, handler, entry)
     elif any(is_undecoded(step.message) for step in run.steps):
         yield from check_copies(run, commit, entry)
     else:
@@ -102,7 +102,7 @@ def check_copies(run: RunEvidence, commit: ServerStep, entry: RunEvent) -> Itera
     if run.is_majority(len(holders)):
         for stored in holders.values():
             yield from lost_entry(run, stored, entry)
-        yield from broken_promise(run, commit, entry)
+        yield from broken_guarantee(run, commit, entry)
     else:
         reason = f"it commits entry {entry.index}, which has reached only {len(holders)} of {run.servers} logs"
         yield RunCause(commit, "commit-without-a-quorum", reason)
@@ -123,27 +123,29 @@ def entry_text(entry: RunEvent) -> str:
     return f"entry {entry.index} ({command_name(entry.command)})"
 
 
-def broken_promise(run: RunEvidence, promise: ServerStep, entry: RunEvent) -> Iterator[RunCause]:
+def broken_guarantee(run: RunEvidence, guarantee: ServerStep, entry: RunEvent) -> Iterator[RunCause]:
     """Blame a server that was counted in the majority that committed an entry, but does not store it durably.
 
-    The server may never have appended the entry, may have deleted it, or may not have saved it to disk. `promise` is
+    The server may never have appended the entry, may have deleted it, or may not have saved it to disk. `guarantee` is
     the step in which the server acknowledged or committed the entry.
     """
     text = entry_text(entry)
-    if run.is_readable and promise.after.command_at(entry.index) != entry.command:
-        yield RunCause(promise, "acknowledge-unmatched-entries", f"it reports success, but its log lacks {text}")
-    elif run.is_readable and run.history(promise.server)[-1].after.command_at(entry.index) != entry.command:
-        yield from lost_entry(run, promise, entry)
-    elif 0 < len(entry.servers) <= run.servers // 2 and promise.server not in entry.servers:
-        if promise.after.role == "leader":
-            yield RunCause(promise, "count-pending-entries", f"it counts itself, but its disk lacks {text}")
-        elif any((event.kind, event.call) == ("saved", promise.call) for event in run.events):
-            resumed = [step for step in run.history(promise.server, promise.position) if step.event.kind == "resume"]
+    if run.is_readable and guarantee.after.command_at(entry.index) != entry.command:
+        yield RunCause(guarantee, "acknowledge-unmatched-entries", f"it reports success, but its log lacks {text}")
+    elif run.is_readable and run.history(guarantee.server)[-1].after.command_at(entry.index) != entry.command:
+        yield from lost_entry(run, guarantee, entry)
+    elif 0 < len(entry.servers) <= run.servers // 2 and guarantee.server not in entry.servers:
+        if guarantee.after.role == "leader":
+            yield RunCause(guarantee, "count-pending-entries", f"it counts itself, but its disk lacks {text}")
+        elif any((event.kind, event.call) == ("saved", guarantee.call) for event in run.events):
+            resumed = [
+                step for step in run.history(guarantee.server, guarantee.position) if step.event.kind == "resume"
+            ]
             reason = f"it has saved and acknowledged {text}, but a later save overwrites the disk with an older log"
-            yield RunCause([promise, *resumed][-1], "overwrite-a-promise", reason)
+            yield RunCause([guarantee, *resumed][-1], "overwrite-a-promise", reason)
         else:
             reason = f"it reports success, but has not saved {text}"
-            yield RunCause(promise, "acknowledge-before-the-write", reason)
+            yield RunCause(guarantee, "acknowledge-before-the-write", reason)
 
 
 def lost_entry(run: RunEvidence, stored: ServerStep, entry: RunEvent) -> Iterator[RunCause]:

@@ -186,8 +186,8 @@ def run_course_tests(
             early_end = suite.run(tasks, seed, progress)
             results = suite.results
     total = len(tests_in(lab, ""))
-    gaps = (f"only {len(names)} of {total} tests ran",) if len(names) < total else ()
-    return replace(judgement_of(str(folder), results, early_end, time.monotonic() - started), gaps=gaps)
+    caveats = (f"only {len(names)} of {total} tests ran",) if len(names) < total else ()
+    return replace(judgement_of(str(folder), results, early_end, time.monotonic() - started), caveats=caveats)
 
 
 def tests_in(lab: LabFolder, pattern: str) -> list[str]:

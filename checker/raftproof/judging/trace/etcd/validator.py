@@ -144,12 +144,14 @@ class EtcdTraceValidator:
         return (self._network.meaning, STORAGE, COMPLETE, *([same] if index else []), *batches)
 
     @property
-    def gaps(self) -> tuple[str, ...]:
+    def caveats(self) -> tuple[str, ...]:
         initial_entries = self._snapshots.initial.last or self._configurations.bootstrap_length
-        gaps = list(self._properties.find_gaps(self._configurations.first_voters - self._nodes.keys(), initial_entries))
+        caveats = list(
+            self._properties.find_caveats(self._configurations.first_voters - self._nodes.keys(), initial_entries)
+        )
         if self._has_entries_beyond_term:
-            gaps.append("the proof does not cover a restart with entries that are newer than the stored term")
-        return tuple(gaps)
+            caveats.append("the proof does not cover a restart with entries that are newer than the stored term")
+        return tuple(caveats)
 
     @property
     def allowable_conditions(self) -> tuple[OpenCondition, ...]:

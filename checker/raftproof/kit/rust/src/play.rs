@@ -15,7 +15,7 @@ use crate::{Library, Server};
 const OPERATIONS: [&str; 31] = [
     "timeout", "heartbeat", "check_quorum", "propose", "read", "compact", "apply", "sync", "complete", "fail", "crash",
     "pause", "transfer", "change", "change_voters", "restart", "run", "campaign", "tick", "deliver", "repeat", "replay",
-    "drop", "partition", "cut_links", "hold", "stall_disks", "stall_machines", "hear_leader", "crash_within", "recover",
+    "drop", "partition", "cut_links", "hold", "hang_disks", "hang_machines", "hear_leader", "crash_within", "recover",
 ];
 
 // The ways to select a server.
@@ -70,7 +70,7 @@ pub struct Faults {
     /// The receivers that each sender cannot reach.
     pub cut: [Set; MAX_SERVERS],
     held_types: usize,
-    stalled: Set,
+    hanging: Set,
     lagging: Set,
     pub hearing: Set,
     /// The servers that take no part in the liveness test.
@@ -123,8 +123,8 @@ impl<S: Server> Player<'_, S> {
             "partition" => self.partition(server, set, y as u32 % 16),
             "cut_links" => self.cut_links(server, set & !(1 << server), y),
             "hold" => self.faults.held_types = y << 8 | x,
-            "stall_disks" => self.faults.stalled = group,
-            "stall_machines" => self.faults.lagging = group,
+            "hang_disks" => self.faults.hanging = group,
+            "hang_machines" => self.faults.lagging = group,
             "hear_leader" => self.faults.hearing = group,
             "crash_within" if self.world.tape.pending_writes || !self.world.can("crash_after") => {}
             "crash_within" => (self.world.crash_after, self.world.crash_countdown) = ((x % CRASH_POINTS) as i64, 1 + y),
@@ -244,7 +244,7 @@ impl<S: Server> Player<'_, S> {
     fn advance(&mut self, waiting_machines: &mut Set) -> Watched<bool> {
         for server in self.servers() {
             let (pending, applied) = (self.world.seen[server].pending, self.world.seen[server].applied);
-            if !self.is_active(server) || (pending > 0 && has(self.faults.stalled, server)) {
+            if !self.is_active(server) || (pending > 0 && has(self.faults.hanging, server)) {
                 continue;
             }
             if pending > 0 {

@@ -17,7 +17,7 @@ from raftproof.common.argument_checks import checks_arguments, shown
 from raftproof.common.errors import UsageError
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.common.wording import counted, listed_briefly
-from raftproof.judging.judgement import with_gaps
+from raftproof.judging.judgement import with_caveats
 from raftproof.serving.torture.checks import TortureViolation, conclusion_of
 from raftproof.serving.torture.simulated import virtual_time
 from raftproof.serving.torture.simulated.etcd_host import logging_to
@@ -47,14 +47,14 @@ class MachineResult(BaseResult):
         commands: The commands that lead to the violation, as text. Where possible, the list is shrunk to the commands
             that are needed to reproduce the violation.
         counts: The numbers of runs, commands, faults, crashes and restored snapshots.
-        gaps: If no violation was found, short descriptions of what the test did not cover.
+        caveats: If no violation was found, short descriptions of what the test did not cover.
     """
 
     violation: TortureViolation | None
     seed: int
     commands: Sequence[str]
     counts: Counter[str]
-    gaps: tuple[str, ...] = ()
+    caveats: tuple[str, ...] = ()
 
     @property
     def conclusion(self) -> Conclusion:
@@ -71,7 +71,7 @@ class MachineResult(BaseResult):
             return f"{self.verdict.upper()}: {self.violation.check}, with seed={self.seed}"
         statistics = ", ".join(f"{count:,} {name}" for name, count in self.counts.items())
         summary = f"{self.verdict.upper()}: {self.conclusion.claim} in {statistics}"
-        return with_gaps(summary, [*self.conclusion.open_conditions, *self.gaps])
+        return with_caveats(summary, [*self.conclusion.open_conditions, *self.caveats])
 
     def __str__(self) -> str:
         if self.violation is None:
@@ -166,10 +166,10 @@ def torture_machine(
                     failure = CommandShrinker(checker, new_checker, remaining_checks).shrink(failure, simplify)
                 texts = [describe(checker.decode(command)) for command in failure.commands]
                 return MachineResult(failure.violation, run_seed, texts, counts)
-    return MachineResult(None, run_seed, (), counts, tuple(find_gaps(ignored_fields, other_process)))
+    return MachineResult(None, run_seed, (), counts, tuple(find_caveats(ignored_fields, other_process)))
 
 
-def find_gaps(ignored_fields: Collection[str], other_process: bool) -> Iterator[str]:
+def find_caveats(ignored_fields: Collection[str], other_process: bool) -> Iterator[str]:
     if ignored_fields:
         yield f"the comparison ignored {listed_briefly(sorted(ignored_fields))}"
     if not other_process:

@@ -133,7 +133,7 @@ def test_a_witness_that_the_walks_invent_is_not_believed(monkeypatch: pytest.Mon
 @pytest.mark.parametrize("mode", ["abstraction", "reference"])
 def test_only_abstract_states_are_called_abstract(mode: Any) -> None:
     text = " ".join(str(check(COIN, [always("p", lambda _: True)], mode=mode)).split())
-    assert ("abstract state" in text) == ("abstract depth" in text) == (mode == "abstraction")
+    assert ("abstract state" in text) == ("sets of states" in text) == (mode == "abstraction")
 
 
 class EndlessCoin(Coin):

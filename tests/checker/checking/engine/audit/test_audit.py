@@ -26,7 +26,7 @@ from raftproof.checking.report import PlainLabels, result_document
 from raftproof.common.errors import ModelError
 from raftproof.model.system import labelled
 from tests.support.marks import thorough
-from tests.support.models.small import FunctionConstraint, Rules, every_engine, every_mode, is_violated, run
+from tests.support.models.small import FunctionConstraint, LookupProcess, every_engine, every_mode, is_violated, run
 
 # State outside the states
 
@@ -188,7 +188,7 @@ def test_every_permutation_of_many_processes_is_verified(count: int, mode: str) 
 
 @every_mode
 def test_inputs_and_messages_without_any_effect_are_reported(mode: str) -> None:
-    process = Rules(
+    process = LookupProcess(
         Step("new", (Send(0, "relase"), Send(0, "ask"), Send(0, "wait"))),
         {
             "new": {"works": Step("done"), "idles": Step("new"), "disabled": None, "crashes": Step("down")},
@@ -197,16 +197,22 @@ def test_inputs_and_messages_without_any_effect_are_reported(mode: str) -> None:
     )
     constraint = FunctionConstraint(lambda ghost, pid, before, input, step: FORBID if input == "crashes" else ghost)
     result = run(mode, System([process], constraint=constraint))
-    inputs = [Unused("Rules", "input", name) for name in ("'crashes'", "'disabled'", "'idles'")]
+    inputs = [Unused("LookupProcess", "input", name) for name in ("'crashes'", "'disabled'", "'idles'")]
     assert result.verdict == "holds"
-    assert result.unused == (*inputs, Unused("Rules", "message", "'relase'"), Unused("Rules", "message", "'wait'"))
-    assert "  unused    the input 'crashes' never had an effect on Rules\n" in describe(result)
-    assert {"process": "Rules", "role": "message", "name": "'wait'"} in result_document(result, PlainLabels())["unused"]
+    assert result.unused == (
+        *inputs,
+        Unused("LookupProcess", "message", "'relase'"),
+        Unused("LookupProcess", "message", "'wait'"),
+    )
+    assert "  unused    the input 'crashes' never had an effect on LookupProcess\n" in describe(result)
+    assert {"process": "LookupProcess", "role": "message", "name": "'wait'"} in result_document(result, PlainLabels())[
+        "unused"
+    ]
 
 
 @every_mode
 def test_a_message_is_unused_if_it_always_comes_too_late(mode: str) -> None:
-    sender = Rules(
+    sender = LookupProcess(
         0,
         {
             0: {"a": Step(2, (Send(1, "a"),)), "waits": Step(1)},
@@ -215,8 +221,8 @@ def test_a_message_is_unused_if_it_always_comes_too_late(mode: str) -> None:
         },
     )
     done = Step("done", (Send(0, "done"),))
-    receiver = Rules("new", {"new": {"!a": done, "!b": done, "!cancel": Step("cancelled")}})
-    assert run(mode, System([sender, receiver])).unused == (Unused("Rules", "message", "'cancel'"),)
+    receiver = LookupProcess("new", {"new": {"!a": done, "!b": done, "!cancel": Step("cancelled")}})
+    assert run(mode, System([sender, receiver])).unused == (Unused("LookupProcess", "message", "'cancel'"),)
 
 
 class Phase(enum.IntEnum):
@@ -239,7 +245,7 @@ def test_values_count_by_kind() -> None:
 
 
 def test_nothing_is_called_unused_after_a_limit_or_in_raft() -> None:
-    system = System([Rules(0, {0: {"go": Step(1)}, 1: {"go": Step(2), "idles": None}})])
+    system = System([LookupProcess(0, {0: {"go": Step(1)}, 1: {"go": Step(2), "idles": None}})])
     assert check(system, [], max_depth=1).unused is None
     assert "unused" not in result_document(check(raft_system(Bounds(servers=1, terms=1)), []), PlainLabels())
 
@@ -248,7 +254,7 @@ def test_nothing_is_called_unused_after_a_limit_or_in_raft() -> None:
 @pytest.mark.parametrize("rules", [{}, {0: {"idles": Step(0), "disabled": None, "forbidden": Step(1)}}])
 def test_a_model_without_a_transition_is_vacuous(rules: Any, mode: str) -> None:
     constraint = FunctionConstraint(lambda ghost, pid, before, input, step: FORBID if input == "forbidden" else ghost)
-    system = System([Rules(0, rules)], constraint=constraint)
+    system = System([LookupProcess(0, rules)], constraint=constraint)
     with pytest.raises(VerificationError, match=r"VACUOUS(.|\n)*the model has no transition"):
         assert_holds(run(mode, system, [always("Zero", lambda state: state == 0)]))
     assert is_violated(mode, system, [always("One", lambda state: state == 1)])
@@ -256,6 +262,6 @@ def test_a_model_without_a_transition_is_vacuous(rules: Any, mode: str) -> None:
 
 @pytest.mark.parametrize("network", Network)
 def test_a_step_that_only_sends_is_a_transition(network: Network) -> None:
-    process = Rules(Step(0, (Send(0, "ping"),)), {0: {"!ping": Step(0, (Send(0, "pong"),))}})
+    process = LookupProcess(Step(0, (Send(0, "ping"),)), {0: {"!ping": Step(0, (Send(0, "pong"),))}})
     system = System([process], network)
     assert check(system, []).verdict == check(system, [], mode="bfs").verdict == "holds"

@@ -92,7 +92,7 @@ def test_a_walk_visits_only_reachable_states(system: System, seed: int) -> None:
 def test_the_counterexample_of_a_walk_is_valid_and_minimal(
     system: System, properties: list[Property], seed: int
 ) -> None:
-    """It can be executed, it violates what it says, no event can be left out; and the reference finds one as well."""
+    """It can be executed, it violates what it says, no event can be omitted; and the reference finds one as well."""
     result = simulate(system, properties, seed=seed, steps=60, walks=3)
     found = result.counterexample
     assert (result.verdict == "violated") == (found is not None)
@@ -484,7 +484,7 @@ def test_an_event_that_is_no_longer_possible_is_replaced_by_its_like() -> None:
     ]
 
 
-def test_an_event_is_left_out_also_where_replacing_a_later_one_would_lose_the_violation() -> None:
+def test_an_event_is_omitted_also_where_replacing_a_later_one_would_lose_the_violation() -> None:
     """Without the flip, process 0 says "no" where it said "yes". But its "yes" from the start is still there."""
 
     class Flipper:

@@ -80,11 +80,11 @@ def test_a_crash_within_a_step_hits_the_chosen_step() -> None:
     assert (cluster.crashed, log_lengths(cluster)) == ({"2"}, [2, 1, 2])
 
 
-def test_a_stalled_disk_keeps_its_writes_while_the_clocks_tick() -> None:
+def test_a_hanging_disk_keeps_its_writes_while_the_clocks_tick() -> None:
     setup = ClusterSetup(options=ClusterOptions(pending_writes=True, ticks=True))
     cluster = play(
         *ELECT_1,
-        TapeOperation(Do.STALL_DISKS, Selector.NON_LEADER, 0, 1),
+        TapeOperation(Do.HANG_DISKS, Selector.NON_LEADER, 0, 1),
         WRITE,
         TapeOperation(Do.TICK, 0, 2),
         setup=setup,

@@ -81,9 +81,9 @@ def test_a_report(operations: list[Recorded], verdict: str, indent: int | None, 
     assert judge_history(report(tmp_path, WRITES + operations, indent=indent)).verdict == verdict
 
 
-def test_a_defragmentation_is_a_gap(tmp_path: Path) -> None:
+def test_a_defragmentation_is_a_caveat(tmp_path: Path) -> None:
     folder = report(tmp_path, [*WRITES, ({"Type": "defragment", "Defragment": {}}, {"Revision": -1})])
-    assert "1 defragmentation was skipped" in judge_history(folder).gaps
+    assert "1 defragmentation was skipped" in judge_history(folder).caveats
 
 
 def event(key: str, value: str, revision: int, **more: Any) -> dict[str, Any]:

@@ -121,7 +121,7 @@ def test_transactions_need_unique_values(tmp_path: Path) -> None:
 
 
 GET = '{"type":"invoke","process":1,"f":"get",%s}\n{"type":"ok","process":1,"f":"get","result":5}'
-DOUBTFUL = [
+AMBIGUOUS = [
     (GET % '"key":"index"', "--model=keyvalue", 1),
     (GET % '"index":0', "--model=keyvalue", 2),
     (EDN.replace("READ", "2") + '{:process "c", :type :ok, :f :read, :value 5}', "--model=register", 2),
@@ -132,7 +132,7 @@ DOUBTFUL = [
 ]
 
 
-@pytest.mark.parametrize(("text", "option", "code"), DOUBTFUL, ids=range(len(DOUBTFUL)))
+@pytest.mark.parametrize(("text", "option", "code"), AMBIGUOUS, ids=range(len(AMBIGUOUS)))
 def test_no_guess_hides_a_result(text: str, option: str, code: int, tmp_path: Path) -> None:
     (tmp_path / "history.edn").write_text(text)
     assert main(["judge", "history", str(tmp_path), option]) == code

@@ -102,7 +102,7 @@ def test_a_violation_shows_the_event_and_the_write(
 
 
 @pytest.mark.parametrize(
-    ("recorded", "gap"),
+    ("recorded", "caveat"),
     [
         (watch(0, batch(4, 5)), "the start of 1 watch from revision 0"),
         (watch(2, batch(2, 3, 4, 5)), "1 watch ended before the last write"),
@@ -110,10 +110,10 @@ def test_a_violation_shows_the_event_and_the_write(
         (watch(2), "no watch received an event"),
     ],
 )
-def test_the_first_line_names_what_was_not_checked(recorded: Json, gap: str, tmp_path: Path) -> None:
+def test_the_first_line_names_what_was_not_checked(recorded: Json, caveat: str, tmp_path: Path) -> None:
     judgement = judge(tmp_path, recorded)
     assert judgement.is_accepted
-    assert gap in str(judgement).splitlines()[0]
+    assert caveat in str(judgement).splitlines()[0]
 
 
 @pytest.mark.parametrize(
@@ -139,7 +139,7 @@ def test_an_unchecked_response_is_an_open_condition_unless_it_is_allowed(
 def test_a_compaction_explains_a_missing_previous_value(tmp_path: Path) -> None:
     operations = [*OPERATIONS, ({"Type": "compact", "Compact": {"Revision": 6}}, {"Revision": -1})]
     judgement = judge(tmp_path, watch(2, batch(2, 3, 4, 5), altered(6, PrevValue=None)), operations=operations)
-    assert (judgement.verdict, judgement.gaps) == ("accept", ())
+    assert (judgement.verdict, judgement.caveats) == ("accept", ())
 
 
 def test_a_refused_compaction_does_not_explain_a_missing_previous_value(tmp_path: Path) -> None:

@@ -37,7 +37,7 @@ class Workload(Model):
             return 'no read with a result is marked as final (:final? true, or "final": true)'
         return super().lacks_evidence(history, consistency)
 
-    def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
+    def caveats(self, history: ClientHistory, consistency: str) -> Iterator[str]:
         if consistency == INVARIANTS:
             yield "only invariants were checked"
         elif consistency == FINAL_READS and (early := sum(not c.is_final for c in answered(history.calls, "read"))):

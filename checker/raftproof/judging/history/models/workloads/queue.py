@@ -147,13 +147,13 @@ class Queue(Workload):
                     return "elements are never taken, and no final dequeue or drain shows whether they are lost"
         return super().lacks_evidence(history, consistency)
 
-    def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
-        yield from super().gaps(history, consistency)
+    def caveats(self, history: ClientHistory, consistency: str) -> Iterator[str]:
+        yield from super().caveats(history, consistency)
         if left := sum(self._never_taken(answered(calls, "enqueue"), calls).total() for calls in by_key(history)):
             yield f"{counted(left, 'element was', 'elements were')} never dequeued"
 
     def key_access(self, call: ClientCall) -> KeyAccess:
-        return KeyAccess()  # a dequeue shows only one element, so `gaps` counts elements instead
+        return KeyAccess()  # a dequeue shows only one element, so `caveats` counts elements instead
 
     def _never_taken(self, enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Multiset[Hashable]:
         """Return the elements that never leave the queue, among the initial elements and those added by `enqueues`."""
