@@ -44,7 +44,10 @@ class Violation:
 
 
 def unmet_requirement(violation: Violation) -> str | None:
-    """Explain in plain words what a false guard requires. Return None if the violation has another reason."""
+    """Return, for a report, the precondition of the specification that an event has broken, in everyday English.
+
+    Returns None if the violation is not about a precondition (a guard), but about a safety property, for example.
+    """
     quoted = re.fullmatch(r'the guard "(.*)" is false', violation.reason)
     return requirement_text(violation.requirement, quoted[1]) if quoted else None
 
@@ -69,10 +72,11 @@ def violation_text(violation: Violation) -> str:
 
 @dataclass(frozen=True)
 class Deviation:
-    """A *deviation*: a server takes a step that the specification forbids, although no property is violated yet.
+    """A *deviation*: a server does something that the specification forbids, although no property is violated yet.
 
-    One record stands for all events in which the same guard of the specification is false. A server that is driven
-    through an adapter can also deviate by neglecting a duty.
+    For example, it votes for a candidate with an outdated log. One `Deviation` stands for all events that break the
+    same guard (a precondition in the specification). The adapter judge also reports a deviation if a server neglects a
+    duty (something that it must do, such as sending heartbeats).
 
     Attributes:
         first: The first of these events.
@@ -109,9 +113,9 @@ class Deviation:
 
 @dataclass(frozen=True)
 class Details:
-    """Additional results of a judgement. Each judge has a subclass, whose fields are the keys of `details` in JSON.
+    """The base class for results that only one kind of judge produces, such as statistics about a history.
 
-    Programs read the fields. Only the methods produce sentences, so rewording a sentence changes no behaviour.
+    A subclass's fields appear under `details` in the JSON output. Its methods format them for the text report.
     """
 
     def evidence(self) -> Iterator[str]:
@@ -119,7 +123,7 @@ class Details:
         yield from ()
 
     def overview(self) -> Iterator[str]:
-        """Yield a line or two about the size of the input, which replace `lines` in a short report."""
+        """Yield a line or two about the size of the input. A short report shows these instead of all statistics."""
         yield from ()
 
     def lines(self) -> Iterator[str]:
@@ -128,13 +132,13 @@ class Details:
 
 
 def titled(title: str, items: Iterable[str]) -> Iterator[str]:
-    """Yield the lines of a list in a report."""
+    """Yield a heading and then its items, indented, as lines for a report."""
     yield f"{title}:"
     yield from (f"  {item}" for item in items)
 
 
 def with_caveats(summary: str, caveats: Sequence[str]) -> str:
-    """Return the summary of a check that found no fault, followed by what the check does not cover."""
+    """Return the summary of a check that found no violation, followed by what the check does not cover."""
     return f"{summary}, but {'; '.join(caveats)}" if caveats else summary
 
 
@@ -156,7 +160,7 @@ class OpenCondition(NamedTuple):
 
 
 def describe_unallowed(allowable: Iterable[OpenCondition], allow: Collection[str]) -> tuple[str, ...]:
-    """Describe each condition that the user has not allowed, and say how to allow it."""
+    """Describe each reason for an inconclusive verdict that the user has not waived, and name its `--allow` option."""
     return tuple(
         f"{condition.text}; {condition.advice}, add --allow {condition.name}"
         for condition in allowable
@@ -165,7 +169,7 @@ def describe_unallowed(allowable: Iterable[OpenCondition], allow: Collection[str
 
 
 def describe_allowed(allowable: Iterable[OpenCondition], allow: Collection[str]) -> tuple[str, ...]:
-    """Describe each condition that the user has allowed, so that the report can still mention it."""
+    """Describe each limitation of the check that the user has waived with `--allow`, so that reports can mention it."""
     return tuple(condition.text for condition in allowable if condition.name in allow)
 
 
@@ -209,12 +213,12 @@ class Judgement(BaseResult):
 
     @property
     def conclusion(self) -> Conclusion:
-        """The claim and the evidence for it, from which `verdict` follows.
+        """The result in the form that all commands share: the statement that was checked, and the verdict on it.
 
         The verdict is the first of these that applies:
 
         - "reject": a property was violated.
-        - "inconclusive": a condition is open.
+        - "inconclusive": the check is incomplete, for the reasons in `open_conditions`.
         - "deviates": there is a deviation from the specification that you did not allow.
         - "accept": none of the above.
         """
@@ -232,7 +236,7 @@ class Judgement(BaseResult):
 
     @property
     def inconclusive_reason(self) -> str:
-        """The first and most important open condition, or "" if there is none."""
+        """The main reason why the check is incomplete, or "" if it is complete."""
         return next(iter(self.open_conditions), "")
 
     @property
@@ -242,10 +246,10 @@ class Judgement(BaseResult):
 
     @property
     def unsafe(self) -> tuple[Deviation, ...]:
-        """The unsafe deviations from the specification.
+        """The deviations from the specification that could lead to a safety violation in a longer run.
 
-        A deviation is unsafe if Raft's safety proof relies on the guard that is false. Unsafe deviations are listed
-        here even if you tolerate them with the `allow` option.
+        Each of them breaks a precondition that Raft's safety proof relies on. They are listed here even if you tolerate
+        them with the `allow` option.
         """
         return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
 
@@ -274,7 +278,7 @@ class Judgement(BaseResult):
         return join_lines(self._lines())
 
     def _passed(self, checked: str) -> str:
-        """Describe a check that found no violation. The description does not list the caveats."""
+        """Return the start of the summary for a check that has passed, such as "no violation in 20 events"."""
         if self.deviations:
             return f"no property is violated in {checked}"
         if self.caveats:
@@ -286,7 +290,7 @@ class Judgement(BaseResult):
         yield from self.body_lines()
 
     def further_condition_lines(self) -> Iterator[str]:
-        """Yield a list of the open conditions after the first, because the headline names only the first."""
+        """Yield report lines with the other reasons for an inconclusive verdict. The headline gives only the first."""
         if len(self.open_conditions) > 1 and not self.violation:
             yield from titled("Also open", (f"- {condition}" for condition in self.open_conditions[1:]))
 

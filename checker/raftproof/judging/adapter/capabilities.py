@@ -11,7 +11,11 @@ from raftproof.model import Network
 
 
 class Capabilities(NamedTuple):
-    """What an adapter supports (`can`), the library that it wraps, and its assumptions about network and disk."""
+    """What the judge knows about an adapter before testing it, so that it can choose suitable tests.
+
+    `can` names the optional features that the adapter supports, such as "read" or "pre_vote". The other fields give the
+    library's name, its options, and its assumptions about the network and the disk.
+    """
 
     library: str
     network: Network

@@ -53,10 +53,10 @@ STDERR_TIMEOUT_S = 10.0
 
 
 class AdapterProcess:
-    """An adapter process, started with `command`. `timeout` is the timeout for one response.
+    """Runs an adapter as a child process, and exchanges requests and responses with it.
 
-    On Linux, time in which the adapter waits for a CPU does not count, so the result does not depend on other load.
-    After an error the process is replaced at the next "begin" or "play".
+    `timeout` is the number of seconds to wait for each response. On Linux, time in which the adapter waits for a CPU
+    does not count, so a busy machine causes no timeouts. A process that has failed is restarted for the next test run.
     """
 
     def __init__(
@@ -115,7 +115,7 @@ class AdapterProcess:
                     self._stderr_lines.append(line)
 
     def ask(self, request: Mapping[str, Any]) -> Any:
-        """Send a request; return the response as plain JSON values."""
+        """Send a request; return the response as decoded JSON."""
         if request["do"] not in ("begin", "play"):
             return self._ask(request)
         if self._has_said_error and not self._has_failed:
@@ -229,10 +229,10 @@ class AdapterProcess:
         return f"ended with exit code {code}" if code >= 0 else f"was ended by {signal_name(-code)}"
 
     def release(self) -> None:
-        """Prepare for shutdown. It is safe to call this method from another thread.
+        """Make sure that the adapter does not outlive this process. Another thread may call this method.
 
-        A busy or failed adapter is killed. An adapter that records coverage gets time to write its data first. Any
-        other adapter is left alone, because it exits when its stdin is closed.
+        An idle adapter needs no help, because it exits when its stdin closes. If it measures code coverage, we close
+        its stdin now, and wait for it to write its data. An adapter that is busy or has failed is killed.
         """
         if self._has_failed:
             kill(self._process)
@@ -302,17 +302,20 @@ class CpuTimeout:
 
 
 def cpu_wait_seconds(session: int) -> float:
-    """Return how long the threads of a session have waited for a CPU; 0 if unknown."""
+    """Return how long the threads in a Unix session have waited for a CPU; 0 if unknown."""
     return sum_over(session, lambda process: sum(map(waited_nanoseconds, process.glob("task/*/schedstat")))) / 1e9
 
 
 def resident_bytes(session: int) -> int:
-    """Return the memory that the processes of a session use; 0 if unknown."""
+    """Return the memory that the processes in a Unix session use; 0 if unknown."""
     return mmap.PAGESIZE * sum_over(session, lambda process: int((process / "statm").read_bytes().split()[1]))
 
 
 def sum_over(session: int, measure: Callable[[Path], int]) -> int:
-    """Return the sum of `measure` over all processes in a Unix session. It gets each one's directory in /proc."""
+    """Add up a figure, such as memory use, over all processes in a Unix session.
+
+    `measure` reads the figure for one process, given that process's directory in /proc.
+    """
     total = 0
     for status in Path("/proc").glob("[0-9]*/stat"):
         with suppress(OSError, IndexError):  # the process has ended, or the kernel lacks these figures

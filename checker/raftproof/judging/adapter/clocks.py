@@ -19,7 +19,10 @@ MAX_AWAITED_TIMEOUTS = 4
 
 
 def duration_of(do: EventKind, clock: DeclaredClock) -> int:
-    """Return the number of ticks that an input takes on the clock of its server."""
+    """Return how many ticks pass on a server's clock during an event of the kind `do`.
+
+    For example, a "heartbeat" event stands for one heartbeat interval, whereas a delivery takes no time.
+    """
     match do:
         case "tick":
             return 1
@@ -31,11 +34,12 @@ def duration_of(do: EventKind, clock: DeclaredClock) -> int:
 
 
 class DriftingClocks:
-    """Decides which servers' clocks may tick, so that no clock runs faster than the allowed drift d permits.
+    """Limits clock drift, by deciding which servers' clocks may tick next.
 
-    For each pair of servers, we track how far A is ahead of B. This lead grows by 1 when A ticks, and shrinks by 1 + d
-    when B ticks, down to 0. A may tick only while all its leads are below 1 + d. So while B ticks k times, A ticks
-    fewer than (k + 1)(1 + d) + 1 times. The limit is enforced for every event, so shrunk schedules respect it too.
+    With a maximum drift of d, one clock may run at most 1 + d times as fast as another in the long run. To enforce
+    that, we track how far each server A is ahead of each other server B. A tick of A adds 1 to this distance, and a
+    tick of B subtracts 1 + d, down to 0. A may tick only while it is less than 1 + d ahead of every other server. So
+    while B ticks k times, A ticks fewer than (k + 1)(1 + d) + 1 times.
 
     Attributes:
         order: The running servers, sorted by their last tick. It is always legal to tick them in this order.
@@ -67,7 +71,10 @@ class DriftingClocks:
 
 
 def infer_timer(step: TraceStep, before: TraceState) -> TimerKind | None:
-    """Infer from the effects of a step which of the library's timers has fired. Returns None if none has."""
+    """Infer which of a server's timers has fired, from its change of state and the messages that it has sent.
+
+    For example, a follower that becomes a candidate has had an election timeout. Returns None if no timer has fired.
+    """
     after = step.state
     if before.role == "leader":
         if after.role != "leader":

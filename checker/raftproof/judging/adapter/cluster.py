@@ -1,4 +1,4 @@
-"""Control a library's cluster through its adapter: send events, track states and messages, and check each step."""
+"""Control a library's cluster through its adapter: send it events, and check each state transition (step)."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple, get_args
@@ -87,7 +87,7 @@ ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
 
 
 class Executed(NamedTuple):
-    """An executed event, with its server's previous state, the delivered message, and the resulting steps."""
+    """One event in the history of a run, with the server's state before it and the transitions (`steps`) it caused."""
 
     event: ClusterEvent
     before: TraceState
@@ -109,7 +109,7 @@ class Executed(NamedTuple):
 
 
 class AdapterCluster:
-    """A cluster behind an adapter. It starts with empty disks, and changes only when an event is executed.
+    """A cluster of the library under test. It starts with empty disks, and changes only when an event is executed.
 
     The constructor raises AdapterError if the adapter cannot begin the run, and InconclusiveError if it does not
     respond.
@@ -138,12 +138,12 @@ class AdapterCluster:
         requests: All requests to the adapter.
         request_counts: For each executed event, the number of requests before it.
         unsupported: The kinds of requests that the adapter has refused, with its reasons.
-        made_of_ticks: The requests for timers that the adapter has refused, and that ticks replace.
-        promises: The duties that are promised for this run, by the adapter or by the setup.
-        duties: Checks and counts what the servers must do. A broken promise also counts as a deviation of its event.
+        made_of_ticks: The timers that the adapter cannot fire on request, so that we advance the clock instead.
+        promises: The duties (such as sending heartbeats) that the adapter or the setup makes mandatory for this run.
+        duties: Checks and counts what the servers must do. Neglecting a mandatory duty counts as a deviation.
         violation: The first violated property, failure of the implementation, or error of the adapter.
         traceback: If the last response was a failure, its traceback.
-        failure: The `essence` of the first failure, which tells it from other failures.
+        failure: The error message of the first panic or exit, which is used to tell bugs apart.
         abandoned_because: Why the run can no longer be checked although it has no violation, or "" if it can.
     """
 
@@ -228,7 +228,7 @@ class AdapterCluster:
 
     @property
     def deviations(self) -> dict[str, Deviation]:
-        """The first deviation of each kind in this run, keyed by the name of the violated guard or duty."""
+        """The first deviation from the specification of each kind in this run, keyed by the kind's name."""
         found = (
             deviation for neglect in self.duties.neglects for deviation in self.executed[neglect.position].deviations
         )
@@ -265,7 +265,7 @@ class AdapterCluster:
 
     @property
     def writers(self) -> list[str]:
-        """The servers with pending writes."""
+        """The servers that have started a disk write that has not completed yet."""
         return [server for server, writes in self.pending.items() if writes]
 
     def has_unapplied_entries(self, server: str) -> bool:
@@ -344,9 +344,10 @@ class AdapterCluster:
         return True
 
     def _on_unsupported(self, event: ClusterEvent, reason: str) -> bool:
-        """Remove an event that the adapter has refused from the record, and return whether it ran in another way.
+        """Handle the adapter's answer that it does not support an event. Return whether a fallback has executed it.
 
-        If the library runs its own timers, a refused timeout or heartbeat is retried by advancing the server's clock.
+        Only timeouts and heartbeats have a fallback: if the library runs its own timers, we advance the server's clock
+        until the timer fires. Any other unsupported event is dropped from the run's history.
         """
         self.executed.pop()
         self.request_counts.pop()
@@ -359,7 +360,7 @@ class AdapterCluster:
         return self.execute(event)
 
     def _tick_until_timer(self, event: ClusterEvent) -> None:
-        """Execute a "timeout" or a "heartbeat" by advancing the clock of its server alone."""
+        """Make a server's election or heartbeat timer fire, by advancing its clock while all others stand still."""
         executed = self.executed[-1]
         leads = executed.before.role == "leader"
         periods = MAX_AWAITED_TIMEOUTS if event.do == "timeout" and not leads else 1
@@ -376,9 +377,10 @@ class AdapterCluster:
                 return
 
     def _repeat_with_crash(self, tick: ClusterEvent) -> tuple[TraceStep, ...]:
-        """Replay the whole run so far, but let the server crash in the middle of the last tick.
+        """Redo the last clock tick with a crash in the middle, by replaying the run from its start.
 
-        The crash belongs in the tick that fires a timer, and we learn which tick that is only by executing it.
+        A test may want a server to crash while it handles a timeout. We learn which tick fires the timeout only by
+        executing that tick, and then it is too late to inject the crash.
         """
         self.requests.pop()
         for request in self.requests:
@@ -388,7 +390,10 @@ class AdapterCluster:
         return self._ask(tick.request()).steps or ()
 
     def _on_stop(self, event: ClusterEvent, error: StoppedError) -> None:
-        """Handle a stopped server. After a failed write this counts as a crash; otherwise it is a violation."""
+        """Report a server's panic or exit as a violation, unless we have injected a disk error on that server.
+
+        A server may stop after a disk error, so that case is treated as an ordinary crash.
+        """
         if event.do != "fail" and event.server not in self.failed:
             self.failure = self.failure or error.essence
             self._fail(properties.NO_PANIC.name, str(error))
@@ -450,7 +455,7 @@ class AdapterCluster:
             executed.deviations.extend(self.deviation_of(neglect) for neglect in neglects if neglect.is_promised)
 
     def _view_after(self, executed: Executed) -> ReportedServer:
-        """Return what the duty checks need to know about the event's server. The record is reused if unchanged."""
+        """Return a server's state and log after an event, for checking whether it has done what Raft requires."""
         server = executed.event.server
         view = self.duties.history.views[server]
         is_same = self.states[server] == view.state and self.pending[server] == view.pending
@@ -471,7 +476,7 @@ class AdapterCluster:
         return Deviation(first, neglect.duty.name, is_unsafe=False, is_neglect=True)
 
     def _note_request(self, event: ClusterEvent) -> None:
-        """Record the effects of a request that its steps do not report, such as a crash or a compaction."""
+        """Update what the judge tracks by itself about a server, such as whether it is crashed or paused."""
         server = event.server
         match event.do:
             case "crash":
@@ -508,7 +513,10 @@ class AdapterCluster:
         )
 
     def _record(self, executed: Executed, steps: Sequence[TraceStep]) -> None:
-        """Judge the steps of a response, and record their effects. Raises AdapterError if the response is invalid."""
+        """Check the state transitions that the adapter reports for an event, and update our copy of the cluster.
+
+        Raises AdapterError if the adapter's report is invalid.
+        """
         event = executed.event
         try:
             if problem := mismatch(event, steps, executed.message):
@@ -563,7 +571,10 @@ def request_name(event: ClusterEvent) -> str:
 
 
 def mismatch(event: ClusterEvent, steps: Sequence[TraceStep], delivered: Message | None) -> str:
-    """Return the reason why the steps in a response do not match the request, or "" if they match."""
+    """Check that the transitions (`steps`) that an adapter reports fit the event that it was asked to execute.
+
+    Returns what is wrong, for example that they belong to another server, or "" if they fit.
+    """
     do = request_name(event)
     received = 0
     for step in steps:

@@ -18,7 +18,10 @@ Link = tuple[str, str]
 
 
 class Origin(NamedTuple):
-    """Identifies a message by the event that sent it. Unlike the adapter's message id, this survives shrinking."""
+    """Identifies a message by the event that sent it, so that a replay can find the same message again.
+
+    The adapter's message ids cannot do that, because they change when a failing run is shortened.
+    """
 
     source: int
     """The number of the event during which it was sent."""

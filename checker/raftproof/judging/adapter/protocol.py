@@ -47,13 +47,13 @@ class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unk
     """The name and the value of each option that the adapter has declared, unless the option has its default."""
 
     def describe(self) -> list[str]:
-        """Return the enabled modes and the library's options, as reports name them."""
+        """Return a label for each enabled option, such as "PreVote", to show in reports."""
         modes = [mode.title for name, mode in MODES.items() if getattr(self, name)]
         return [*modes, *(f"{name}={value}" for name, value in self.library)]
 
 
 class RunMode(NamedTuple):
-    """Describes one on/off field of `ClusterOptions`: the capability that it requires, and its name in reports."""
+    """An optional mode of a test run, such as PreVote: what the adapter must support for it, and its display name."""
 
     capability: Capability
     title: str
@@ -71,7 +71,7 @@ DeclaredOptions = Mapping[str, Annotated[tuple[int, ...], msgspec.Meta(min_lengt
 
 
 class DeclaredClock(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The timers of a library, in ticks."""
+    """A library's heartbeat interval and its range of election timeouts, in ticks, as its adapter declares them."""
 
     heartbeat_ticks: Annotated[int, msgspec.Meta(ge=1)]
     min_election_ticks: Annotated[int, msgspec.Meta(ge=1)]
@@ -96,12 +96,15 @@ def single_entries(can: Collection[str]) -> ClusterOptions:
 
 
 def server_names(count: int) -> tuple[str, ...]:
-    """Return the names of an adapter's servers, which the protocol, the reports and the options all use."""
+    """Return the names of `count` servers: "1", "2" and so on."""
     return tuple(str(number) for number in range(1, count + 1))
 
 
 class ClusterSetup(NamedTuple):
-    """The start of a run: the initial members, the `spares` that can join later, and the seed for the library."""
+    """The settings with which a test run starts: the initial members, the options and the random seed.
+
+    `spares` are extra servers that start outside the cluster, so that a membership change can add them.
+    """
 
     members: tuple[str, ...] = ("1", "2", "3")
     spares: tuple[str, ...] = ()
@@ -117,7 +120,7 @@ class ClusterSetup(NamedTuple):
         return self.members + self.spares
 
     def resized(self, members: int, spares: int = 0) -> "ClusterSetup":
-        """Return a copy of the setup with the given numbers of members and spares, named "1", "2" and so on."""
+        """Return a copy with `members` initial members and `spares` servers that can join later, numbered from "1"."""
         names = server_names(members + spares)
         return self._replace(members=names[:members], spares=names[members:])
 
@@ -138,7 +141,11 @@ class ClusterSetup(NamedTuple):
 
 
 class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """One event of a run, such as a timeout or a delivery. It keeps its meaning when shrinking removes other events."""
+    """One thing that the judge makes happen to a server, such as a timeout, a crash or the delivery of a message.
+
+    A list of these events reproduces a run. Each event has a fixed number by which others refer to it, so the list can
+    still be replayed after some events have been removed.
+    """
 
     number: int
     """Its identity, from 1. It stays the same when earlier events are removed."""
@@ -173,11 +180,11 @@ class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkno
 
     @property
     def value(self) -> str:
-        """The value that a proposal appends, or the name of a read. By default, it is unique in the run."""
+        """The value to write if this event is a proposal, or the request id if it is a read. Unique by default."""
         return self.data or f"{'r' if self.do == 'read' else 'w'}{self.number}"
 
     def request(self, message_id: str | int | None = None) -> dict[str, Any]:
-        """Return the request for the adapter. A delivery needs the adapter's id of its message."""
+        """Encode this event as a request to the adapter. For a delivery, `message_id` says which message to deliver."""
         if self.do == "deliver":
             request: dict[str, Any] = {"do": self.do, "message": message_id}
         else:
@@ -204,7 +211,7 @@ class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkno
 
 
 class StackFrame(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """A line of the traceback of a failure. `code` is its source text, if the kit can read it."""
+    """One frame in the stack trace of a panic or exception. `code` is the line of source code, if available."""
 
     file: str
     line: int = 0
@@ -235,10 +242,11 @@ def failure_text(error: str, traceback: Sequence[StackFrame]) -> str:
 
 
 class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """A response: `steps`, or `error` (the implementation failed), or `unsupported`.
+    """An adapter's response to one request.
 
-    The response to "begin" also has the name of the implementation, the header of its traces, and its optional
-    abilities.
+    Exactly one of three fields is set: `steps` lists the server's state transitions, `error` reports a panic or
+    exception, and `unsupported` says why the adapter cannot execute the request. The response to "begin", which starts
+    a run, also describes the library and its optional features.
     """
 
     steps: tuple[TraceStep, ...] | None = None
@@ -272,9 +280,10 @@ class UnsupportedSetupError(AdapterError):
 
 
 class StoppedError(Exception):
-    """Raised when an adapter exits or closes its output during a run. The error message says what happened.
+    """Raised when the library panics, or its adapter exits or closes its output, during a run.
 
-    `essence` is the part of the message that depends on neither the adapter's command nor the request.
+    `essence` is the error message without the command line and the request, so that the same failure can be recognised
+    in different runs.
     """
 
     def __init__(self, message: str, essence: str = "") -> None:
@@ -283,12 +292,12 @@ class StoppedError(Exception):
 
 
 class Adapter(Protocol):
-    """An adapter, in this process or another. `name` is the command that started it."""
+    """The interface through which the judge talks to an adapter, whether it runs in this process or as a child."""
 
     name: str
 
     def ask(self, request: Mapping[str, Any]) -> Any:
-        """Send a request, and return the response as plain JSON values.
+        """Send a request, and return the response as decoded JSON.
 
         Raises StoppedError if the adapter has stopped, and AdapterError if it breaks the protocol. Raises
         NoResponseError after a timeout, which means that the adapter is slow or blocked.
@@ -346,7 +355,7 @@ def shown(said: Any) -> str:
 
 
 def begin_run(adapter: Adapter, setup: ClusterSetup) -> AdapterResponse:
-    """Send "begin", and return the response, which is guaranteed to contain a trace header.
+    """Ask the adapter to start a new cluster, and return its validated response, in which `header` is always set.
 
     Raises AdapterError if the run cannot begin, or its subclass UnsupportedSetupError if the setup is not supported.
     """

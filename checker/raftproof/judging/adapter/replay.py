@@ -1,4 +1,4 @@
-"""Represent schedules as plain values, and replay them."""
+"""Replay a schedule: the list of events, such as timeouts and deliveries, that reproduces a test run."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -17,7 +17,11 @@ END_OF_RUN = (AdapterError, InconclusiveError)
 
 
 class Schedule(NamedTuple):
-    """The events of a run. Unless `down` is None, a liveness test follows in which the servers in `down` stay down."""
+    """Everything that is needed to replay a run: the initial cluster and the events.
+
+    If the run ends with a liveness test, `down` lists the servers that stay down during that test. Otherwise it is
+    None.
+    """
 
     setup: ClusterSetup
     events: tuple[ClusterEvent, ...]
@@ -72,10 +76,10 @@ def problem_of_replay(schedule: Schedule, run: FinishedRun) -> str:
 
 
 def replayed_events(cluster: AdapterCluster, events: Iterable[ClusterEvent]) -> Iterator[None]:
-    """Execute each of `events` that is possible, and yield after each executed event.
+    """Execute `events` in order, skipping those that are impossible, and yield after each executed event.
 
-    If the message of a delivery was never sent, a similar message is delivered instead. When shrinking removes an
-    event, another event often sends the same message.
+    Shrinking may have removed the event that sent a message, but kept the delivery of that message. In that case, we
+    deliver another message of the same type on the same link, if there is one.
     """
     for event in events:
         if cluster.is_stopped:
@@ -93,7 +97,7 @@ def deliver_similar(cluster: AdapterCluster, event: ClusterEvent) -> bool:
 
 
 def similar_message(cluster: AdapterCluster, delivery: ClusterEvent) -> Message | None:
-    """Return the newest waiting message that has the sender, the receiver and the type of `delivery`."""
+    """Find a substitute for a message that a replay lacks: the newest one in flight with the same link and type."""
     for message in reversed(cluster.messages.waiting):
         is_on_link = message.sender == delivery.sender and message.to == delivery.server
         if is_on_link and delivery.message_type in (None, type(message).__name__):

@@ -1,4 +1,4 @@
-"""Describe events and steps in English, for the schedules shown in reports."""
+"""Describe events, and the state transitions (steps) that they cause, in English for reports."""
 
 import zlib
 from collections.abc import Iterator, Mapping
@@ -75,7 +75,10 @@ def describe_input(event: ClusterEvent, message: Message | None, peer_prefix: st
 
 
 def describe_difference(received: Message, sent: Message) -> str:
-    """Describe the first difference between a received message and the sent one, ignoring ids, or return ""."""
+    """Describe how a message that the adapter reports as received differs from the one sent, for an error message.
+
+    Only the first difference is described, and ids are ignored. Returns "" if there is no difference.
+    """
     if type(received) is not type(sent):
         return f'its "type" is {type(received).__name__}, but was {type(sent).__name__} when it was sent'
     for field in msgspec.structs.fields(sent):
@@ -153,7 +156,7 @@ def disk_text(disk: TraceDisk) -> str:
 
 
 def new_entries_text(change: LogChange) -> str:
-    """Return the entries that a change adds to a log, and their indexes."""
+    """Describe newly appended log entries for a report, as in "a no-op of term 2 at index 3"."""
     texts = [entry_in_words(entry) for entry in change.entries]
     if len(texts) == 1:
         return f"{texts[0]} at index {change.keep + 1}"

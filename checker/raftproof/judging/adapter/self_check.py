@@ -1,6 +1,7 @@
 """Test the adapter itself before judging its library, using short scripts that detect common adapter mistakes.
 
-Many of these mistakes only hide behaviour from the validator, so all other runs would be accepted.
+A mistake in an adapter can hide the library's bugs. For example, if a simulated crash keeps the server's memory, a
+library that never writes to disk would pass all other tests.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -41,7 +42,7 @@ class WrongAnswerError(Exception):
 
 
 class NotApplicableError(Exception):
-    """Raised for a question about an optional ability that the adapter does not declare."""
+    """Raised to skip a test of the self-check that needs an optional feature which the adapter lacks."""
 
 
 FAILURES = (WrongAnswerError, AdapterError, StoppedError, UnknownStateError)
@@ -53,7 +54,10 @@ def expect(condition: object, otherwise: str, error: type[Exception] = WrongAnsw
 
 
 class CheckedCluster(AdapterCluster):
-    """A cluster that raises WrongAnswerError for a violation, and InconclusiveError for an unsupported request."""
+    """A cluster for testing the adapter itself, which ends the test with an exception as soon as anything goes wrong.
+
+    A violation raises WrongAnswerError, and an unsupported request raises InconclusiveError.
+    """
 
     stall: Stall | None = None
 
@@ -79,7 +83,7 @@ class CheckedCluster(AdapterCluster):
 
 
 class WorkingCluster(NamedTuple):
-    """A cluster in which all servers have committed an entry."""
+    """The starting point of most tests here: a cluster that has a leader and has committed an entry on all servers."""
 
     cluster: CheckedCluster
     leader: str
@@ -87,7 +91,7 @@ class WorkingCluster(NamedTuple):
 
 
 class ProposedEntry(NamedTuple):
-    """A waiting message with a newly proposed entry, and the data of this entry."""
+    """An undelivered AppendEntries that carries a newly proposed entry, together with that entry's data."""
 
     message: Message
     data: str | None
@@ -322,9 +326,10 @@ class QuestionScripts:
 
 
 def measure_timers(cluster: CheckedCluster) -> list[tuple[str, str | None]]:
-    """Check that the library's timers expire when the adapter says they do.
+    """Check that the library's heartbeat interval and election timeout are as long as the adapter declares.
 
-    Returns the server of each event with the timer that fired, if any, so that two runs can be compared.
+    Returns a pair for each event: the server, and the timer that fired or None. The caller compares the lists of two
+    runs to check that the timers are deterministic.
     """
     clock = cluster.declared_clock
     assert clock is not None
@@ -367,9 +372,9 @@ def vote_requests(steps: list[TraceStep]) -> list[Message]:
 
 
 def pass_intervals(cluster: CheckedCluster, leader: str) -> Iterator[None]:
-    """Let a few heartbeat intervals pass on all servers, because a leader may wait until a follower asks it.
+    """Run the cluster for a few heartbeat intervals, and yield after each event.
 
-    Yields after each request.
+    Time passes on the followers too, because in some libraries they pull entries from the leader.
     """
     for server in HEARTBEAT_ROUNDS * sorted(cluster.servers, key=lambda server: server != leader):
         cluster.steps_of("heartbeat", server)
@@ -378,7 +383,7 @@ def pass_intervals(cluster: CheckedCluster, leader: str) -> Iterator[None]:
 
 
 def proposal(cluster: CheckedCluster, leader: str) -> ProposedEntry:
-    """Propose a value, and let the leader send it."""
+    """Propose a value to the leader, and return the AppendEntries that carries it, without delivering that message."""
     complete(deliver_until_quiet(cluster, cluster.servers))
     cluster.steps_of("propose", leader)
     for _ in pass_intervals(cluster, leader):
@@ -402,7 +407,10 @@ def replaces_leader(cluster: CheckedCluster, leader: str, followers: list[str]) 
 
 
 class Question(NamedTuple):
-    """One test of the self-check: its code, the question that it answers, and advice in case it fails."""
+    """One test of the adapter, which the report shows as a question: "Does a restart keep term, vote and log?".
+
+    `script` runs the test, and `advice` tells the user how to fix the adapter if it fails.
+    """
 
     script: Callable[[QuestionScripts], object]
     text: str
@@ -527,10 +535,10 @@ class QuestionResult:
 def run_self_check(
     adapter: Adapter, setup: ClusterSetup, has_spares: bool, is_known: Callable[[Schedule], bool] | None = None
 ) -> Iterator[QuestionResult]:
-    """Run all tests of the self-check on a cluster of three servers, and yield their results.
+    """Test the adapter itself on a cluster of three servers, and yield the result of each test.
 
-    `is_known` tells whether a failing schedule shows a known finding. If the adapter stops responding, NoResponseError
-    ends the self-check, because every further test would wait just as long.
+    A test can also fail because of a library bug that the user already knows. `is_known` recognises such a run, so that
+    the adapter is not blamed. Raises NoResponseError if the adapter stops responding.
     """
     scripts = QuestionScripts(adapter, setup.resized(3), has_spares)
     for script, text, advice in QUESTIONS:

@@ -12,7 +12,7 @@ from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.findings.budget import LimitReachedError
 
 Attempt = Callable[[Schedule], Schedule | None]
-"""Replays a schedule. If it still shows the fault, returns the events that were possible, up to the fault."""
+"""Replays a schedule. If it still fails, returns the events that were possible, up to the failure."""
 
 MIN_MEMBERS = 3
 
@@ -81,9 +81,9 @@ def complexity(schedule: Schedule) -> tuple[int, ...]:
 
 
 def suffixes(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield versions of the schedule that start at a later election timeout, shortest first.
+    """Yield shorter versions of the schedule that drop everything before some election timeout, shortest first.
 
-    This often works because most of a long run only serves to elect a leader.
+    A bug often needs only the last election or two, so these versions have a good chance of still failing.
     """
     events = schedule.events
     tried = 0
@@ -94,9 +94,10 @@ def suffixes(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
-    """Convert a run that is driven by clock ticks into a shorter schedule that fires the timers directly.
+    """Shorten a schedule by replacing its many clock ticks with explicit timer events.
 
-    Each tick is replaced by the timeouts and failed calls that it has caused. Ticks that caused neither are dropped.
+    A tick that fired a timer becomes an event such as "timeout" or "heartbeat". A tick that made an RPC fail becomes an
+    "unreachable" event. All other ticks are dropped. `run` shows what each tick did.
     """
     events = []
     for executed in run:
@@ -108,9 +109,10 @@ def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
 
 
 def without_kinds(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield versions of the schedule that omit all events of one kind, or all events of one server.
+    """Yield shorter versions of the schedule that omit all events of one kind (such as reads) or of one server.
 
-    The first versions omit all the rarer kinds at once, because few bugs need them.
+    Most bugs need only basic events, such as timeouts, proposals and deliveries. So we first try to omit all other
+    kinds at once.
     """
     events = schedule.events
     for kept in (BASIC_EVENTS, (*BASIC_EVENTS, "crash", "restart", *(event.do for event in events[-1:]))):
@@ -123,7 +125,10 @@ def without_kinds(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def without_windows(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield every version of the schedule that omits a few consecutive events. Delta debugging misses some of them."""
+    """Yield every version of the schedule that omits a few consecutive events.
+
+    This complements delta debugging, which cuts only at the boundaries of its chunks.
+    """
     events = schedule.events
     for size in range(MAX_WINDOW, 1, -1):
         for start in range(len(events) - size + 1):

@@ -25,7 +25,10 @@ def is_command(given: AdapterOrCommand) -> bool:
 
 @contextmanager
 def running(given: AdapterOrCommand, timeout: float, recording: CoverageRecording | None = None) -> Iterator[Adapter]:
-    """Yield the adapter, and stop it afterwards. An adapter object belongs to the caller, so it is left running."""
+    """Start an adapter for the duration of a `with` block.
+
+    If `given` is already an adapter object, it is used as it is, and is not stopped afterwards.
+    """
     if isinstance(given, Path | Sequence):
         with closing(AdapterProcess(command_words(given), timeout, recording)) as process:
             yield process

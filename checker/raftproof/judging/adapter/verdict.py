@@ -60,11 +60,12 @@ class SampledPart(NamedTuple):
 
 
 class KitSearch(NamedTuple):
-    """Statistics for the random runs (tapes) that the adapter has executed by itself, with only cheap checks.
+    """Statistics for the random runs that the adapter has executed by itself, which is fast but checks little.
 
-    `suspicions` counts the runs that failed those checks. A replay with all checks has `confirmed` some of them and
-    `dismissed` others. The `unjudged` runs were not replayed, because they resembled a confirmed one or because the
-    library was already rejected.
+    The judge replays the runs that seem to fail, with all checks.
+
+    `tapes` counts all runs, and `suspicions` those that seemed to fail. Of these, `confirmed` failed in the replay too,
+    `dismissed` did not, and `unjudged` were not replayed, to save time after other failures had been confirmed.
     """
 
     tapes: int = 0
@@ -88,8 +89,8 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         command: The command that starts the adapter.
         questions: The results of the self-check, which tests the adapter itself.
         sampled: Summaries of the scripted runs and the random runs.
-        played: The tapes that the adapter has played in its own process, in addition to `sampled`.
-        corpus: The tapes that have reached rare states. Pass it to the next run, which continues from them.
+        played: The random runs that the adapter has executed by itself, in addition to `sampled`.
+        corpus: The random runs that have reached rare states. Pass it to `judge_adapter` to continue from them.
         restored_features: The number of abstract states in the saved corpus that this run started from.
         sent_inputs: How often the judge sent each kind of input in scripted runs, random runs and liveness tests.
         unseen_inputs: The kinds of input that went untested, and why: they were either never sent or always refused.
@@ -101,7 +102,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
         duty_counts: How often each duty applied. Each key consists of the duty's name, whether the duty was promised
             for the run, and whether it was met.
-        idle_duties: The promised duties that never applied, and so were not tested.
+        idle_duties: The duties that the adapter declares, but that went untested because no run called for them.
         accepted: The deviations that you accept under any circumstances, with `allow` or in the baseline.
         entries: The known findings of your baseline, each with its status. They are not among the `findings`.
         earlier: The results of replaying the findings of earlier runs.
@@ -131,14 +132,17 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     @property
     def met_duties(self) -> tuple[str, ...]:
-        """The duties that the library has performed every time they applied. The adapter could promise them."""
+        """The duties, such as sending heartbeats, that the library has performed whenever they were called for.
+
+        You can list them in your adapter's `promises`, so that the judge reports any future neglect of them.
+        """
         met = {name for name, _, is_met in self.duty_counts if is_met}
         neglected = {name for name, _, is_met in self.duty_counts if not is_met}
         return tuple(name for name in DUTIES if name in met - neglected)
 
     @property
     def obsolete_files(self) -> list[Path]:
-        """The saved findings that can be deleted, because they are fixed or because this run reports them again."""
+        """The files from earlier runs that can be deleted, because their bug is fixed or this run has a new copy."""
         reported = [found for finding in self.findings for found in finding.reproductions]
         schedules = {(found.saved.requirement, found.saved.schedule) for found in reported}
         return [
@@ -274,7 +278,10 @@ def counted_caveats(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterato
 def deviations_of(
     examples: Mapping[str, Deviation], counts: Mapping[DeviationKind, int], new: Collection[str]
 ) -> tuple[Deviation, ...]:
-    """Return one example of each deviation, with its total count. Those not named in `new` are marked as allowed."""
+    """Summarise the deviations from the specification for the report: one example of each kind, with a count.
+
+    `new` names the kinds that the user has not accepted. All other kinds are marked as allowed.
+    """
     deviations = []
     for guard, example in sorted(examples.items()):
         kinds = [kind for kind in counts if kind.guard == guard]
@@ -368,9 +375,10 @@ def open_conditions_of_play(suite: AdapterSuite, played: KitSearch) -> Iterator[
 
 
 def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
-    """Yield a message for each method that --only selected but that ran no tests. It makes the verdict inconclusive.
+    """Yield a message for each test method that the user has requested with --only, but that could not run.
 
-    Without --only, nothing is yielded, because the suite is expected to skip what the adapter does not support.
+    For example, `--only ticks` tests nothing if the adapter has no clock. Such a message makes the verdict
+    inconclusive.
     """
     plan = suite.plan
     if set(plan.methods) == set(METHODS):
@@ -394,13 +402,19 @@ def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
 
 
 def sampled_steps(results: Sequence[BatchResult]) -> int:
-    """Count the judged steps of random runs, skipping batches whose clusters all had fewer than three servers."""
+    """Count the state transitions checked in random runs, to decide whether every feature should have been seen.
+
+    Batches that had only clusters of one or two servers do not count, because less can happen in those.
+    """
     tapes = (result for result in results if isinstance(result.part, TapePart))
     return sum(result.steps for result in tapes if max(result.cluster_sizes, default=0) >= 3)
 
 
 def never_happened(suite: AdapterSuite) -> list[str]:
-    """Return the activities that occurred in no run, although the adapter accepts the requests that cause them."""
+    """Return what the adapter supports but no run has shown, such as "snapshots installed" or "reads answered".
+
+    This may mean that the adapter silently ignores some requests.
+    """
     refused = {do for result in suite.results for do in result.unsupported}
     undeclared = set(NEEDED_REQUESTS.values()) - BASIC_REQUESTS - suite.capabilities.can
     lacking = {*undeclared, *refused, *(["restart"] if "crash" in refused else [])}

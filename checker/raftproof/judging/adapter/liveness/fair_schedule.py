@@ -38,7 +38,9 @@ That is enough for the message itself, its response, and one more request and re
 
 
 class FairSchedule(ABC):
-    """Delivers the messages of a liveness test. A subclass decides how timers fire.
+    """Runs a cluster without faults during a liveness test, in rounds of about one heartbeat interval.
+
+    This class delivers all messages between live servers. Subclasses decide how the servers' timers fire.
 
     Attributes:
         down: The servers that stay down.
@@ -110,9 +112,10 @@ class FairSchedule(ABC):
                 self._ignored_messages[executed.event.server] += 1
 
     def _deliver_backlog(self) -> None:
-        """Deliver the old messages that are released when a disk resumes after hanging for long.
+        """Deliver the messages that servers had queued up while their disks were hanging.
 
-        There can be thousands of them, so they do not count towards the liveness test's limit on messages.
+        A liveness test gives up after a certain number of messages. A correct library may have queued thousands, so
+        these deliveries do not count towards that limit.
         """
         messages = self.cluster.messages
         delivered = len(messages.delivered)
@@ -149,11 +152,11 @@ class RunningTimers(FairSchedule):
 
 
 class FiredTimers(FairSchedule):
-    """A fair schedule in which the judge simulates the timers, and tells each server when one of them expires.
+    """Runs a cluster without faults, with the judge keeping the timers and telling each server when one expires.
 
-    As in Figure 2, the messages of its leader reset a follower's timer. The library's real timeout is unknown, so a
-    server's timeout doubles whenever it expires, and a slow leader eventually gets enough time. Without a leader, the
-    servers take turns to time out.
+    As in Raft, a message from the leader resets a follower's election timer. We do not know how long a timeout the
+    library needs, so a server's timeout doubles each time it expires. While there is no leader, the servers time out
+    one after another.
     """
 
     needed_requests = NEEDED_REQUESTS
@@ -185,10 +188,11 @@ class FiredTimers(FairSchedule):
                 self._expire(server)
 
     def _election_turns(self) -> Iterator[Sequence[str]]:
-        """Yield, for each round without a leader, the servers whose election timers fire in that round.
+        """Choose who gets an election timeout while there is no leader. Yields the servers for one round at a time.
 
-        First each server times out once, starting with the most up-to-date log, and then all time out together. In
-        later passes, a server times out several times in a row, and then gets more and more time to collect its votes.
+        Each server times out alone, starting with the most up-to-date log, and then all time out together. This cycle
+        repeats forever. Some libraries need several attempts or more time, so in cycle n each server gets n timeouts in
+        a row, followed by n - 1 rounds in which nobody times out.
         """
         logs = self.cluster.logs
         for turns in count(1):
@@ -198,9 +202,10 @@ class FiredTimers(FairSchedule):
             yield self.live
 
     def _expire(self, server: str) -> None:
-        """Simulate the expiry of a server's election timer.
+        """Tell a server that an election timeout has passed, and restart its simulated timer.
 
-        A leader that is still working normally gets the timeout only if it may need to abort a leadership transfer.
+        A leader that has lost its quorum is first told to check its quorum. A healthy leader is left alone, unless a
+        leadership transfer was requested in its term: it then needs the timeout to abort that transfer.
         """
         cluster = self.cluster
         state = cluster.states[server]
@@ -246,8 +251,10 @@ def fair_schedule(cluster: AdapterCluster, down: tuple[str, ...]) -> FairSchedul
 
 
 def tells_hearing(cluster: AdapterCluster) -> bool:
-    """Return whether the judge tells the receiver of a vote request if it has recently heard from a leader.
+    """Return whether the judge simulates leader stickiness (thesis 4.2.3) in this run.
 
-    The judge does so in the request's field `hears_leader`, if the run uses PreVote and the adapter supports it.
+    A server should ignore vote requests if it has recently heard from a leader. When the judge keeps the timers, only
+    the judge knows whether that is so, and passes it on in the flag `hears_leader`. It does this if the run uses
+    PreVote and the adapter supports the flag.
     """
     return cluster.setup.options.pre_vote and "hears_leader" in cluster.can

@@ -25,7 +25,7 @@ PROBLEMS: dict[Goal, str] = {
 
 
 class UnmetGoal(NamedTuple):
-    """A goal of a liveness test, and the server that has not reached it."""
+    """What a liveness test is still waiting for, such as a commit or a catch-up, and on which server."""
 
     goal: Goal
     server: str = ""
@@ -39,7 +39,10 @@ class PendingWrite(NamedTuple):
 
 
 class LivenessGoals:
-    """Checks a cluster's progress by acting as its client. `writes` counts the leaders that were sent a write."""
+    """Checks that a cluster makes progress, by sending it a write and reads as a client would.
+
+    The write is retried with each new leader, and `writes` counts these attempts.
+    """
 
     def __init__(self, schedule: FairSchedule) -> None:
         self.writes = 0
@@ -51,13 +54,16 @@ class LivenessGoals:
         self._tests_reads = "read" in self._cluster.can
 
     def write_instead_of_reading(self) -> None:
-        """Stop waiting for reads, and check instead whether the cluster can replicate another write."""
+        """Give up on an unanswered read and require another write, to find out whether replication is stuck too."""
         self._write = None
         self._tests_reads = False
         self.writes = 0
 
     def request_next(self) -> UnmetGoal | None:
-        """Return the first goal that is not met yet, or None. Also send any client request that this goal needs."""
+        """Send the test's next write or read if one is needed, and return what the cluster has yet to achieve.
+
+        The goals include electing a leader, committing a write and answering a read. Returns None once all are met.
+        """
         cluster = self._cluster
         leader = next(iter(self._schedule.leaders()), None)
         if leader is None:
@@ -79,7 +85,10 @@ class LivenessGoals:
         return self._request_reads(leader, members) if self._tests_reads else None
 
     def _request_write(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
-        """Propose a write if needed. Return an unmet goal until all members have stored, committed and applied it."""
+        """Propose the test's write unless this leader has it already, and return what the write is waiting for.
+
+        Returns None once all `members` have stored, committed and applied it.
+        """
         cluster = self._cluster
         states = cluster.states
         if self._write is None or self._write.term != states[leader].term:
@@ -96,9 +105,10 @@ class LivenessGoals:
         return self._find_straggler(leader, members, index)
 
     def _find_straggler(self, leader: str, members: Sequence[str], index: int) -> UnmetGoal | None:
-        """Return the unmet goal of a server that has not yet stored, committed or applied the entry at `index`.
+        """Find a server that has not yet stored, committed or applied the entry at `index`, and say what it lacks.
 
-        A follower that lacks the entry is reported before the leader that cannot commit the entry.
+        A leader cannot commit until its followers have stored the entry, so followers without it are blamed first.
+        Returns None if no server is behind.
         """
         cluster = self._cluster
         states = cluster.states
@@ -143,11 +153,11 @@ class LivenessGoals:
 
 
 def closing_request(schedule: FairSchedule, leader: str) -> dict[str, Any] | None:
-    """Choose a membership change or a leadership transfer as the last request of a liveness test.
+    """Choose a last request for a liveness test, to check that the leader can handle more than writes and reads.
 
-    If the run has requested membership changes, they may have left the leader unable to accept another, so we choose a
-    harmless change. Otherwise we choose a transfer, provided that followers ignore candidates while they hear from a
-    leader: such followers might wrongly ignore the successor too.
+    An interrupted membership change can leave a buggy leader refusing all later ones. So if the run had membership
+    changes, we request another, harmless one. Otherwise, if leader stickiness is on, we request a leadership transfer,
+    because buggy followers may ignore the successor's vote requests.
 
     Returns the fields of the request, or None if neither request is suitable.
     """

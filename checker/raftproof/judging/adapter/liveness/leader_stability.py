@@ -1,8 +1,8 @@
 """Check Leader Stability: a leader stays in office while all clocks run at the same speed and all messages arrive.
 
-A new election hides almost any bug in a leader, at the price of an outage. However, even a correct leader may be
-deposed by the after-effects of a fault, such as a timer that was about to expire. We therefore check only terms in
-which no fault has occurred.
+If a leader has a bug, the cluster often just elects another and makes progress again, so we must look for needless
+elections too. But an injected fault can depose even a correct leader some time later. We therefore check only terms in
+which no fault was injected.
 """
 
 from collections.abc import Collection
@@ -31,7 +31,8 @@ class Tenure(NamedTuple):
 def undisputed_tenure(schedule: FairSchedule) -> Tenure | None:
     """Return the current leader and its term if no live server has a reason to challenge it, or else None.
 
-    Every live member must have an entry of the leader's term, and no other live server may consider itself a voter.
+    That is the case if every live member follows the leader and has an entry of its term, and no live server outside
+    the leader's configuration still believes that it is a voter.
     """
     cluster, leader = schedule.cluster, schedule.established_leader()
     if leader is None:
@@ -49,10 +50,10 @@ def undisputed_tenure(schedule: FairSchedule) -> Tenure | None:
 
 
 def needless_end(cluster: AdapterCluster, tenure: Tenure, live: Collection[str], test_start: int) -> int | None:
-    """Check whether a leader has lost its office without a good reason.
+    """Find the point in the run at which a leader was deposed without a good reason.
 
-    If so, return the position just after the event that deposed it. Return None if a fault, a leadership transfer or
-    the leader's own removal may explain the loss.
+    Returns the number of events up to and including the one that deposed it. Returns None if there may have been a good
+    reason: an injected fault, a leadership transfer, or the leader's removal from the cluster.
     """
     leader, term = tenure
     in_office = [

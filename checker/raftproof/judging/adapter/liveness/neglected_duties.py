@@ -1,4 +1,7 @@
-"""Find the neglected duty that may explain a liveness violation. The verdict does not depend on it."""
+"""Find the likely cause of a liveness violation: a duty, such as sending heartbeats, that a server has neglected.
+
+The cause only makes the report more helpful. The verdict does not depend on it.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 
@@ -49,11 +52,10 @@ LIVENESS_DUTIES = {duty for duties in NEEDED_DUTIES.values() for duty in duties}
 
 
 def find_cause(cluster: AdapterCluster, unmet: UnmetGoal, live: Collection[str], events: range) -> Neglect | None:
-    """Return the neglected duty that best explains why a goal was missed, or None.
+    """Return the omission that most likely made the cluster stall, such as a vote that was not granted, or None.
 
-    Only the events at the positions in `events` are considered. All servers involved must be live, and one of them must
-    be the server that missed the goal. Duties that the adapter promises are preferred, because the library may skip the
-    others by design.
+    We search the range `events` of the run for neglected duties that involve the stuck server and only live peers. A
+    library may omit some duties by design, so we prefer those that its adapter says it performs.
     """
     duties = NEEDED_DUTIES.get(unmet.goal, ())
 

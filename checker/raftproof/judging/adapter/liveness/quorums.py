@@ -1,4 +1,4 @@
-"""Decide which servers must recover, and which leader must stay in office."""
+"""Decide when Raft guarantees progress: which servers form the necessary quorums, and which leader must stay."""
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import combinations, pairwise
@@ -51,7 +51,7 @@ def must_recover(cluster: AdapterCluster, live: frozenset[str]) -> bool:
 
 
 def live_sets(cluster: AdapterCluster, fits: Callable[[frozenset[str]], bool] = bool) -> Iterator[frozenset[str]]:
-    """Yield each set of servers that must be able to make progress without the others, smallest first.
+    """Yield each set of servers with which Raft guarantees progress even if all others are down, smallest first.
 
     Sets for which `fits` returns False are skipped.
     """
@@ -62,11 +62,11 @@ def live_sets(cluster: AdapterCluster, fits: Callable[[frozenset[str]], bool] = 
 
 
 def find_blocked_set(cluster: AdapterCluster) -> frozenset[str] | None:
-    """Find a set of servers that must make progress, but in which nobody can win an ordinary election.
+    """Find a quorum in which an election is unusually hard, so that a liveness test can keep only that quorum alive.
 
-    This is a rare and hard case for a library, and arises only during membership changes. Judging by its own latest
-    configuration, each of the servers either is not a voter or cannot get a quorum of votes. Returns None if there is
-    no such set.
+    During a membership change, servers can disagree about who the voters are. We look for a quorum in which no server
+    can win under the latest configuration in its own log: either it is not a voter there, or too few voters would
+    accept its log. Returns None if there is no such quorum.
     """
     latest = {server: cluster.configurations(log)[-1] for server, log in cluster.logs.items()}
     positions = {server: last_position(log) for server, log in cluster.logs.items()}
@@ -81,7 +81,7 @@ def find_blocked_set(cluster: AdapterCluster) -> frozenset[str] | None:
 
 
 def lasting_voters(cluster: AdapterCluster, leader: str) -> frozenset[str]:
-    """Return the servers that are voters in every configuration that a leader may use."""
+    """Return the leader's voters, without those that an unfinished membership change adds, removes or demotes."""
     return frozenset.intersection(*(configuration.voters for configuration in configurations_in_use(cluster, leader)))
 
 
@@ -96,7 +96,7 @@ def is_established(cluster: AdapterCluster, server: str, live: Collection[str]) 
 
 
 def may_be_transferring(cluster: AdapterCluster, term: int) -> bool:
-    """Return whether a leadership transfer was requested in a term. Followers may forward such a request."""
+    """Return whether the leader of `term` may have been asked to transfer leadership, directly or via a follower."""
     return any(executed.event.do == "transfer" and executed.before.term == term for executed in cluster.executed)
 
 

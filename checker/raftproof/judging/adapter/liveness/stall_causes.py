@@ -26,7 +26,7 @@ class StalledCluster:
         self._leader = next((server for server in cluster.running_leaders() if server in live), "")
 
     def find_obstacle(self, unmet: UnmetGoal) -> str:
-        """Return a sentence that explains why the goal was missed, or "" if we know no explanation."""
+        """Say what blocks progress, as in "a learner refuses the leader's snapshot". Returns "" if we cannot tell."""
         match unmet.goal:
             case "election":
                 return self._obstacle_to_election()
@@ -103,7 +103,7 @@ class StalledCluster:
         return "a learner" if server in members_of(members) else "a non-member"
 
     def _supporters(self, candidate: str) -> list[str]:
-        """Return the live voters that could vote for the candidate, because its log is at least as up to date."""
+        """Return the live voters that could vote for the candidate: those whose logs are not more up to date."""
         logs = self._cluster.logs
         voters = filter(self._members(candidate).is_voter, self._live)
         return [voter for voter in voters if last_position(logs[voter]) <= last_position(logs[candidate])]
@@ -129,9 +129,10 @@ class StalledCluster:
         return executed.message.term - isinstance(executed.message, msg.PreVote) < executed.before.term
 
     def _reaction(self, delivery: int, response_types: tuple[type, ...]) -> str:
-        """Return whether the receiver of a delivered message "ignores", "refuses" or "accepts" it.
+        """Classify a server's response to a message as "accepts" or "refuses", or as "ignores" if it sent none.
 
-        Later steps are searched too, because the response may have waited for a disk write.
+        `delivery` is the index of the event that delivered the message. A response may have to wait for a disk write,
+        so we also look for it in all later events.
         """
         event = self._events[delivery].event
         for response in self._messages_from(event.server, self._events[delivery:]):

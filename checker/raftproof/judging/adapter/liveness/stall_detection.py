@@ -65,7 +65,10 @@ PROPERTY_OF_GOAL = {
 
 
 class Stall(NamedTuple):
-    """A liveness violation: the cluster failed to recover. `start` and `loop` are positions in the list of events."""
+    """A liveness violation: the cluster did not make the required progress after all faults had ended.
+
+    `start` is the index of the event with which the liveness test began, and `down` lists the servers that stayed down.
+    """
 
     goal: Goal
     down: tuple[str, ...]
@@ -94,7 +97,7 @@ def run_liveness_test(
 
 
 class LivenessTest:
-    """The state of one liveness test."""
+    """Ends all faults in a cluster, and checks that it then elects a leader and serves clients in time."""
 
     def __init__(self, cluster: AdapterCluster, down: tuple[str, ...], patience: int) -> None:
         self._cluster = cluster
@@ -148,9 +151,10 @@ class LivenessTest:
         self._tenure = self._tenure or undisputed_tenure(self._schedule)
 
     def _settle(self) -> None:
-        """Run rounds until the leader's open requests are served or overdue.
+        """Give the leader a few heartbeat intervals to finish the client requests from before the liveness test.
 
-        This must happen before the next request is sent, because a new request could hide that an earlier one was lost.
+        A buggy leader may leave a request stuck until the next one arrives. If the test sent its own write at once, it
+        would hide that bug.
         """
         for _ in range(SETTLING_ROUNDS):
             leader = self._schedule.established_leader() if self._schedule.is_progress_required() else None
@@ -160,10 +164,10 @@ class LivenessTest:
             self._run_round()
 
     def _pursue_goals(self) -> UnmetGoal | None:
-        """Run the cluster until it reaches all goals. If it does not, return the most basic goal that it misses.
+        """Run the cluster until it has a leader and has served a write and reads. Return what it fails to do, or None.
 
-        Reads come last, so they are also what fails if replication stops just after the first write, as it may with a
-        bug in flow control. A second write tells the two stalls apart.
+        An unanswered read can mean that reads are broken, or that all replication has stopped since the write. To find
+        out which, we send a second write. If that gets stuck too, we report the write instead of the read.
         """
         unmet = self._run_rounds()
         # In a flood of messages, a second write would say nothing, because it could drown.
@@ -177,7 +181,10 @@ class LivenessTest:
         return unmet
 
     def _run_rounds(self) -> UnmetGoal | None:
-        """Run rounds until all goals are met or a limit is reached. Return the unmet goal, or None."""
+        """Run the cluster until it has made all required progress, or has used up its allowance of time or messages.
+
+        Returns what it has failed to achieve, such as an election or a commit, or None.
+        """
         cluster = self._cluster
         changed_in_round = 0
         max_messages = len(cluster.messages.delivered) + self._patience * MAX_MESSAGES
@@ -202,9 +209,9 @@ class LivenessTest:
     def _recovers_at_timeouts(self, unmet: UnmetGoal) -> bool:
         """Give a stuck cluster a last chance by firing two election timers, and return whether it recovers.
 
-        When the judge simulates the timers, it assumes that messages reset them. A library may work differently, and
-        rely on a timeout to retry. So the leader and the stuck server each get one timeout. Progress counts only if the
-        leader stays in office.
+        Some libraries retry a lost request only at an election timeout. The judge's simulated timers never expire while
+        heartbeats arrive, so such a library would look stuck. We therefore give one timeout to the leader and one to
+        the stuck server. Progress counts only if the leader stays in office.
         """
         cluster, leader = self._cluster, self._schedule.established_leader()
         if cluster.has_ticks or leader is None or self._patience < FULL_PATIENCE:
@@ -287,10 +294,10 @@ class LivenessTest:
         return StalledCluster(self._cluster, self._schedule.live, events).find_obstacle(unmet)
 
     def _stall(self, unmet: UnmetGoal, end: int | None = None) -> Stall | None:
-        """Record a missed goal as a violation, and return the stall. Returns None if no progress is required.
+        """Report that the cluster is stuck: set `cluster.violation`, and return the details.
 
-        If a single event caused the violation, `end` is the position after that event. If the cluster is stuck in a
-        loop, `end` is None.
+        If a single event is to blame, such as one that deposed the leader, `end` is the index just after it. If Raft
+        does not guarantee progress with the servers that are up, nothing is reported, and the result is None.
         """
         cluster, schedule = self._cluster, self._schedule
         if not schedule.is_progress_required():
@@ -315,10 +322,10 @@ class LivenessTest:
 def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) -> range:
     """Find the events that a stalled cluster keeps repeating, so that a report can show them as a loop.
 
-    A kind of event counts as repeating if it occurs in the second half of the liveness test. The range starts after the
-    last round that contains any other kind. It ends when each repeating kind has occurred, or after MAX_LOOP_EVENTS
-    events. Events are compared only by kind, because terms and counters may keep growing. Time that passes without any
-    effect is ignored.
+    We assume that whatever still happens in the second half of the liveness test belongs to the loop. Terms and
+    counters may keep growing, so they are ignored when events are compared.
+
+    Returns the indexes in `executed` of the first pass through the loop, shortened if it is too long to show.
     """
     rounds = [range(start, end) for start, end in pairwise(round_starts)]
     kinds = [{kind_of(executed[at]) for at in events if not executed[at].is_idle} for events in rounds]

@@ -38,7 +38,10 @@ configuration_record = lru_cache(1_000)(trace_encoding.configuration_record)
 
 
 class ReferenceServer(Server):
-    """Connects one server of our Raft core to the kit. Its state machine and snapshots are lists of entries."""
+    """Wraps one server of our own Raft implementation, so that the judge can drive it like any other library.
+
+    Its state machine is simply the list of applied entries, and a snapshot is a copy of that list.
+    """
 
     header: ClassVar[Mapping[str, str]] = {"network": "duplicating", "configuration_from": "appended"}
     can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick")
@@ -171,7 +174,7 @@ class LeaseFreeServer(ReferenceServer):
 
 
 class ReferenceAdapter(Cluster):
-    """An in-process adapter for our Raft core, or for a variant with changed rules."""
+    """An in-process adapter for our own Raft implementation, or for a `variant` of it, such as one with a bug."""
 
     def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
         super().__init__(name, partial(LeaseFreeServer, variant))

@@ -1,4 +1,7 @@
-"""Timers for the reference adapter in tick-driven runs. They stand in for the driver's timers; the core has none."""
+"""Election and heartbeat timers for the reference adapter, for runs in which the judge advances clocks tick by tick.
+
+Our Raft core has no timers. It expects the surrounding program to tell it when a timeout occurs.
+"""
 
 from random import Random
 
@@ -57,7 +60,10 @@ class ReferenceTimers:
         return "timeout"
 
     def hears_quorum(self, state: core.ServerState, members: core.Configuration) -> bool:
-        """Return whether a leader is new, or a quorum has answered it within an election timeout (thesis 6.2)."""
+        """Return whether a leader passes CheckQuorum: a quorum has answered within an election timeout (thesis 6.2).
+
+        A leader that was elected less than an election timeout ago always passes.
+        """
         oldest = self.now - MAX_ELECTION_TICKS
         heard = {state.id, *(peer for peer, time in self._heard_at.items() if time > oldest)}
         groups = filter(None, (members.voters, members.outgoing))

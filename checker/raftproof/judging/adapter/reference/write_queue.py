@@ -1,7 +1,8 @@
 """An adapter for our core with asynchronous disk writes: `python -m raftproof.judging.adapter.reference.write_queue`.
 
-Our own driver takes no input while it writes. This server keeps taking inputs, as many production libraries do. It
-demonstrates the precautions that such a library needs, and each of its mutants omits one of them.
+Like many production libraries, this server keeps handling messages while a disk write is in progress. It shows the
+precautions that such a library needs. Each of its mutants (deliberately buggy subclasses) omits one precaution, to test
+that the judge notices.
 """
 
 import argparse
@@ -63,10 +64,10 @@ class QueuedServer(ReferenceServer):
         return self.durable
 
     def may_send(self, message: core.Message) -> bool:
-        """Return whether everything that a message depends on is on disk.
+        """Return whether a message may be sent yet, because the state that it vouches for is on disk.
 
-        Messages depend on the term and the vote, and an acknowledgement also depends on its entries. A rejection of
-        entries can always be sent.
+        The current term and vote must be on disk first. A successful AppendEntries response must also wait for the
+        entries that it acknowledges. An AppendEntries rejection never has to wait.
         """
         if isinstance(message, core.AppendEntriesResponse):
             return not message.success or (self.has_durable_vote and message.index <= self.durable)
@@ -77,9 +78,11 @@ class QueuedServer(ReferenceServer):
         return self.durable_vote == (self.server.current_term, self.server.voted_for)
 
     def is_current(self, write: QueuedWrite) -> bool:
-        """Return whether the entries of a completed write are still in the log, and will not be overwritten on disk.
+        """Return whether the entries of a disk write that has just completed may now be counted as durable.
 
-        The write must be from the current term. Otherwise its entries may have been replaced and restored meanwhile.
+        They must still be in the log, and the term must not have changed since the write began. After a change of term,
+        one leader may have overwritten the entries and another may have sent them again. The log then looks the same,
+        but the write that overwrites them is still queued.
         """
         entries = whole(self.server.log)[: write.last_index]
         has_entries = (len(entries), entries[-1].term if entries else 0) == (write.last_index, write.last_term)
@@ -140,42 +143,46 @@ class QueuedServer(ReferenceServer):
 
 
 class AcknowledgeBeforeTheWrite(QueuedServer):
-    """A follower acknowledges entries that are only in its memory."""
+    """A deliberately buggy server that acknowledges entries before they are on its disk."""
 
     def may_send(self, message: core.Message) -> bool:
         return self.has_durable_vote or super().may_send(message)
 
 
 class VoteBeforeTheWrite(QueuedServer):
-    """A server grants a vote that is only in its memory."""
+    """A deliberately buggy server that grants a vote before the vote is on its disk."""
 
     def may_send(self, message: core.Message) -> bool:
         return isinstance(message, core.RequestVoteResponse) or super().may_send(message)
 
 
 class CountPendingEntries(QueuedServer):
-    """A leader counts itself for entries that are only in its memory."""
+    """A deliberately buggy leader that counts itself towards an entry's quorum before the entry is on its disk."""
 
     def own_match_index(self) -> int:
         return self.server.log.last_index + 1  # with the one that it is appending
 
 
 class TrustOldCompletions(QueuedServer):
-    """A mutant that treats entries as durable when an older write to the same indexes completes."""
+    """A deliberately buggy server that marks log indexes as durable even if their entries changed during the write."""
 
     def is_current(self, write: QueuedWrite) -> bool:
         return True
 
 
 class TrustReturnedEntries(QueuedServer):
-    """A mutant that treats restored entries as durable, although a pending write will still overwrite them."""
+    """A deliberately buggy server with an ABA problem in its queue of disk writes.
+
+    Suppose that entry A is overwritten by B and then by A again, and that all three writes are still queued. This
+    server treats A as durable when the first write completes, although the second is about to overwrite it.
+    """
 
     def is_current(self, write: QueuedWrite) -> bool:
         return super().is_current(write._replace(persist=replace(write.persist, current_term=self.server.current_term)))
 
 
 class IgnoreFailedWrites(QueuedServer):
-    """A mutant that treats a failed write as if it had succeeded."""
+    """A deliberately buggy server that treats a failed disk write as if it had succeeded."""
 
     def failed(self, writes: Sequence[QueuedWrite]) -> None:
         for write in writes:
@@ -193,7 +200,7 @@ WRITE_MUTANTS: Mapping[str, type[QueuedServer]] = {
 
 
 def queued_adapter(mutant: str | None = None) -> Cluster:
-    """Return the adapter in this process, perhaps with one of WRITE_MUTANTS."""
+    """Create an in-process adapter with asynchronous disk writes. `mutant` names a bug from WRITE_MUTANTS to add."""
     name = "raftimpl behind a queue of writes" + (f", with the mutant {mutant}" if mutant else "")
     return Cluster(name, partial(WRITE_MUTANTS[mutant] if mutant else QueuedServer, Raft))
 

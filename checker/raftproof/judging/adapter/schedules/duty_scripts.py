@@ -1,4 +1,4 @@
-"""Generate short scripts that create the rare situations in which some duties apply.
+"""Generate short test scripts that check what a server must do (its duties) in rare situations.
 
 Random runs seldom interrupt a client's request with an election or a membership change, so these scripts try every
 combination of a request and a disturbance. If the library's own timers can run, further scripts start each kind of
@@ -34,7 +34,7 @@ PHASES = 5
 
 
 def spread(cluster: AdapterCluster, group: Collection[str] = ()) -> None:
-    """Deliver the waiting messages within a group, by default among all running servers. Lose the others."""
+    """Deliver messages within `group` until it is quiet, and drop all others. By default, all servers take part."""
     complete(deliver_until_quiet(cluster, [server for server in cluster.running if server in group or not group]))
     cluster.messages.set_all_aside()
 
@@ -75,7 +75,7 @@ def disrupt(cluster: AdapterCluster) -> None:
 
 
 def miss_elections(cluster: AdapterCluster) -> None:
-    """Hold two elections without the leader, and then let it campaign with its outdated term."""
+    """Cut the leader off while the others hold two elections, and then make it campaign with its outdated term."""
     others = [server for server in cluster.setup.members if server != LEADER]
     for server in (others[0], others[-1]):
         campaign(cluster, server, others, attempts=2)
@@ -108,7 +108,7 @@ def miss_addition(cluster: AdapterCluster) -> None:
 
 
 def remove_before_write(cluster: AdapterCluster) -> None:
-    """Commit the follower's removal while a later write is pending, which changes the quorum for that write."""
+    """Commit the follower's removal while a later entry is uncommitted, so that the quorum for that entry changes."""
     cluster.execute_at("change", LEADER, member=FOLLOWER, to="removed")
     complete(complete_writes(cluster, [LEADER]))
     removal = list(cluster.messages.waiting)
@@ -155,9 +155,9 @@ def fail_transfer(cluster: AdapterCluster) -> None:
 
 
 def ask_leader(do: EventKind, **fields: Any) -> Callable[[AdapterCluster], object]:
-    """Return a function that sends the request `do` to the leader.
+    """Return a script action that sends the leader a request of the kind `do`, such as "propose" or "change".
 
-    Unless `fields` says otherwise, a membership change is about the server that is waiting to join.
+    `fields` are the request's arguments. By default, a membership change adds the server that is not yet a member.
     """
 
     def ask(cluster: AdapterCluster) -> None:
@@ -169,7 +169,10 @@ def ask_leader(do: EventKind, **fields: Any) -> Callable[[AdapterCluster], objec
 
 
 class ClusterChange(NamedTuple):
-    """A disturbance, such as an election or a restart, and the adapter capabilities that it requires."""
+    """Something that a script does to disturb a client's request, such as an election or a restart.
+
+    `happen` carries it out, and `needs` lists the optional features that the adapter must support for it.
+    """
 
     happen: Callable[[AdapterCluster], object]
     needs: tuple[str, ...] = ()
@@ -212,7 +215,11 @@ Fate = Literal["lost", "late", "answered late", "early", "next"]
 
 
 class HeldRequestScript(NamedTuple):
-    """A script that sends a client's request to `server`, and disturbs it with one of the `CHANGES`."""
+    """A script that tests how a client's request is handled around a disturbance, such as an election or a restart.
+
+    `change` names the disturbance. `fate` sets the timing: for example, the request's messages may be held back until
+    the disturbance is over.
+    """
 
     members: int
     spares: int
@@ -259,7 +266,7 @@ class HeldRequestScript(NamedTuple):
 
 
 def pass_time(cluster: AdapterCluster, ticks: int, group: Collection[str] = ()) -> None:
-    """Let ticks pass at all servers. Messages arrive at once within a group, which is all servers by default."""
+    """Advance all clocks by `ticks`, delivering messages at once. If `group` is given, the others are cut off."""
     for server in ticks * list(cluster.clocks.order):
         cluster.execute_at("tick", server)
         spread(cluster, group)
@@ -282,14 +289,14 @@ def cut_off_leader(cluster: AdapterCluster, leader: str, follower: str, timeout:
 
 
 def cut_off_follower(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
-    """Keep heartbeats from the follower until it campaigns, while the other servers still hear from the leader."""
+    """Drop the heartbeats to one follower until it campaigns, while the other servers still hear from the leader."""
     for server in (timeout + 1) * list(cluster.clocks.order):
         cluster.execute_at("tick", server)
         spread(cluster, set(cluster.servers) - {follower} if server != follower else ())
 
 
 def keep_losing_entries(cluster: AdapterCluster, leader: str, follower: str, timeout: int) -> None:
-    """Drop every other write, so that the followers keep rejecting entries for a whole election timeout."""
+    """Drop the AppendEntries of every second proposal, so that followers keep rejecting for an election timeout."""
     for _ in range(timeout):
         for _ in ("lost", "rejected"):
             cluster.messages.set_all_aside()
@@ -311,7 +318,10 @@ OUTAGES = (delay_messages, crash_leader, cut_off_leader, cut_off_follower, keep_
 
 
 class OutageScript(NamedTuple):
-    """A script that waits for a leader, and then starts an outage. `phase` sets the delay between the two."""
+    """A script that waits until a leader is elected, and then injects a fault, such as cutting the leader off.
+
+    `phase` delays the fault by a fraction of an election timeout, so that it hits the timers at different points.
+    """
 
     outage: Callable[[AdapterCluster, str, str, int], None]
     phase: int
@@ -338,7 +348,7 @@ DutyScript = HeldRequestScript | OutageScript
 
 
 def duty_scripts_for(can: Collection[str]) -> Iterator[DutyScript]:
-    """Yield the short_scripts that an adapter with these capabilities can follow."""
+    """Yield all of this module's scripts that an adapter can run, given the optional features (`can`) it supports."""
     requests: list[tuple[EventKind, str]] = [("propose", LEADER), ("propose", FOLLOWER)]
     requests += [(do, server) for do in ("read", "transfer") if do in can for server in (LEADER, FOLLOWER)]
     requests += [("change", LEADER)] if "change" in can else []

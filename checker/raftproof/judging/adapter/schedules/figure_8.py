@@ -51,9 +51,9 @@ def figure_8(cluster: ScriptedCluster) -> None:
 
 
 def take_over(cluster: ScriptedCluster, server: str, rival: str) -> None:
-    """Elect `server` while `rival` is cut off, and then let the rival learn of the election.
+    """Elect `server` while `rival` is cut off, and then let the rival learn of the new term.
 
-    The rival must not take part because some libraries appoint the reachable server with the best log.
+    Some libraries always elect the reachable server with the best log, so a reachable rival might win instead.
     """
     cluster.take_over(server, SERVERS.replace(rival, ""))
     for message in cluster.take(server, rival):
@@ -72,7 +72,7 @@ def append_alone(cluster: ScriptedCluster, leader: str, *values: str) -> None:
 
 
 def replicate_old_entries(cluster: ScriptedCluster) -> None:
-    """Let server 1 replicate to the followers, but lose each message that would give them an entry of its new term."""
+    """Let the leader, server 1, replicate only entries of earlier terms, by dropping messages that add newer ones."""
     term = cluster.states["1"].term
 
     def would_append_new_entry(message: Message) -> bool:
@@ -103,9 +103,10 @@ def acknowledging_followers(cluster: ScriptedCluster) -> set[str]:
 
 
 def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
-    """Raise InconclusiveError unless the followers have acknowledged old entries, but have no new ones.
+    """Raise InconclusiveError unless the cluster has reached stage (c) of Figure 8.
 
-    Only in this situation could a faulty leader commit too early.
+    In that stage, the followers have acknowledged entries of an earlier term, but have none of the leader's current
+    term. Only then could a buggy leader commit too early.
     """
     term = cluster.leaders().get("1")
     if term is None:

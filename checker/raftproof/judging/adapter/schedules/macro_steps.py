@@ -39,7 +39,7 @@ MAX_OLD_MESSAGES = 12
 
 
 def complete(macro_step: Iterator[object]) -> None:
-    """Execute a macro step to its end."""
+    """Run a generator such as `replicate(...)` to its end, so that all of its events are executed."""
     deque(macro_step, maxlen=0)
 
 
@@ -111,9 +111,9 @@ def step_down(cluster: AdapterCluster, server: str) -> None:
 
 
 def campaign(cluster: AdapterCluster, server: str, group: Sequence[str], attempts: int = ELECTION_ATTEMPTS) -> bool:
-    """Let a server start elections within a group; return whether it wins one.
+    """Make `server` run for election among the servers in `group`, and return whether it wins.
 
-    Deliveries stop at the moment when it wins, so its first entries are still waiting.
+    Delivery stops as soon as it wins, so the caller can decide who receives its first AppendEntries.
     """
     before = cluster.states[server]
 
@@ -140,9 +140,10 @@ def campaign(cluster: AdapterCluster, server: str, group: Sequence[str], attempt
 def await_votes(
     cluster: AdapterCluster, candidate: str, group: Sequence[str], deliver: Callable[[Message], object] | None = None
 ) -> Iterator[None]:
-    """Let time pass during a campaign, because requests and votes may leave late. Yield after each event.
+    """Give a candidate a few heartbeat intervals to collect its votes, and yield after each event.
 
-    An old leader gets no time, because its heartbeats would end the campaign.
+    Some libraries send vote requests and votes only after a delay. If an old leader is still in office, its clock is
+    not advanced, because its heartbeats would end the campaign.
     """
     for server in VOTING_INTERVALS * list(group):
         if cluster.states[candidate].role not in ("candidate", "pre-candidate"):
@@ -154,10 +155,11 @@ def await_votes(
 
 
 def loyal_followers(cluster: AdapterCluster, candidate: str, group: Sequence[str]) -> list[str]:
-    """Return the followers that need a timeout of their own before they will vote for a new candidate.
+    """Return the followers that may ignore `candidate` because they still believe in the old leader (thesis 4.2.3).
 
-    A follower may refuse to vote soon after hearing from a leader (thesis 4.2.3). If the judge causes a timeout by
-    advancing only the candidate's clock, that period never ends for the followers.
+    With some adapters, the judge starts an election by advancing only the candidate's clock. No time passes for the
+    followers, so they think that they have just heard from the leader, and the caller must time them out too. With all
+    other adapters, the list is empty.
     """
     if not cluster.made_of_ticks:
         return []
@@ -180,7 +182,10 @@ def pass_interval(cluster: AdapterCluster, leader: str, group: Sequence[str]) ->
 def replicate(
     cluster: AdapterCluster, leader: str, group: Sequence[str], max_quiet_heartbeats: int = QUIET_HEARTBEATS
 ) -> Iterator[None]:
-    """Let a leader bring a group up to date. Yield whenever a log changes, or the leader's role or commit index."""
+    """Replicate the leader's log to the servers in `group`.
+
+    Yields whenever a log, the leader's role or its commit index changes, so that the caller can stop halfway.
+    """
     states = cluster.states
 
     def visible() -> object:
@@ -210,10 +215,10 @@ def holders_of(cluster: AdapterCluster, entries: list[TracedEntry]) -> list[str]
 
 
 def split(cluster: AdapterCluster, side: Sequence[str], change: EventKind | None = None) -> Iterator[None]:
-    """Partition the cluster, and let each side try to elect, commit and read. Yield after each side.
+    """Try to cause a split brain: partition `side` from the rest, and let both sides elect, commit and read.
 
-    If a library miscounts a quorum, both may succeed. With `change`, which is "change" or "change_voters", a leader
-    that cannot commit is asked to make its side the whole cluster, as an operator in a hurry would.
+    If `change` is given, a leader that cannot commit is also asked to remove the servers that it cannot reach, either
+    one by one ("change") or by joint consensus ("change_voters"). Yields once for each side.
     """
     for server in sorted(cluster.crashed):
         cluster.execute_at("restart", server)
@@ -270,7 +275,7 @@ def commits_write(cluster: AdapterCluster, leader: str, group: Sequence[str]) ->
 
 
 def takes_over(cluster: AdapterCluster, leader: str, group: Sequence[str], change: EventKind | None) -> bool:
-    """Ask a leader to remove the voters outside its group; return whether it then commits a write."""
+    """Ask a partitioned leader to remove all voters outside `group`, and return whether it can then commit a write."""
     outside = tuple(sorted(cluster.configurations(cluster.logs[leader])[-1].voters.difference(group)))
     if change is None or cluster.states[leader].role != "leader":
         return False

@@ -39,10 +39,11 @@ def competing_changes(cluster: ScriptedCluster) -> None:
 
 
 def lost_promotion(cluster: ScriptedCluster) -> None:
-    """Make the next election hard by interrupting the promotion of a learner.
+    """Interrupt the promotion of a learner, to set up a hard election for a later liveness test.
 
-    Afterwards, only server 1 counts the learner 4 as a voter, and 4 has a newer log than 1. If server 2 then stays
-    down, 4 refuses to vote for 1, and 1 refuses to vote for 3.
+    Leader 1 appends the promotion of learner 4, but replicates it to nobody. Server 2 is then elected, and replicates
+    only to 4. If 2 now goes down, server 1 needs the vote of 4, and server 3 needs the vote of 1. In both cases, the
+    voter has a newer log than the candidate.
     """
     cluster.elect("1", "123")
     cluster.replicate("1", "123")

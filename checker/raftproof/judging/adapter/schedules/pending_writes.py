@@ -12,7 +12,10 @@ def forgotten_term(cluster: ScriptedCluster) -> None:
 
 
 def sole_voter(cluster: ScriptedCluster) -> None:
-    """Try to make a cluster's only voter lead the same term twice, and send conflicting entries to a learner."""
+    """Try to make a cluster's only voter lead the same term twice, by crashing it before the term reaches its disk.
+
+    If that works, its learner is sent two different entries with the same index and term.
+    """
     cluster.elect("1", "1")
     cluster.replicate("1", "1")
     cluster.ask("change", "1", member="2", to="learner")
@@ -39,8 +42,8 @@ def lead_twice(cluster: ScriptedCluster, voters: str, first_follower: str, secon
 def returning_entry(cluster: ScriptedCluster) -> None:
     """Check that a server is not misled by the completion of an outdated disk write (the ABA problem).
 
-    While its disk hangs, server 2 appends entries, replaces them, and gets the original entries back. When the first
-    write completes, those entries look durable, although the second write is about to overwrite them.
+    While the disk of server 2 hangs, successive leaders send it entries A, overwrite them with B, and send A again.
+    When the first of the three writes completes, A looks durable, although the second write is about to overwrite it.
     """
     cluster.take_over("1", "12345")
     cluster.settle("2")

@@ -50,7 +50,7 @@ def deliver_all(cluster: AdapterCluster, messages: Sequence[Message]) -> None:
 
 
 def add_voter(cluster: AdapterCluster, group: Sequence[str]) -> None:
-    """Add the spare server. It begins as a learner if that is possible, because some libraries insist on it."""
+    """Add a new voter to the cluster. It joins as a learner first if possible, because some libraries require that."""
     for to in ("learner", "voter"):
         cluster.execute_at("change", LEADER, member=cluster.servers[-1], to=to)
         catch_up(cluster, LEADER, group)
@@ -162,14 +162,17 @@ def isolate_with_learner(cluster: AdapterCluster) -> None:
 
 
 def isolate_removed_leader(cluster: AdapterCluster) -> None:
-    """Remove the leader and cut it off. If it stays in office, it gets a read after its successor has written."""
+    """Try to get a stale read from a leader that has been removed from the cluster but has not stepped down.
+
+    The removed leader is cut off, its successor commits a write, and then the removed leader is sent a read.
+    """
     cluster.execute_at("change", LEADER, member=LEADER, to="removed")
     catch_up(cluster, LEADER, cluster.servers)
     complete(split(cluster, [LEADER]))
 
 
 def remove_followers_in_turn(cluster: AdapterCluster) -> None:
-    """Ask an isolated leader to remove its followers one by one, with a write after each request."""
+    """Try to make an isolated leader commit writes alone, by asking it to remove its followers one by one."""
     for follower in cluster.servers[1:]:
         cluster.execute_at("change", LEADER, member=follower, to="removed")
         cluster.execute_at("propose", LEADER)
@@ -185,7 +188,11 @@ def remove_followers_jointly(cluster: AdapterCluster, round_trips: int) -> None:
 
 
 def restart_during_own_removal(cluster: AdapterCluster, is_joint: bool) -> None:
-    """Restart a leader just after it has appended its own removal. It has the newest log, so it must campaign."""
+    """Restart the leader of two servers just after it has appended its own removal.
+
+    The other server cannot win an election with its shorter log. So the old leader must campaign, although it is not a
+    voter in its latest configuration.
+    """
     spare = cluster.servers[-1]
     add_voter(cluster, cluster.servers)
     campaign(cluster, spare, cluster.servers)
@@ -198,7 +205,7 @@ def restart_during_own_removal(cluster: AdapterCluster, is_joint: bool) -> None:
 
 
 class ExactOrderScript(NamedTuple):
-    """A script that elects a leader, commits a write, and then calls `happen`.
+    """A script that elects a leader, commits a write, and then runs the scenario in the function `happen`.
 
     `needs` lists the capabilities that the adapter must have.
     """
@@ -209,7 +216,7 @@ class ExactOrderScript(NamedTuple):
     spares: int = 0
 
     def adjust(self, options: ClusterOptions, can: Collection[str], rng: Rng) -> ClusterOptions:
-        """Keep the default options, because others could upset the order of the events."""
+        """Ignore the randomly chosen `options` and return the defaults, on which the script's exact order relies."""
         return ClusterOptions()
 
     def run(self, cluster: AdapterCluster) -> None:

@@ -8,9 +8,10 @@ SERVERS = "12345"
 
 
 def repeated_responses(cluster: ScriptedCluster) -> None:
-    """Deliver each vote and each acknowledgement of one server twice. A library must count servers, not responses.
+    """Check that a duplicated vote or acknowledgement is not counted twice towards a quorum.
 
-    With fewer than four servers, one response is already a quorum, so most random runs cannot show the difference.
+    The script uses five servers. With three, as in most random runs, one response already completes a quorum, so
+    counting it twice would do no harm.
     """
     cluster.ask("timeout", "1")
     settle_with_repeats(cluster, "1", "2")
@@ -36,7 +37,7 @@ def settle_with_repeats(cluster: ScriptedCluster, server: str, responder: str) -
 def late_votes(cluster: ScriptedCluster) -> None:
     """Check that a candidate does not count delayed votes from one of its earlier campaigns.
 
-    No later message overtakes these votes, so the script also suits a network that keeps the order of each link.
+    The script delays messages but never reorders a link, so it also works for libraries that assume a FIFO network.
     """
     votes: list[Message] = []
 

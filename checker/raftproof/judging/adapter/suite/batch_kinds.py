@@ -60,7 +60,7 @@ class ScriptPart(NamedTuple):
 
 
 class ShortScriptsPart(NamedTuple):
-    """The part of the suite that runs a list of short scripts, with options that `capabilities` allows."""
+    """The part of the suite that runs a list of short scripted scenarios, each followed by a liveness test."""
 
     short_scripts: tuple[DutyScript | ExactOrderScript, ...]
     setup: ClusterSetup
@@ -71,7 +71,7 @@ class ShortScriptsPart(NamedTuple):
 
 
 class CapabilityPart(NamedTuple):
-    """The part of the suite that checks whether the adapter's declared capabilities have any effect."""
+    """The part of the suite that checks whether the features that the adapter declares, such as PreVote, work."""
 
     checks: tuple[CapabilityCheck, ...]
     setup: ClusterSetup
@@ -99,14 +99,18 @@ class TapePart(NamedTuple):
 
 
 class ReplayPart(NamedTuple):
-    """The part of the suite that replays the findings in the baseline, and those that earlier runs have saved."""
+    """The part of the suite that replays known bugs, from the baseline or earlier runs, to see if they still occur."""
 
     def __str__(self) -> str:
         return "the replay of a known or saved finding"
 
 
 class ConfirmingPart(NamedTuple):
-    """The part of the suite that gives similar suspected stalls a long liveness test, until one is confirmed."""
+    """The part of the suite that finds out whether a cluster was really stuck, or only slow.
+
+    `stalls` are runs that have failed a short liveness test in the same way. They are replayed with a much longer time
+    limit, until one of them fails again.
+    """
 
     stalls: tuple[SuspectedStall, ...]
 
@@ -139,8 +143,9 @@ def short_script_parts(
 ) -> Iterator[ShortScriptsPart]:
     """Choose the short scripts to run, and yield them in batches.
 
-    The few scripts for snapshots and quorums always run first, because nothing else finds their bugs quickly. Of the
-    many scripts for duties, a small effort runs a random sample, and a large effort runs each several times.
+    The few scripts for snapshots and quorums always run first, because nothing else finds their bugs quickly. The
+    scripts from `duty_scripts` are numerous, so `effort` decides how many run: a random sample if it is low, and each
+    one several times if it is high.
     """
     possible = (script for script in EXACT_ORDER_SCRIPTS if capabilities.can.issuperset(script.needs))
     if exact_scripts := tuple(script for script in possible if servers in (None, script.members)):

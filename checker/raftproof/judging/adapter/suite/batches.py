@@ -55,7 +55,7 @@ class BatchRunner:
         self._batch = batch
 
     def run(self) -> BatchResult:
-        """Execute the batch, and return its result. If it is interrupted, `self.result` has the failures so far."""
+        """Execute the batch, and return its result. After an interruption, `self.result` holds the partial result."""
         result, part = self.result, self._batch.part
         try:
             self._run_part()
@@ -119,9 +119,9 @@ class BatchRunner:
         self._run_schedule(Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events)))
 
     def _run_short_scripts(self, part: ShortScriptsPart) -> None:
-        """Run each short script with the options that it chooses, and end it with a liveness test.
+        """Run each short script on a new cluster, followed by a liveness test.
 
-        That test also reveals neglected duties that take several heartbeats to notice.
+        The liveness test also lets a few heartbeat intervals pass, which reveals requests that a server never finishes.
         """
         runs, rng = self._runs, self._runs.rng
         can, declared = part.capabilities.can, part.capabilities.options
@@ -145,7 +145,7 @@ class BatchRunner:
             runs.add_run(FinishedRun(cluster, stall))
 
     def _run_schedule(self, schedule: Schedule) -> None:
-        """Check each step of a schedule, and then run liveness tests from the rarest states that it has reached."""
+        """Replay a script's events with all checks, and then test liveness from the most unusual states on the way."""
         runs = self._runs
         hits: Counter[int] = Counter()
         starts: dict[int, Schedule] = {}

@@ -1,8 +1,9 @@
-"""Check that the capabilities that an adapter declares, such as PreVote, really have an effect.
+"""Check that the optional features (capabilities) that an adapter declares, such as PreVote, really work.
 
-If the library has skipped a duty that belongs to a capability, we try that capability in a cluster without faults. If
-it has no effect even there, the skipped duty is reported, although the adapter has not promised it. Reads need no such
-check, because every liveness test requires a read to be answered.
+Each feature comes with duties: with PreVote, for example, a server must ask before it raises its term. Normally a
+neglected duty is reported only if the adapter lists it as mandatory, so a completely broken feature could go unnoticed.
+After such a neglect, we therefore try the feature in a cluster without faults, and report it if it does not work even
+there.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -84,7 +85,11 @@ def withstands_a_campaign(cluster: AdapterCluster, leader: str, follower: str) -
 
 
 class CapabilityCheck(NamedTuple):
-    """A capability, the duties that belong to it, and a function that tests whether it has an effect."""
+    """A test of whether an optional feature, such as PreVote, works at all.
+
+    `has_effect` runs the test. If it fails, the behaviours in `duties` become mandatory, so that their absence is
+    reported.
+    """
 
     capability: str
     duties: tuple[Duty, ...]
@@ -104,7 +109,11 @@ CAPABILITY_CHECKS = (
 
 
 def needed_checks(can: Collection[str], counts: DutyCounts) -> tuple[CapabilityCheck, ...]:
-    """Return the checks for those declared capabilities of which the library has skipped an unpromised duty."""
+    """Return the checks for those features that the adapter declares, but that the runs so far have put in doubt.
+
+    For example, PreVote is in doubt if a server has raised its term without asking first. If the adapter lists that
+    behaviour as mandatory, the lapse is reported anyway, and needs no check.
+    """
     declared = (check for check in CAPABILITY_CHECKS if check.capability in can)
     return tuple(check for check in declared if any(counts[duty.name, False, False] for duty in check.duties))
 
@@ -112,9 +121,9 @@ def needed_checks(can: Collection[str], counts: DutyCounts) -> tuple[CapabilityC
 def run_capability_checks(
     adapter: Adapter, setup: ClusterSetup, can: Collection[str], checks: Collection[CapabilityCheck]
 ) -> Iterator[Schedule]:
-    """Run the checks, and yield the schedule of each one that fails.
+    """Try each feature in a cluster without faults, and yield a replayable schedule for each that does not work.
 
-    The schedule marks the capability's duties as promised, so replaying it reports them as deviations.
+    The schedule marks the feature's expected behaviour as mandatory, so that its replay reports a deviation.
     """
     options = ClusterOptions(pre_vote="pre_vote" in can)
     for check in checks:

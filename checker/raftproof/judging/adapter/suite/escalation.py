@@ -1,6 +1,7 @@
-"""Investigate the failures of a batch further, mainly by trying to extend a deviation to a real violation.
+"""Follow up on a batch's failures, mainly by trying to turn a deviation from the specification into real harm.
 
-A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
+For example, a wrongly granted vote loses data only if particular events follow, which a random run seldom produces. So
+we replay the run up to that vote, and then try such events on purpose.
 """
 
 from contextlib import suppress
@@ -67,9 +68,10 @@ def check_liveness_after_deviations(runs: RunCollector) -> None:
 
 
 def search_after_unsafe_deviations(runs: RunCollector) -> None:
-    """Try to turn each unsafe deviation into a safety violation, by partitioning the cluster after it.
+    """Try to turn each unsafe deviation from the specification, such as an early commit, into a safety violation.
 
-    The first attempt partitions the cluster immediately. Later attempts may execute some random events first.
+    We replay the run up to the deviation, and partition the cluster there. Later attempts may execute some random
+    events before the partition.
     """
     result, rng = runs.result, runs.rng
     guards = (guard for guard, example in result.examples.items() if not example.is_neglect)
@@ -122,9 +124,9 @@ def cut_off_reader(cluster: AdapterCluster, reader: str, rng: Rng) -> None:
 
 
 def split_at_random(cluster: AdapterCluster, rng: Rng) -> None:
-    """Execute some random events, and then partition the cluster.
+    """Try to cause a split brain, by executing a few random events and then partitioning the cluster.
 
-    One side often consists of the servers that store the whole log of a randomly chosen server.
+    The sides are either random, or separate the servers that have all entries of some server's log from the rest.
     """
     fragments = TapePhase(cluster.setup, cluster.can, rng).write(rng.one_of(FRAGMENTS_BEFORE_SPLIT), is_focused=True)
     TapeInterpreter(cluster).play(Tape(cluster.setup).with_operations(fragments))

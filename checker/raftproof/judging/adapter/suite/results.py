@@ -1,4 +1,4 @@
-"""The input and the result of a batch. Both are plain values, because they travel between processes."""
+"""The input and the result of a batch of test runs. Both are sent between processes, so they contain only data."""
 
 from collections import Counter
 from dataclasses import dataclass, field, fields
@@ -58,25 +58,25 @@ class SuiteBatch(NamedTuple):
 
 @dataclass
 class BatchResult:
-    """The results of a batch, or of several batches of one part.
+    """The statistics and failures of one batch of test runs, or the sum of several batches of the same kind.
 
     Attributes:
-        steps: The judged steps. In replays for a liveness test, only the properties are checked.
+        steps: The number of state transitions that the judge has checked.
         abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
-        played_steps: The steps that the adapter has played by itself, in `played_tapes` and to reduce suspicious ones.
-        hangs: The number of played tapes to which the adapter has not responded.
-        open_conditions: For each suspicion that is no false alarm but could not be repeated, the words for the report.
-        queue_steps: Of the steps with pending writes, those within the queue model (True), and beyond it.
+        played_steps: The number of events in the random runs that the adapter has executed by itself.
+        hangs: The number of those runs in which the adapter stopped responding.
+        open_conditions: A message for each failure that could not be reproduced. It makes the verdict inconclusive.
+        queue_steps: With asynchronous writes, how many steps were fully checked (True), or only for safety (False).
         deviations: The number of steps with each kind of deviation. `examples` has one for each guard.
-        promises: The duties that the adapter has promised in any run.
-        new_deviations: The guards and duties of the deviations that the baseline does not accept.
+        promises: The duties, such as sending heartbeats, that the adapter has declared mandatory in any run.
+        new_deviations: The names of the deviations that the baseline does not accept.
         matches: For each known finding, the number of runs that have matched it.
         shortened_runs: The runs that a known safety violation or panic has ended early.
         failures: The shortest runs for each new symptom and cause.
         shrunk: The input and the result of a `ShrinkingPart`.
         corpus: What the batch has added to its corpus.
         refused_sizes: The numbers of members and spares with which the adapter cannot begin a run, and its reasons.
-        skip_reason: Why the adapter cannot follow the part.
+        skip_reason: Why the adapter cannot run these tests.
         error: How the adapter has broken the protocol outside a run, or has not responded.
     """
 
@@ -115,12 +115,12 @@ class BatchResult:
 
     @property
     def cost(self) -> float:
-        """The part of the suite's budget that was used, in requests."""
+        """How much of the suite's budget this batch has used, measured in requests to the adapter."""
         steps = max(self.played_steps + self.played_tapes, MIN_STEPS_PER_TAPE * self.played_tapes)
         return self.requests + steps / PLAYED_STEPS_PER_REQUEST
 
     def add(self, later: "BatchResult") -> None:
-        """Merge a later result of the same part into this one.
+        """Merge the result of a later batch of the same kind into this one.
 
         Counts are added, and sets and dicts are joined. For any other field, the first non-empty value is kept.
         """

@@ -1,4 +1,4 @@
-"""Count the runs of a batch, and keep the shortest run for each failure."""
+"""Collect statistics on a batch of test runs, and keep the shortest runs that show each failure."""
 
 import time
 from collections import Counter, defaultdict
@@ -55,17 +55,17 @@ class CountingAdapter:
 
 
 class RunCollector:
-    """Collects the statistics and failures of all runs in a batch, and the schedules that are worth following up.
+    """Collects the statistics and failures of all runs in a batch, and the runs that deserve further testing.
 
     Attributes:
-        found_by: The part of the suite that gets the credit for the failures.
+        found_by: The name of the test that has found the failures, for the report.
         has_violation: Whether a run has shown a violation that the baseline does not list.
         rechecks: For each earlier finding, simplified versions of some runs that resemble it.
         after_deviations: The liveness tests that test whether the deviations so far can stop the cluster.
-        after_notes: Likewise, the liveness tests for each neglected duty that is not promised.
+        after_notes: Likewise, the liveness tests for each optional duty that a server has neglected.
         unsafe_starts: The simplest schedules that end in an unsafe deviation, each with its rank. There is one for
             each combination of guard, server and configuration.
-        harmful_guards: The guards that were false in a run with a safety violation.
+        harmful_guards: The specification's preconditions (guards) that were broken in a run with a safety violation.
     """
 
     def __init__(self, adapter: Adapter, batch: SuiteBatch, while_busy: Callable[[], None] | None = None) -> None:
@@ -111,10 +111,11 @@ class RunCollector:
         self.confirm_and_add(run)
 
     def confirm_and_add(self, run: FinishedRun) -> None:
-        """Collect a run that was checked only quickly, and see to it that its violation is confirmed.
+        """Collect a run's failures, and arrange a second look at those that only a quick check has found.
 
-        A failed run that was not compared with the specification is replayed at once with all checks. Confirming a
-        stall is expensive, so stalls are saved for later, unless the user wants to stop at the first violation.
+        If the run failed while only the safety properties were checked, it is replayed now against the whole
+        specification. If it failed a short liveness test, it is queued for a longer one. With `fail_fast`, that test
+        runs at once.
         """
         symptom = violation_symptom(run)
         if symptom is None or symptom.kind not in VIOLATIONS:
@@ -140,9 +141,10 @@ class RunCollector:
                 self.result.open_conditions.setdefault("stall", open_condition)
 
     def add(self, run: FinishedRun, is_confirmed: bool = True) -> None:
-        """Count the steps of a run, and keep its new failures.
+        """Add a run to the batch's totals, and keep those of its failures that the user's baseline does not cover.
 
-        Pass `is_confirmed=False` if the run's liveness test was a short one. A stall is then kept only as a suspect.
+        A slow but correct library can fail a short liveness test. After such a test, pass `is_confirmed=False`, so that
+        a stall is queued for a longer test instead of being reported.
         """
         self._add_steps(run)
         unsafe: set[str] = set()
@@ -160,9 +162,10 @@ class RunCollector:
             self._add_new(failure, is_confirmed or symptom.kind != "stall")
 
     def add_with_rechecks(self, run: FinishedRun) -> None:
-        """Collect the new failures of a replayed finding, including those that appear in simplified versions of it.
+        """Collect any new failures from the replay of a bug that was saved earlier.
 
-        Unlike `add`, this method does not count the run as another occurrence of a known finding.
+        A known bug can hide a new one, so simplified versions of the run are checked too. Unlike `add`, this method
+        does not count the replay as another occurrence of the known bug.
         """
         self._add_steps(run)
         for failure in new_failures_in(run, self.batch.accepted, self.batch.knowledge.known):
@@ -192,9 +195,9 @@ class RunCollector:
             self.rechecks[match].append(failure.schedules_without(match.needs))
 
     def _prepare_escalation(self, failure: ObservedFailure, unsafe: set[str]) -> None:
-        """Remember the run up to a deviation, so that the batch can later try to extend it to a violation.
+        """Remember a run up to its deviation from the specification, to test later whether that can do real harm.
 
-        If the deviation is unsafe, its guard is added to `unsafe`, the set of such guards in this run.
+        `unsafe` collects the names of this run's deviations that endanger safety, and is updated here.
         """
         cluster, requirement = failure.run.cluster, failure.symptom.requirement
         self._escalated[failure.symptom] += 1
@@ -220,9 +223,10 @@ class RunCollector:
         self._note_unpromised(cluster)
 
     def _note_unpromised(self, cluster: AdapterCluster) -> None:
-        """Plan liveness tests for duties that the library has skipped without having promised them.
+        """Queue a liveness test from the point at which a server omitted an optional action, such as granting a vote.
 
-        Skipping such a duty is allowed, but it may still block progress. Only the first case of each duty is tested.
+        An action (a duty) is optional unless the adapter declares that the library performs it. Omitting it is then no
+        bug in itself, but may leave the cluster stuck. Only the first omission of each kind is tested.
         """
         for neglect in cluster.duties.neglects:
             name = neglect.duty.name
@@ -232,8 +236,8 @@ class RunCollector:
     def add_unsafe_start(self, guard: str, unsafe: set[str], cluster: AdapterCluster, length: int) -> None:
         """Remember the first `length` events of a run as a starting point in the search for a safety violation.
 
-        These events end in an unsafe deviation from `guard`. They are not kept if we have a simpler starting point, or
-        if they would probably lead to a violation that has been found already.
+        In the last of these events, a server has broken `guard`, a precondition that Raft's safety relies on. The
+        events are not kept if we have a simpler starting point, or if they would probably lead to a known violation.
         """
         if cluster.setup.options.ticks:  # the search fires timers directly, which such a run does not allow
             return
@@ -250,10 +254,13 @@ class RunCollector:
 
 
 def liveness_tests_after(cluster: AdapterCluster, length: int, requirement: str) -> list[Schedule]:
-    """Return schedules that test whether the deviation in the run's first `length` events can stall the cluster.
+    """Return up to three schedules that test whether a deviation from the specification can leave the cluster stuck.
 
-    If a server has neglected a duty, other servers could make up for it. So two further schedules keep only a smallest
-    quorum with that server alive. One starts its liveness test just after the neglect, and the other just before it.
+    The first replays the run up to the deviation (`length` events), and tests liveness with all servers up.
+
+    If the deviation is an omission, such as a vote that was not granted, other servers could make up for it. So the
+    other two schedules keep only a minimal quorum alive, including the offending server. One tests liveness from just
+    after the omission, and one from just before it.
     """
     events = tuple(cluster.events[:length])
     schedules = [Schedule(cluster.setup, events, ())]

@@ -1,7 +1,7 @@
-"""Count the elections, writes and restarts of runs.
+"""Count the elections, writes, restarts and similar events that really happened in the test runs.
 
-An adapter that ignores a request violates no property, so a clean run is meaningful only if these events really
-happened.
+An adapter that ignored all requests would never violate safety. These counts show whether a run that passed has tested
+anything.
 """
 
 from collections import Counter

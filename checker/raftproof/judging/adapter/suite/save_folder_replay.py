@@ -63,7 +63,7 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
 
 
 def is_cut_short(runs: RunCollector, schedule: Schedule, run: FinishedRun) -> bool:
-    """Return whether a violation that the baseline lists has ended the replay before its schedule was finished."""
+    """Return whether a replay has stopped early because it ran into a known bug from the user's baseline."""
     if run.cluster.violation is None or run.stall or runs.is_new(next(failures_in(run))):
         return False
     return schedule.down is not None or any(event.number >= run.cluster.next_number for event in schedule.events)

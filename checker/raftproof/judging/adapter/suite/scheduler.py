@@ -95,7 +95,7 @@ SCRIPT_BATCHES_PER_ITERATION = 4
 
 @dataclass(frozen=True)
 class SuitePlan:
-    """The arguments of `judge_adapter`."""
+    """What the user has asked the suite to test, and within which limits; see the arguments of `judge_adapter`."""
 
     setup: ClusterSetup
     servers: int | None = None
@@ -124,11 +124,11 @@ class AdapterSuite:
     """Runs all tests of an adapter. The attributes always hold the results so far, even after Ctrl-C.
 
     Attributes:
-        questions: The answers of the self-check.
+        questions: The results of the self-check, which tests the adapter itself.
         results: The results of the finished batches, in the order of the plan. After each iteration, those of the
-            short_scripts and of each kind of tapes are added up, so that a long run needs no more memory than a short
-            one.
-        restored_features: The number of features in the corpus from which the suite has continued.
+            short scripts and of each kind of random run are added up, so that a long test needs no more memory than a
+            short one.
+        restored_features: How many abstract states were already covered by the saved corpus that was passed in.
         entries: The known findings of the baseline that have been replayed.
         earlier: The findings of earlier runs that have been replayed.
         early_end: Why the suite has ended before its budget was spent.
@@ -200,7 +200,10 @@ class AdapterSuite:
             self._confirm_last_stalls()
 
     def _confirm_last_stalls(self) -> None:
-        """Confirm the stalls that were still only suspected when the suite ended early, so that they are reported."""
+        """Give a long liveness test to the runs that have so far failed only a short one.
+
+        If the suite ends early, such runs may be left over. Without the long test, they could not be reported.
+        """
         for part in self.triage.stalls_to_confirm():
             self._progress(SuiteProgress("confirming the last stalls; Ctrl-C skips this"))
             batch = self._batch(ConfirmingPart(part.stalls[:1]), seed=0, requests=0)._replace(deadline=None)
@@ -208,7 +211,7 @@ class AdapterSuite:
             self.triage.take_failures(self.results[-1])
 
     def _replay_findings(self) -> None:
-        """Find out which known findings still occur, and whether those of earlier runs are fixed."""
+        """Replay the bugs in the user's baseline and those saved by earlier runs, to see which of them still occur."""
         self._progress(SuiteProgress("replaying known and saved findings"))
         replayed = list(check_entries(self._adapter, self.plan.baseline.known))
         self.entries = [checked for checked, _ in replayed]
@@ -256,13 +259,13 @@ class AdapterSuite:
     # Shrinking
 
     def _shrink_waiting_failures(self, tasks: Tasks, requests: int) -> bool:
-        """Shrink as many failures as a budget of `requests` allows, and return whether any failure was chosen."""
+        """Shrink as many failing runs as a budget of `requests` allows, and return whether any run was chosen."""
         chosen = [] if self.early_end else self.triage.choose_for_shrinking(requests // MIN_SHRINK_REQUESTS)
         self._shrink(tasks, chosen, requests)
         return bool(chosen)
 
     def _shrink_last_failures(self, tasks: Tasks) -> None:
-        """Use up the shrinking budget: first on unshrunk failures, and then on shortening each finding further."""
+        """Use up the shrinking budget: first on failing runs not yet shrunk, then on those not yet minimal."""
         while self._shrink_waiting_failures(tasks, self._left_for_shrinking // 2):
             pass
         if self.early_end == FAIL_FAST:
@@ -285,7 +288,7 @@ class AdapterSuite:
     # The plan
 
     def _iterations(self) -> Iterator[list[tuple[SuitePart, int]]]:
-        """Plan the suite one iteration at a time. Each yielded list pairs the parts to run with their budgets."""
+        """Yield the work for each iteration of the main loop: a list of batches to run, each with its budget."""
         plan = self.plan
         scripts = script_parts(self.capabilities, plan.setup, plan.servers) if "scripts" in plan.methods else ()
         parts: list[tuple[SuitePart, int]] = [(part, SCRIPT_REQUESTS) for part in scripts]
@@ -356,7 +359,7 @@ class AdapterSuite:
             self._add_up(len(earlier))
 
     def _add_up(self, first: int) -> None:
-        """Merge the newest batch results, `self.results[first:]`, into the suite's failures, corpora and totals."""
+        """Merge the newest batch results, `self.results[first:]`, into the suite's failures, coverage and totals."""
         kept = self.results[:first]
         for result in self.results[first:]:
             self.triage.take_failures(result)

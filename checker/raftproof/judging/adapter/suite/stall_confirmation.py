@@ -22,10 +22,10 @@ class SuspectedStall(NamedTuple):
 
 
 def confirm_stall(adapter: Adapter, stall: SuspectedStall, collect: Callable[[FinishedRun], None]) -> str:
-    """Replay a suspected stall with a long liveness test, and pass the resulting run to `collect`.
+    """Replay a run that has failed a short liveness test with a much longer test, and pass the replay to `collect`.
 
-    Returns "" if the run has a violation, or if the library is only slow. If the stall cannot be reproduced at all,
-    returns a message that explains why the verdict is inconclusive.
+    If the long test passes, the library should merely be slow, and so should fail the short test again. If it does not,
+    the adapter may be nondeterministic, and we return a message that says so. In all other cases, we return "".
     """
     run = replay(adapter, stall.schedule, patience=FULL_PATIENCE)
     collect(run)

@@ -86,9 +86,10 @@ class TapeSearch:
             self._result.corpus = self._corpus.news_since(self._earlier_corpus)
 
     def _budget(self) -> float:
-        """Return the budget for random runs.
+        """Return how many requests to the adapter this batch may spend on random runs.
 
-        If there are unsafe deviations, a share is reserved to investigate them.
+        If a run has deviated from the specification in an unsafe way, a part of the batch's budget is held back for
+        trying to turn that deviation into a safety violation.
         """
         return self._runs.batch.requests * (1 - SEARCH_SHARE if self._runs.unsafe_starts else 1)
 
@@ -100,10 +101,9 @@ class TapeSearch:
         self._result.played_steps += steps
 
     def _judge(self, tape: Tape) -> tuple[FinishedRun | None, list[Sighting]]:
-        """Play a tape with all checks, and collect its failures.
+        """Execute a random run with all checks, and collect its failures.
 
-        Returns `(run, [])` if the run has a violation, and otherwise `(None, features)` with the coverage features
-        reached.
+        Returns `(run, [])` if the run has a violation, and otherwise `(None, coverage)`, with the coverage it reached.
         """
         runs = self._runs
         size = len(tape.setup.members), len(tape.setup.spares)
@@ -127,7 +127,10 @@ class TapeSearch:
         return (run, []) if cluster.violation else (None, list(sightings.values()))
 
     def _play_under_oracle(self) -> None:
-        """Generate one tape and play it with all checks. Sometimes also test liveness from its rarest state."""
+        """Generate one random run, and execute it event by event, checking each against the specification.
+
+        If the run passes through a rarely seen state, we may also run a liveness test from that state.
+        """
         corpus = self._corpus
         tape, since = self._write()
         _, sightings = self._judge(tape)
@@ -168,9 +171,10 @@ class TapeSearch:
         return bool(self._generator.sizes) and self._runs.may_go_on(math.inf)
 
     def _choose_for_oracle(self, kit: KitPlayer) -> Tape | None:
-        """Choose a tape to replay with all checks, or return None if every kind of step has been checked.
+        """Choose which of the adapter's quickly checked runs to replay against the full specification.
 
-        Among a few candidates, the winner is the tape with the most unchecked kinds of steps for its length.
+        A replay is slow, so we prefer a short run with many kinds of state transitions that no replay has covered yet.
+        Returns None if all kinds seen so far are covered.
         """
         corpus, rng = self._corpus, self._runs.rng
         if not (unjudged := corpus.unjudged_inputs()):
@@ -192,7 +196,7 @@ class TapeSearch:
         self._waiting += [(tape, played) for tape, played in results if played.suspicion and not played.has_no_response]
 
     def _follow_up_all(self, kit: KitPlayer) -> None:
-        """Investigate all suspicious tapes, shortest first.
+        """Investigate all tapes that have failed the adapter's quick checks, shortest first.
 
         Tapes that crashed or hung the adapter come last, because a hang ends the batch.
         """
@@ -222,9 +226,9 @@ class TapeSearch:
         return is_worth and runs.may_go_on(math.inf)
 
     def _follow_up(self, kit: KitPlayer, tape: Tape, played: PlayedTape) -> None:
-        """Check whether a suspicious tape shows a real violation, and if so, simplify the tape.
+        """Replay a tape that has failed the adapter's quick checks, and simplify it if the violation is real.
 
-        The check comes first, because a simplified tape might show a different bug.
+        We replay before simplifying, because a simplified tape might show a different bug.
         """
         [repeated] = kit.play([tape], FULL_PATIENCE, with_events=True)
         if played.down is None and repeated.suspicion != played.suspicion:
@@ -265,7 +269,7 @@ class TapeSearch:
             self._note_suspect(suspect_of(reduced if is_confirmed else tape, suspicion))
 
     def _confirm(self, tape: Tape, played: PlayedTape) -> ObservedFailure | None:
-        """Replay a suspicious tape's events with all checks. Return the violation that ends the run, or None."""
+        """Replay, with all checks, a tape that the adapter has reported as failing. Return the violation, or None."""
         schedule = played.schedule(tape)
         run = replay(self._runs.adapter, schedule, patience=1, tests_leader=False)
         self._result.liveness_tests += played.down is not None
@@ -282,9 +286,10 @@ class TapeSearch:
         return found
 
     def _explains_failure(self, found: ObservedFailure | None, is_hang: bool = False) -> bool:
-        """Return whether the failure `found` in a replay accounts for a panic, crash or hang in the original run.
+        """Return whether a replay has found something to report for a run that panicked, crashed or hung.
 
-        A known violation of another kind does not, because it may have ended the replay before the failure could recur.
+        It has if a panic or crash recurs, or if the replay finds a new violation other than a stall. An unrelated known
+        bug is not enough, because it may have ended the replay before the original failure could recur.
         """
         if found is None or found.symptom.kind == "stall":
             return False

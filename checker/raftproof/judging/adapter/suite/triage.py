@@ -38,9 +38,10 @@ class FailureTriage:
 
     @property
     def reproductions(self) -> list[Reproduction]:
-        """The runs to report: all shrunk runs, plus the shortest run of each finding that has not been shrunk.
+        """The failing runs to report.
 
-        Every unshrunk safety violation is included too. It does not match any shrunk run, so it may be another bug.
+        These are all shrunk runs and, for each finding without a shrunk run, its shortest run. Safety violations that
+        are still waiting to be shrunk are all included, because each might be a separate bug.
         """
         shortest = {group_of(found): found for found in reversed(self.waiting)}
         for found in self.shrunk:
@@ -55,7 +56,7 @@ class FailureTriage:
         return tuple(found.pattern for found in self.shrunk if found.is_repeated)
 
     def take_failures(self, result: BatchResult) -> None:
-        """Take over the failures of a finished batch, and drop duplicates. They are removed from `result`."""
+        """Move the failing runs out of a finished batch's `result` into this collection, dropping duplicates."""
         if result.shrunk:
             original, shrunk = result.shrunk
             self.shrunk = [*(found for found in self.shrunk if found != original), shrunk]
@@ -85,9 +86,10 @@ class FailureTriage:
         return [ConfirmingPart(tuple(stalls)) for stalls in groups.values()]
 
     def choose_for_shrinking(self, most: int, only_violations: bool = False) -> list[Reproduction]:
-        """Choose up to `most` runs to shrink next, with at most one for each finding.
+        """Choose up to `most` failing runs to shrink next, with at most one for each distinct bug.
 
-        Findings that were chosen least often come first, then the most severe ones, and then those with a new symptom.
+        Bugs that have had the fewest attempts at shrinking come first. Ties go to the more severe bug, and then to a
+        symptom that has not been shrunk before.
         """
 
         def rank(found: Reproduction) -> tuple[int, int, bool, int]:

@@ -45,12 +45,12 @@ BASE_COST = 30
 
 @dataclass
 class Corpus:
-    """For each coverage feature seen so far, how often it was reached, and a short tape that reaches it.
+    """The fuzzer's corpus: a short random run (tape) for each kind of state or transition (feature) seen so far.
 
     Attributes:
-        hits: For each feature, the number of tapes that have reached it or were meant to continue from it.
+        hits: For each feature, the number of tapes that have reached it, plus the times it was chosen for extension.
         tapes: For each feature, a short tape that ends there.
-        judged: Of the features that a kit has reported, those that a tape has also reached under the oracle.
+        judged: The features that an adapter has reached by itself, and that the judge has then fully checked.
     """
 
     hits: Counter[int] = field(default_factory=Counter)
@@ -62,9 +62,10 @@ class Corpus:
         return Corpus(self.hits.copy(), self.tapes.copy(), self.judged.copy())
 
     def add(self, tape: Tape, sightings: Iterable[Sighting], since: int = 0) -> None:
-        """Record the coverage features that a tape has reached.
+        """Count the coverage that a tape has reached, and keep the prefixes that are a new or short way to reach it.
 
-        The operations before position `since` were copied from an older tape, so their features are not counted again.
+        A tape often extends an older one, and `since` is the index of its first new operation. Coverage before that
+        index is not counted again.
         """
         for feature, position, events in sightings:
             kept = self.tapes.get(feature)
@@ -82,9 +83,10 @@ class Corpus:
                 self._families[feature % FAMILIES].append(feature)
 
     def draw(self, rng: Rng) -> Tape | None:
-        """Choose a tape to continue, preferring short tapes that end in rare states. Returns None if there are none.
+        """Choose a tape to extend, preferring short tapes that end in rare states. Returns None if there are none.
 
-        Each family of features is equally likely, however many features it contains.
+        Coverage has several categories, such as inputs and memberships. We first pick a category at random, so that a
+        large one cannot crowd out the others.
         """
         if not self._families:
             self._families = [
@@ -101,7 +103,7 @@ class Corpus:
         return self.tapes[rarest]
 
     def unjudged_inputs(self) -> list[int]:
-        """Return the features of the kinds of steps that have occurred, but have not been fully checked yet."""
+        """Return the coverage ids of server inputs that were seen, but not yet checked against the specification."""
         return [feature for feature in self.tapes if feature % FAMILIES == INPUTS and feature not in self.judged]
 
     def news_since(self, earlier: "Corpus") -> "Corpus":
@@ -120,7 +122,11 @@ class Corpus:
 
 
 class SavedTape(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """A tape in the corpus file. `hits` counts how often each feature at the tape's end has been reached."""
+    """A random run as it is stored in the corpus file.
+
+    The run was kept because its last operation reaches certain coverage points. `hits` says how often each of those has
+    been reached by any run, so that rare ones can be preferred.
+    """
 
     members: Annotated[int, msgspec.Meta(ge=1, le=MAX_SERVERS)]
     spares: Annotated[int, msgspec.Meta(ge=0, le=MAX_SERVERS)]
@@ -146,7 +152,10 @@ class SavedCorpus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     tapes: tuple[SavedTape, ...] = ()
 
     def restore(self, base: ClusterSetup, suits: Callable[[ClusterSetup], bool]) -> Corpus:
-        """Build a corpus from the saved tapes whose setup `suits` accepts. `base` supplies the kind of network."""
+        """Load the saved tapes into a `Corpus`, skipping those for whose cluster setup `suits` returns False.
+
+        The file does not store the kind of network, so that is taken from `base`.
+        """
         corpus = Corpus()
         for saved in self.tapes:
             if suits(setup := saved.setup(base)):

@@ -1,15 +1,15 @@
-"""Measure which kinds of states and steps a random run has covered.
+"""Measure the coverage of a random run, as a set of "features": the kinds of states and transitions it has reached.
 
-As in libFuzzer, each unit of coverage is a number, called a feature. The corpus keeps the runs with rare features.
+As in libFuzzer, each feature is represented by a number. The corpus keeps the runs with rare features.
 
 Most bugs are a missing case in one server, or involve two servers that wait for each other. So there are five
 families of features, and a feature's number modulo 5 is its family:
 
-0. an input, the state in which it found its server, and the effects that it had;
+0. an input, the state of the server that received it, and what it changed;
 1. an input, and what its server did not know yet, such as a newer term or a newer configuration;
 2. how the states of two servers relate;
 3. all members together: what they believe about the membership, and how much their logs differ;
-4. a false guard or a neglected duty, and the states around it, because a deviation is often just short of a violation.
+4. a deviation from the specification, and the states around it, because it is often just short of a violation.
 
 The kits for Go and Rust use the first four families. They play thirty times as many tapes, so they can afford to
 combine in one feature what is split into several here.
@@ -41,9 +41,10 @@ Count = Annotated[int, msgspec.Meta(ge=0, lt=2**32)]
 
 
 class Sighting(NamedTuple):
-    """The point at which a tape first reached a coverage feature.
+    """The point at which a random run first reached a coverage feature, so that the run can be cut off there.
 
-    `position` is the index of the operation, and `events` is the number of events that it had executed by then.
+    A run is a list of operations, each of which may execute many events. `position` is the index of the operation, and
+    `events` counts the events within that operation so far.
     """
 
     feature: Count
@@ -68,7 +69,7 @@ class AbstractServer(NamedTuple):
 
 @lru_cache(100_000)
 def number_of(family: int, feature: Hashable) -> int:
-    """Return a number for a feature that is the same in all processes."""
+    """Hash a coverage feature to a number that is the same in all processes. Modulo FAMILIES, it equals `family`."""
     return crc32(repr(feature).encode()) // FAMILIES * FAMILIES + family
 
 
@@ -85,7 +86,7 @@ def is_refusal(message: Message | None) -> bool:
 
 
 def play_with_features(cluster: AdapterCluster, tape: Tape, sightings: dict[int, Sighting]) -> tuple[str, ...] | None:
-    """Play a tape like `TapeInterpreter.play`, and record in `sightings` where each feature is first reached."""
+    """Execute a random run like `TapeInterpreter.play`, and note in `sightings` where it first reaches each feature."""
     features = RunFeatures(cluster)
 
     def record(executed: Executed) -> None:
@@ -98,7 +99,7 @@ def play_with_features(cluster: AdapterCluster, tape: Tape, sightings: dict[int,
 
 
 class RunFeatures:
-    """Follows a run, and computes the features of each event."""
+    """Computes the coverage features of one run, event by event."""
 
     def __init__(self, cluster: AdapterCluster) -> None:
         self._cluster = cluster
@@ -146,7 +147,11 @@ class RunFeatures:
             yield number_of(RELATIONS, (*statuses, len(blocked) == len(cluster.servers)))
 
     def _of_pairs(self, executed: Executed, was: AbstractServer) -> Iterator[int]:
-        """Yield the features that compare the event's server with each other server, and those for its deviations."""
+        """Yield coverage features for how the server that handled an event now relates to each other server.
+
+        If the event has deviated from the specification, further features combine that deviation with the servers'
+        states.
+        """
         server = executed.event.server
         guards = [deviation.guard for deviation in executed.deviations if not deviation.is_neglect]
         has_changed = self._cluster.states[server] != executed.before or executed.event.do == "compact"

@@ -106,7 +106,7 @@ class TapeGenerator:
                 self.sizes[size] = self.sizes.get(size, 0) + weight
 
     def could_write(self, setup: ClusterSetup) -> bool:
-        """Return whether this generator could have chosen `setup`. A saved tape may be for an older adapter."""
+        """Return whether this generator could have chosen `setup`, and so can reuse a saved tape with that setup."""
         can, declared, options = self._capabilities.can, self._capabilities.options, setup.options
         return (
             (len(setup.members), len(setup.spares)) in self.sizes
@@ -117,7 +117,7 @@ class TapeGenerator:
         )
 
     def write(self, start: Tape | None) -> tuple[Tape, int]:
-        """Generate a tape, often by extending `start`. Return it with the position of its first new operation."""
+        """Generate a tape, often by extending `start`. Return the tape and the index of its first new operation."""
         rng = self._rng
         if start is None or rng.chance(FRESH_CHANCE):
             size = list(self.sizes)[rng.weighted(list(self.sizes.values()))]
@@ -174,7 +174,7 @@ class TapeGenerator:
     def _mutate(self, tape: Tape) -> tuple[ClusterSetup, list[TapeOperation], int]:
         """Randomly change a tape's options, remove or insert operations, or leave the tape as it is.
 
-        Returns the setup, the operations, and the position from which they count as new.
+        Returns the setup, the operations, and the index from which the run may differ from the original.
         """
         rng = self._rng
         setup, operations = tape.setup, list(tape.operations())
@@ -226,7 +226,7 @@ class TapeGenerator:
 
 
 class TapeFragment(NamedTuple):
-    """A generator of a few related operations, such as a crash and a restart, and its relative frequency."""
+    """A building block of random runs, such as "crash a server and restart it", and how often to choose it."""
 
     write: Callable[[], Iterator[TapeOperation]]
     rate: float
@@ -259,7 +259,7 @@ class TapePhase:
         self._habit = rng.one_of(HABITS) if rng.chance(HABIT_CHANCE) else None
 
     def write(self, count: int, is_focused: bool) -> Iterator[TapeOperation]:
-        """Yield the operations of `count` random fragments.
+        """Yield the operations for `count` random fragments: short sequences, such as a crash and a restart.
 
         With `is_focused`, the first fragments tend to target the server at which the previous event happened.
         """
@@ -273,9 +273,9 @@ class TapePhase:
             yield from self._fragment(self._inputs_and_elections + self._faults, rates)
 
     def poke(self) -> Iterator[TapeOperation]:
-        """Send one random input to the server of the last event, and then deliver the resulting messages.
+        """Yield operations that give the most recently active server one random input, and deliver what it sends.
 
-        This finds bugs in which a server mishandles one kind of input in a rare state.
+        Appended to a run that ends in a rare state, they test how the server handles that input in that state.
         """
         options = self._setup.options
         kinds = [Do.PROPOSE, Do.TIMEOUT, Do.HEARTBEAT, Do.CRASH, Do.REPEAT]
@@ -344,7 +344,7 @@ class TapePhase:
         return self._rng.below(256)
 
     def _at(self, selector: Selector) -> int:
-        """Encode which server an operation targets. Sometimes use the server of the last event instead."""
+        """Return the byte that selects an operation's server: by `selector`, or at times the last active server."""
         if self._focus_chance and self._rng.chance(self._focus_chance):
             selector = Selector.LATEST
         return selector + self._rng.below(self._servers)
@@ -385,7 +385,7 @@ class TapePhase:
         return TapeOperation(Do.TICK, 0, 1 + self._rng.below(most), self._rng.one_of((0, self._byte())))
 
     def _maybe_drop_all(self) -> Iterator[TapeOperation]:
-        """Usually drop all messages in flight. If they are kept, they may arrive late."""
+        """With a chance of 70%, yield an operation that drops all messages in flight."""
         if self._rng.chance(0.7):
             yield TapeOperation(Do.DROP, 0, EVERYONE)
 
@@ -460,7 +460,7 @@ class TapePhase:
         yield self._separate(candidate, rng.one_of((1, 1, 2, 2, 2, 3, 0)), may_repeat=False)
 
     def _split_brain(self) -> Iterator[TapeOperation]:
-        """Let the other side of a partition elect a leader, and then let clients write and read on both sides."""
+        """Cut the leader off in a minority, let the majority elect another, and send client requests to both."""
         rng = self._rng
         yield TapeOperation(Do.CAMPAIGN, rng.below(self._servers), 0, 1)
         yield from (self._settle(), *self._heartbeat()) if rng.chance(0.5) else ()
@@ -533,7 +533,7 @@ class TapePhase:
             yield from self._heartbeat()
 
     def _meanwhile(self) -> Iterator[TapeOperation]:
-        """Yield the inputs and elections that happen while a fault lasts."""
+        """Yield a few random operations, such as writes and elections, to run between a fault and its healing."""
         rates = self._draw_rates(self._inputs_and_elections)
         for _ in range(1 + self._rng.below(4)):
             yield from self._fragment(self._inputs_and_elections, rates)
@@ -561,7 +561,7 @@ class TapePhase:
         yield TapeOperation(Do.DROP, 0, self._rng.one_of((EVERYONE, self._byte())))
 
     def _fail_calls(self) -> Iterator[TapeOperation]:
-        """Let a server make calls, and fail some of them before or after they have arrived."""
+        """Make a server send RPCs, and then fail some of them, by losing either the request or the response."""
         rng = self._rng
         yield from rng.one_of((self._time_out, self._heartbeat))() if rng.chance(0.7) else self._inputs(Do.PROPOSE)
         if "read" in self._can and rng.chance(0.3):

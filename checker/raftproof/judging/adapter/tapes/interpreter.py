@@ -1,6 +1,7 @@
-"""Execute a random run (a tape) on any adapter's cluster. The Go and Rust kits must produce the same events.
+"""Execute a random run (a tape) on a cluster, by decoding each of its operations into events.
 
-An operation that is not possible now, or that the adapter does not support, does nothing.
+An operation that is not possible now, or that the adapter does not support, does nothing. The kits for Go and Rust
+adapters have interpreters of their own, which must produce the same events as this one.
 """
 
 from collections.abc import Callable, Sequence
@@ -66,7 +67,11 @@ class TapeInterpreter:
         """Whether the last event has changed its server's term, role, commit index or last index."""
 
     def play(self, tape: Tape) -> tuple[str, ...] | None:
-        """Play a tape up to the first violation. If it asks for a liveness test, return the servers that stay down."""
+        """Execute a tape's operations, stopping at the first violation.
+
+        A tape may end with a liveness test, which the caller must run. In that case, the result lists the servers that
+        stay down during the test. Otherwise it is None.
+        """
         messages = self._cluster.messages
         for self.position, operation in enumerate(tape.operations()):
             kind = OperationKind(operation.kind % len(OperationKind))
@@ -76,7 +81,7 @@ class TapeInterpreter:
             if self._cluster.violation is not None:
                 break
             if kind is OperationKind.RECOVER:
-                return self._recover(operation)
+                return self._choose_down_servers(operation)
             if kind <= OperationKind.PAUSE:
                 self._request(cast(EventKind, kind.name.lower()), server)
             elif kind is OperationKind.RESTART or self._is_active(server):
@@ -166,7 +171,11 @@ class TapeInterpreter:
     # Requests with arguments
 
     def _member(self, server: str, choice: int) -> str:
-        """Decode which member a transfer or membership change is about; see `ITSELF` and `NEWCOMER`."""
+        """Decode the byte `choice` into the target of a leadership transfer or a membership change.
+
+        Low values select a server by position, middle values mean `server` itself, and high values mean a learner or a
+        non-member.
+        """
         servers = self._cluster.servers
         if choice < ITSELF:
             return servers[choice % len(servers)]
@@ -179,9 +188,10 @@ class TapeInterpreter:
         self._request("transfer", server, member=self._member(server, successor))
 
     def _change(self, server: str, choice: int, second: int) -> None:
-        """Ask `server` to add, promote, demote or remove a member. The last voter is never changed.
+        """Send `server` a membership change for the server that `choice` selects, unless that is the only voter.
 
-        The member's current status allows two kinds of change, and bit 0 of `second` chooses between them.
+        A voter is removed or demoted, a learner is promoted or removed, and a non-member is added as a voter or a
+        learner. In each case, an odd value of `second` picks the second alternative.
         """
         members, member = self._members_of(server), self._member(server, choice)
         targets: tuple[Membership, Membership] = ("voter", "learner")
@@ -193,7 +203,7 @@ class TapeInterpreter:
             self._request("change", server, member=member, to=targets[second & 1 and "learners" in self._cluster.can])
 
     def _change_voters(self, server: str, bits: int, _: int) -> None:
-        """Request a joint change for the servers in the mask `bits`: voters are removed, and the others are added."""
+        """Request a joint change that toggles each server in the mask `bits`: a voter leaves, and any other joins."""
         voters, moved = self._members_of(server).voters, self._servers_in(bits)
         if moved and set(moved) != voters:
             add = tuple(member for member in moved if member not in voters)
@@ -209,8 +219,8 @@ class TapeInterpreter:
     def _run(self, leader: str, limit: int, options: int) -> None:
         """Let the cluster work normally until it is quiet, or for at most `limit` events.
 
-        `options` is a bit field. Its `Milestone` bits stop the run early, for example at an election. Its lowest two
-        bits are the number of heartbeats that `leader` may send, because some libraries replicate only at a heartbeat.
+        `options` packs two settings. Its lowest two bits say how many heartbeats `leader` may send to help followers
+        catch up. Its higher bits say whether to stop at the first election, append or commit (see `Milestone`).
         """
         cluster = self._cluster
         heartbeats = options & 0x03
@@ -227,9 +237,10 @@ class TapeInterpreter:
             quiet = 0 if self._has_changed else quiet + 1
 
     def _advance(self, waiting_machines: set[str]) -> bool:
-        """Complete one write, apply entries or deliver one message, and return whether any of these was possible.
+        """Complete one disk write, apply entries or deliver one message. Return False if there is nothing to do.
 
-        A server that is asked to apply entries but applies none is added to `waiting_machines`, and not asked again.
+        A state machine may be unable to apply its entries yet. Its server is then added to `waiting_machines`, so that
+        later calls skip it.
         """
         cluster = self._cluster
         for server in filter(self._is_active, cluster.servers):
@@ -250,7 +261,7 @@ class TapeInterpreter:
         return not is_held and self._is_active(message.to)
 
     def _has_straggler(self, leader: str) -> bool:
-        """Return whether `leader` is in office and can reach a member that has not yet committed its whole log."""
+        """Return whether `leader` still leads, and can reach a member whose commit index is below its last index."""
         cluster = self._cluster
         if not self._leads(leader):
             return False
@@ -264,8 +275,8 @@ class TapeInterpreter:
     def _campaign(self, server: str, attempts: int, only_if_leaderless: int) -> None:
         """Try to elect a server, by firing its election timer up to four times.
 
-        If the library's own timers run, up to four election timeouts pass on all clocks instead, and any server may
-        win.
+        In some runs, the judge cannot fire timers, and can only advance clocks. It then lets up to four election
+        timeouts pass on all servers, and any of them may win.
         """
         cluster = self._cluster
         if only_if_leaderless & 1 and any(map(self._leads, cluster.servers)):
@@ -310,7 +321,7 @@ class TapeInterpreter:
     # Single messages
 
     def _deliver(self, _: str, choice: int, from_newest: int) -> None:
-        """Deliver one waiting message, counted from the oldest or from the newest."""
+        """Deliver the message at index `choice` among those in flight. If `from_newest` is odd, count backwards."""
         if waiting := self._cluster.messages.waiting:
             position = choice % len(waiting)
             self._arrive(waiting[-1 - position if from_newest & 1 else position])
@@ -334,9 +345,9 @@ class TapeInterpreter:
             self._arrive(candidates[-1 - age % len(candidates)])
 
     def _replay(self, server: str, age: int, length: int) -> None:
-        """Deliver a stretch of old messages in order, as a retrying transport does.
+        """Deliver several consecutive old messages to `server`, as a transport does when it retransmits.
 
-        Messages of a later term are skipped, because the server would ignore all others after one of them.
+        A message with a higher term than the server's would make it reject the rest as stale, so those are skipped.
         """
         term = self._cluster.states[server].term
         if inbox := [message for message in self._inbox(server) if message.term <= term]:
@@ -346,9 +357,9 @@ class TapeInterpreter:
                     self._arrive(message)
 
     def _drop(self, server: str, bits: int, flags: int) -> None:
-        """Drop the messages in flight to a group of servers.
+        """Drop the messages in flight to the servers in the mask `bits`.
 
-        With `FAILS_CALLS`, calls from `server` to them fail too.
+        If `flags` includes `FAILS_CALLS`, `server` is also told that its RPCs to those servers have failed.
         """
         group, waiting = self._group(server, bits, flags), self._cluster.messages.waiting
         waiting[:] = [message for message in waiting if message.to not in group]
@@ -358,7 +369,7 @@ class TapeInterpreter:
     # Faults
 
     def _partition(self, server: str, preferred: int, size: int) -> None:
-        """Replace all network faults with a partition into two sides.
+        """Heal all cut links, and then partition the cluster into two sides.
 
         One side contains `server`, and is filled up to `size` servers, starting with those in the bit mask `preferred`.
         A size of 0 stands for the smallest quorum.
@@ -399,20 +410,22 @@ class TapeInterpreter:
         self._hearing = self._group(server, bits, flags)
 
     def _crash_within(self, _: str, effects: int, skipped: int) -> None:
-        """Schedule a crash in the middle of a later step.
+        """Arrange for a server to crash halfway through handling a later event.
 
-        The next `skipped` steps run normally. `effects` selects how many writes and messages the following step
-        completes.
+        The next `skipped` events run normally, and the crash hits the one after them. `effects` selects how many disk
+        writes and sends the server completes before it crashes.
         """
         if "crash_after" in self._cluster.can:
             self._crash_after, self._crash_countdown = effects % CRASH_POINTS, 1 + skipped
 
-    def _recover(self, operation: TapeOperation) -> tuple[str, ...]:
-        """Choose the servers that stay down in the final liveness test.
+    def _choose_down_servers(self, operation: TapeOperation) -> tuple[str, ...]:
+        """Decode a tape's last operation, which starts the liveness test, and return the servers that stay down.
 
-        The candidates are in the bit mask `operation.x`, and as many are chosen as still leaves a quorum. If
-        `operation.y` is odd, those with the newest logs are chosen first. If all servers are candidates, we prefer a
-        choice that makes the election hard, which the Go and Rust kits do not.
+        We take down as many servers from the bit mask `operation.x` as possible while a quorum remains. If
+        `operation.y` is odd, we start with those that have the newest logs.
+
+        If the mask allows all servers, we first try `find_blocked_set`, which picks survivors that will find it hard to
+        elect a leader. The interpreters for Go and Rust omit this.
         """
         cluster = self._cluster
         if operation.x == EVERYONE and (blocked := find_blocked_set(cluster)):

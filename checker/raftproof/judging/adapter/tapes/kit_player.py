@@ -27,11 +27,11 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     Attributes:
         steps: The number of events, including those of the liveness test.
-        features: The first sighting of each feature before the liveness test.
-        suspicion: What has ended the tape, or "". Equal texts suggest the same bug.
+        features: The coverage that the run has reached before the liveness test, and where it first did so.
+        suspicion: The failure that the adapter's quick checks have found, or "". Equal texts suggest the same bug.
         events: All events, but only if the request has asked for them.
         recovery_start: The number of events before the liveness test, if it has begun.
-        down: If the suspicion is that the liveness test stalls, the servers that were down in it.
+        down: If the liveness test has failed, the servers that were down during it.
     """
 
     steps: Count
@@ -56,13 +56,14 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def schedule(self, tape: Tape) -> Schedule:
         """Return a schedule with which the judge can replay this run.
 
-        If the kit's liveness test has stalled, its events are omitted, because the judge runs its own test.
+        The adapter ends a run with a simplified liveness test. If that test has failed, the schedule replaces it with
+        the judge's full liveness test.
         """
         return Schedule(tape.setup, self.events if self.down is None else self.events[: self.recovery_start], self.down)
 
 
 class PlayResponse(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The response to "play", with one result for each tape."""
+    """The adapter's response when it is asked to execute tapes by itself, with one result for each tape."""
 
     played: list[PlayedTape]
 
@@ -135,6 +136,6 @@ def named_servers(played: PlayedTape) -> set[str | None]:
 
 
 def request_for(tape: Tape) -> dict[str, Any]:
-    """Encode a tape for the request "play": its cluster setup, its operations and, if chosen, its network."""
+    """Encode a tape as JSON values, for the request that asks an adapter to execute it."""
     request = tape.setup.request() | {"operations": tape.code.hex()}
     return request | {"network": tape.setup.network.value} if tape.setup.network else request

@@ -1,4 +1,7 @@
-"""The format of a tape. The kits for Go and Rust use the same numbers, so a change here needs a change there."""
+"""The binary format of a random test run (a tape), which is a list of four-byte operations.
+
+The kits for Go and Rust adapters decode the same format, so a change here needs a change there.
+"""
 
 from collections.abc import Iterable, Iterator
 from enum import IntEnum
@@ -25,7 +28,7 @@ higher value means the first learner or, if there is none, the first non-member.
 
 
 class OperationKind(IntEnum):
-    """What an operation does. The method of the same name in `TapeInterpreter` explains its arguments."""
+    """What an operation of a random run does. `TapeInterpreter` executes each kind, and documents its arguments."""
 
     # The request of the same name, without arguments.
     TIMEOUT = 0
@@ -71,10 +74,10 @@ class OperationKind(IntEnum):
 
 
 class Selector(IntEnum):
-    """The ways in which an operation can select its server, stored in the upper four bits of its second byte.
+    """How an operation chooses its server at run time, for example "the leader with the highest term".
 
-    The lower four bits give the position at which the search for such a server starts. If there is none, the first
-    running server is used.
+    The selector fills the upper four bits of the operation's `server` byte. Several servers may match, so the lower
+    four bits say which server to try first. If none matches, the first running server from there is used.
     """
 
     POSITION = 0x00
@@ -88,7 +91,7 @@ class Selector(IntEnum):
 
 
 class Milestone(IntEnum):
-    """The kinds of progress at which a RUN operation can stop early, as bit flags for its last byte."""
+    """Bit flags that tell a RUN operation, which delivers messages, to stop at the first election, append or commit."""
 
     ELECTION = 0x10
     APPEND = 0x20
@@ -131,7 +134,10 @@ class Tape(NamedTuple):
         return Tape(self.setup, b"".join(map(bytes, operations)))
 
     def prefix(self, position: int, events: int) -> "Tape":
-        """Return the tape cut off after the operation at `position`. A final RUN is limited to `events` events."""
+        """Return the start of this tape, up to and including the operation at `position`.
+
+        A RUN operation executes many events. If the prefix ends with one, it is changed to stop after `events` events.
+        """
         code = bytearray(self.code[: OPERATION_BYTES * (position + 1)])
         if code and code[-OPERATION_BYTES] == OperationKind.RUN:
             code[-2] = min(events, code[-2])

@@ -1,9 +1,9 @@
-"""Simplify and compare suspicious tapes, so that a frequent bug cannot hide a rare one.
+"""Simplify and compare failing random runs (tapes), so that a frequent bug cannot hide a rare one.
 
 A frequent bug makes thousands of tapes fail, but we can replay only a few hundred with all checks. So we find out which
-ingredients a failure needs, such as a restart or an option. If a later tape fails in the same way without one of them,
-it probably shows another bug, and gets priority. Some of the other tapes are examined too, because they may contain
-those ingredients by coincidence.
+operations and options a failure needs, such as a restart or PreVote. If a later tape fails in the same way without one
+of them, it probably shows another bug, and gets priority. A tape may also contain them all by coincidence, so some of
+the other tapes are replayed too.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -32,7 +32,11 @@ MAX_REDUCTION_STEPS = 40_000
 
 
 class Suspect(NamedTuple):
-    """A failure that a kit has reported, with the notable operations and options of the tape that caused it."""
+    """The fingerprint of a failing random run, which is used to guess whether two runs show the same bug.
+
+    `suspicion` is the failure message from the adapter. `ingredients` names the notable operations and options in the
+    run, such as crashes or PreVote.
+    """
 
     suspicion: str
     ingredients: frozenset[str]
@@ -61,7 +65,7 @@ class TapeReducer:
     """Simplifies a failing tape, by removing options and operations as long as it fails in the same way.
 
     Attributes:
-        by_products: For each other suspicion that an attempt has raised, the last such tape and its result.
+        by_products: Simplified tapes that have failed in a different way, with their results, by failure message.
     """
 
     def __init__(self, kit: KitPlayer, tape: Tape, suspicion: str) -> None:
