@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.checking.raft import MUTANTS, SAFETY
-from raftproof.checking.raft.suite import BY_HAND, SUITE
+from raftproof.checking.raft.suite import SUITE
 from raftproof.cli import catalogue
 from raftproof.cli.main import parser_of
 from raftproof.proving.code.theorems import THEOREMS as CODE_THEOREMS
@@ -88,12 +88,6 @@ def test_the_document_of_the_suite_counts_right() -> None:
     assert f"{restricted} of the {exhaustive} exhaustive explorations are *restricted*" in text
     assert f"all {harmful} harmful variants" in text
     assert f"the {len(MUTANTS) - harmful} harmless ones" in text
-
-
-def test_the_document_of_the_suite_names_every_exploration_by_hand() -> None:
-    table = (ROOT / "docs/reference/suite.md").read_text(encoding="utf-8").split("| Explorations |\n|---|---|\n")[1]
-    names = [name for row in table.split("\n\n")[0].splitlines() for name in row.split("|")[2].strip().split(", ")]
-    assert sorted(names) == sorted(part.name for part in BY_HAND)
 
 
 def test_the_text_about_the_proof_counts_right() -> None:

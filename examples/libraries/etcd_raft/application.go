@@ -8,7 +8,7 @@ import (
 )
 
 // uses are the choices that the library's documentation leaves to an application. They are off by default, and
-// docs/reference/traces.md explains each one.
+// tests/system/adapters/test_etcd_uses.py explains each one.
 const uses = "initial-snapshot,no-hard-state,initial-state,skip-bootstrap,join-from-snapshot,cancel,reject,update-node," +
 	"mixed-proposals,no-validation,applied,lazy-sync,torn-writes,parallel-writes,early-advance,async-writes," +
 	"newer-snapshots,slow-snapshots,limits,no-forwarding,lease-reads,node"

@@ -1,7 +1,6 @@
 """Each use of etcd's raft in the table of the trace reference is recorded and accepted; its corruptions are not."""
 
 import random
-import re
 import subprocess
 from collections.abc import Collection, Iterator
 from functools import cache
@@ -12,10 +11,43 @@ import pytest
 from tests.checker.judging.trace.corruptions import changed
 from tests.checker.judging.trace.etcd_events import judge_events, parse_events
 from tests.checker.judging.trace.shown import Event
-from tests.conftest import ROOT
 
-TABLE = (ROOT / "docs/reference/traces.md").read_text("utf-8").split("### Supported uses")[1]
-USES = re.findall(r"\| `([a-z,-]+)` \|$", TABLE, re.MULTILINE)
+USES = [
+    "crashes",  # Bootstrap, restarts, forwarded proposals, ReportUnreachable
+    "node",  # StartNode and RestartNode (recorded without injected faults)
+    "membership,initial-snapshot",  # starting from a snapshot that names the members
+    "membership,initial-snapshot,no-hard-state",  # the same, without a HardState
+    "membership,initial-state",  # an empty log, with members from InitialState
+    "skip-bootstrap",  # not applying the bootstrap entries again
+    "membership",  # adding and removing voters, with or without StepDownOnRemoval
+    "membership,snapshots,join-from-snapshot",  # joining with another server's snapshot
+    "membership,learners",  # adding, promoting and demoting learners
+    "membership,learners,joint",  # joint consensus, left automatically or explicitly
+    "membership,joint,cancel",  # cancelling all or part of a change with the id 0
+    "membership,joint,snapshots,reject",  # rejecting a change by skipping ApplyConfChange (guess)
+    "membership,joint,update-node",  # ConfChangeUpdateNode (guess)
+    "membership,no-validation",  # DisableConfChangeValidation, with one change at a time
+    "batches",  # several entries in one proposal
+    "membership,snapshots,mixed-proposals",  # a change among other entries
+    "membership,applied",  # restarting with Applied
+    "membership,snapshots",  # compaction, snapshots and ReportSnapshot
+    "membership,snapshots,slow-snapshots",  # ErrSnapshotTemporarilyUnavailable
+    "membership,snapshots,newer-snapshots",  # sending a newer snapshot than requested
+    "lazy-sync",  # syncing only if MustSync is set
+    "batches,torn-writes",  # crashing between the writes of entries and HardState (caveat)
+    "parallel-writes",  # a leader that writes in parallel with its followers
+    "membership,early-advance",  # calling Advance before applying
+    "membership,snapshots,async-writes",  # AsyncStorageWrites
+    "pre-vote",  # PreVote
+    "pre-vote,check-quorum",  # CheckQuorum and ForgetLeader
+    "transfer",  # TransferLeadership
+    "reads",  # ReadIndex
+    "reads,lease-reads",  # ReadOnlyLeaseBased
+    "membership,batches,limits",  # size limits on messages and entries
+    "no-forwarding",  # DisableProposalForwarding
+    "duplication,reordering",  # duplicated and reordered messages
+]
+"""The uses that the library documents, as values of `record -with`."""
 FAULTS = {"elections", "loss", "crashes"}
 GUESSES = {"reject": "rejected-changes", "update-node": "unrecorded-updates"}
 """The features of the recorder whose traces are accepted only with a name for --allow."""

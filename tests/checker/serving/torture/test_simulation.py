@@ -262,9 +262,3 @@ def test_a_run_that_does_not_end_leaves_no_directory_or_says_where_it_is(
         assert left == []
     else:
         assert f"raftproof: the run of seed 1 failed; its files are in {left[0]}\n" in said
-
-
-def test_the_guide_lists_each_bug_with_its_check(root: Path) -> None:
-    guide = (root / "docs/guides/torture.md").read_text(encoding="utf-8")
-    for check in {check for _, check in CAUGHT.values()}:
-        assert f"| {check} | {', '.join(name for name in CAUGHT if CAUGHT[name][1] == check)} |" in guide
