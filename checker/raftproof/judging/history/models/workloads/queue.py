@@ -252,7 +252,7 @@ def stays_in(calls: Sequence[ClientCall]) -> list[Stay]:
     """Pair each enqueue with the dequeue that removed its element.
 
     A dequeue that timed out may have removed an element without reporting it. So the elements that no client received
-    are paired with the timed-out dequeues, oldest first. This gives the queue the benefit of the doubt.
+    are paired with the timed-out dequeues, oldest first. This is the most lenient reading.
     """
     takers = {distinct(taken.value): taken.call for taken in taken_in(calls)}
     unknown = (call for call in calls if call.completed is None and call.operation.function == "dequeue")
