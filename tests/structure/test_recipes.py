@@ -16,12 +16,13 @@ import pytest
 from tests.checker.checking.raft.test_mutants import SHORTEST
 from tests.conftest import ROOT
 from tests.structure.test_examples import BLOCK
+from tests.support import toolchains
 
 pytestmark = pytest.mark.thorough
 
 NOTE = "tested in tests/structure/test_recipes.py"
 SOURCE_FOLDERS = ("spec", "impl", "checker")
-COPIED_FOLDERS = (*SOURCE_FOLDERS, "docs", "tests")
+COPIED_FOLDERS = (*SOURCE_FOLDERS, "docs", "examples", "tests")
 
 
 @pytest.fixture
@@ -95,3 +96,9 @@ def test_add_a_property(clone: Path) -> None:
         [count] = re.findall(r"Leader Completeness and (\d+) more", document.read_text(encoding="utf-8"))
         replace_first(document, f"Completeness and {count} more", f"Completeness and {int(count) + 1} more")
     run(verify_documents, clone, exit_code=0)
+
+
+def test_add_a_library(clone: Path) -> None:
+    toolchains.adapter("templates/go")  # skips the test without Go
+    [commands] = read_recipe("Add a library")
+    assert "building my_raft" in run(commands, clone, exit_code=0)
