@@ -43,7 +43,9 @@ def variables_of(function: Callable[..., Any], suffix: str = "") -> list[tuple[s
 def for_all_named(variables: Sequence[tuple[str, Term]], formula: Term) -> Term:
     if not variables:
         return as_z3(formula)
-    names = z3.MultiPattern(*(is_named(kind, variable) for kind, variable in variables))
+    # MultiPattern drops its references to its arguments too early, so from Python 3.12 on, we must keep them alive.
+    terms = [is_named(kind, variable) for kind, variable in variables]
+    names = z3.MultiPattern(*terms)
     return z3.ForAll([variable for _, variable in variables], as_z3(formula), patterns=[names])
 
 
