@@ -31,7 +31,7 @@ Variant = str | type[Raft] | None
 DIGESTS: dict[ModuleType, str] = {}
 """The hashes of modules as they were at their import."""
 
-AUDITED_CORE = "a77420f7a66ee0866f4b6f0126b6e83e21c371c84afc0edf1929b661d3668034"
+AUDITED_CORE = "ea1f9f485f5bd60d7794120ef482ac61d5366ef915f5912a409c364b34480c2c"
 """The `core_digest` of the core whose symmetry the thorough tests verify under all permutations.
 
 Checks of that core try fewer permutations. Any edit changes the digest, and checks then make the full audit themselves.
