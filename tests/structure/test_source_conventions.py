@@ -226,7 +226,8 @@ def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
     ],
 )
 def test_a_command_imports_only_what_it_uses(command: str, unused: set[str]) -> None:
-    code = f"import sys, raftproof.cli.{command}; print(*sys.modules)"
+    # Under `make coverage`, each process has loaded coverage before the command.
+    code = f"import sys; before = set(sys.modules); import raftproof.cli.{command}; print(*sys.modules.keys() - before)"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert unused.intersection(done.stdout.split()) == set()
 

@@ -167,6 +167,6 @@ def test_a_wrong_answer_is_narrated_saved_and_replayed(tmp_path: Path, capsys: p
     bounds = ["--servers=2", "--terms=1", "--writes=0", "--crashes=0", "--changes=1"]
     assert main(["check", *rules, *bounds, "--mode=reference", "--save", str(tmp_path)]) == 1
     assert "adds a removed server again" in capsys.readouterr().out
-    [saved] = tmp_path.glob("*requested.json")
+    [saved] = tmp_path.glob("*faithfully.json")
     assert main(["replay", str(saved), *rules]) == 1
     assert "adds a removed server again" in capsys.readouterr().out

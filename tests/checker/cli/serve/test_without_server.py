@@ -41,7 +41,7 @@ def test_the_version_loads_no_command() -> None:
     assert (done.returncode, done.stderr) == (0, "")
     *versions, loaded = done.stdout.splitlines()
     assert versions == [f"raftproof {__version__}"] * 3
-    assert loaded.split() == ["catalogue", "exits", "help", "main", "records", "terminal"]
+    assert loaded.split() == ["catalogue", "control_characters", "exit_codes", "help", "main", "option_records"]
 
 
 def test_a_mistyped_command_is_one_line() -> None:

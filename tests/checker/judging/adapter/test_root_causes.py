@@ -146,7 +146,7 @@ class GivesTheCoreNonsense(ReferenceServer):
 @pytest.mark.parametrize(
     ("server", "title"),
     [
-        (MisnamesAMessage, "the adapter fails at test_causes.py:"),
+        (MisnamesAMessage, "the adapter fails at test_root_causes.py:"),
         (GivesTheCoreNonsense, "the library fails at raft.py:"),
     ],
 )
@@ -224,7 +224,7 @@ def test_a_wrongly_applied_entry_has_a_cause(distort: Callable[..., list[Json]],
 
 def test_the_self_check_says_where_an_exception_was_raised() -> None:
     judgement = judge_adapter(adapter_of(MisnamesAMessage), only=["self-check"])
-    assert re.search(r"raised in the adapter, at test_causes.py:\d+", " ".join(brief(judgement).split()))
+    assert re.search(r"raised in the adapter, at test_root_causes.py:\d+", " ".join(brief(judgement).split()))
 
 
 def test_a_liveness_finding_shows_the_step_that_goes_wrong() -> None:
