@@ -1,10 +1,11 @@
 # make run    install, then check a small cluster, prove the specification, and judge a faulty Raft
-# make test   install what the tests need, and run those that find each kind of bug once
+# make test   install what the tests need, and run the quick tests
+# make test-ci   also run the costly tests, as .ci/run does; together they find each kind of bug once
 # make thorough   run all tests with all their cases, for hours; PART=NAME runs one part, of at most 15 minutes
 #                 PART=core runs what a change to the core needs; PART=oldest, the part that passed longest ago
 # make thorough-list   describe the parts, and show when each last passed
 # make kubernetes   build kube-apiserver, and run it on raftproof and on etcd; needs Go
-# make coverage   make test, and write to build/coverage which lines ran
+# make coverage   make test-ci, and write to build/coverage which lines ran
 # make lint   ruff, mypy --strict, and the rules for imports
 # make lint-pages   check the types of the scripts for the browser; needs Node.js
 # make bench  measure the explorers, also against Stateright if Rust is installed
@@ -27,7 +28,7 @@ unexport PYTHONDONTWRITEBYTECODE
 # all cores and skips the tests of libraries. A file that does not compile is reported when it is imported.
 compile = $(BIN)/python -m compileall -qq -j 0 -x /tests/ $(1) || true
 
-.PHONY: run install test thorough thorough-list coverage kubernetes lint lint-pages bench docs release lock proto clean
+.PHONY: run install test test-ci thorough thorough-list coverage kubernetes lint lint-pages bench docs release lock proto clean
 
 run: install
 	@$(BIN)/raftproof demo
@@ -36,6 +37,9 @@ install: $(VENV)/installed
 	@$(call compile,spec/raftspec impl/raftimpl checker/raftproof)
 
 test: $(VENV)/installed-dev
+	$(PYTEST) -m "not costly"
+
+test-ci: $(VENV)/installed-dev
 	$(PYTEST)
 
 thorough: $(VENV)/installed-thorough

@@ -1,6 +1,7 @@
 import gc
 import os
 import re
+import sys
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
@@ -43,7 +44,8 @@ def cases(many: int, part: int = 10) -> int:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "thorough: slow, so `make test` leaves it out")
+    config.addinivalue_line("markers", "costly: `make test` skips it, but `make test-ci` and .ci/run do not")
+    config.addinivalue_line("markers", "thorough: so slow that only `make thorough` runs it")
     if config.args_source is pytest.Config.ArgsSource.ARGS:
         os.environ.setdefault(PATHS_GIVEN, "1")  # the environment tells xdist's workers
 
@@ -82,6 +84,14 @@ def survivors_are_frozen() -> Iterator[None]:
     yield
     gc.collect()
     gc.freeze()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def logging_is_reset() -> Iterator[None]:
+    """Undo what a test of the logs has configured. Otherwise nodes would log into the output of later tests."""
+    yield
+    if structlog := sys.modules.get("structlog"):
+        structlog.reset_defaults()
 
 
 def waits_for_thorough(item: pytest.Item) -> bool:

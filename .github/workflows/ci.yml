@@ -43,7 +43,7 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.15"
-      - run: make test
+      - run: make test-ci
 
   release:
     name: The release files on Python ${{ matrix.python }}

@@ -41,6 +41,7 @@ def is_legal(order: tuple[dict[str, Any], ...]) -> bool:
     return all(earlier["start"] < later["end"] for earlier, later in combinations(order, 2))
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(2_000))
 @given(st.lists(events, min_size=4, max_size=9))
 def test_the_verdict_is_that_of_trying_every_order(history: list[tuple[int, str, Any, str]]) -> None:
@@ -153,6 +154,7 @@ def test_every_model_of_histories_accepts_a_right_store_and_rejects_a_wrong_one(
     assert verdict_of_session(name, broken) == "violated"
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(2_000))
 @given(st.sampled_from(list(MODELS)), st.data())
 def test_the_verdict_is_that_of_the_oracle(name: str, data: st.DataObject) -> None:

@@ -50,6 +50,7 @@ def test_check_has_no_internal_parameters() -> None:
     assert internal.isdisjoint(inspect.signature(raftproof.check).parameters)
 
 
+@pytest.mark.costly
 def test_the_reference_is_public() -> None:
     assert raftproof.Raft is raftimpl.Raft is raftimpl.core.Raft
     assert (raftproof.majority(6), raftproof.fault_tolerance(6)) == (raftspec.majority(6), raftspec.fault_tolerance(6))

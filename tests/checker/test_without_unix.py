@@ -8,6 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.conftest import ROOT
 
 WITHOUT_UNIX = """
@@ -32,6 +34,7 @@ def output_without_unix(code: str, cache: Path) -> list[str]:
     return done.stdout.split()
 
 
+@pytest.mark.costly
 def test_check_and_judge_history(tmp_path: Path) -> None:
     code = """
 from pathlib import Path

@@ -36,6 +36,7 @@ def test_a_library_is_listed_and_documented(name: str, capsys: pytest.CaptureFix
     assert f"]({name})" in (CASE_STUDIES / "README.md").read_text(encoding="utf-8")
 
 
+@pytest.mark.costly
 def test_a_new_directory_is_built_and_judged(mine: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["mine", *QUICK]) == 0
     printed = capsys.readouterr()
@@ -60,6 +61,7 @@ def test_adapter_options_replace_those_of_the_description(mine: Path, capsys: py
         assert capsys.readouterr().out.endswith(f"mine {expected}\n")
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("file", "content", "error"),
     [("adapter.c", "not C", "cannot compile mine: `cc "), ("adapter.toml", "colour = 1", "unknown field `colour`")],

@@ -29,6 +29,7 @@ def recovered(adapter: Adapter) -> AdapterJudgement:
     return reported(replayed(adapter, Schedule(ClusterSetup().resized(2), (), down=())))
 
 
+@pytest.mark.costly
 def test_saved_schedules(tmp_path: Path) -> None:
     file = tmp_path / "found.json"
 

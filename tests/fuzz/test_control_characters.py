@@ -117,6 +117,7 @@ def test_traces(name: str, options: list[str], run: Run, tmp_path: Path) -> None
     run_on_hostile_copies(run, text, tmp_path / "trace", "judge", "trace", *options)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("others", [[], [DATA / "histories" / "stale-read.log"]])
 @pytest.mark.parametrize("name", ["etcd-two-creations", thorough("etcd-transaction-seen-in-half")])
 def test_histories(name: str, others: list[Path], run: Run, tmp_path: Path) -> None:

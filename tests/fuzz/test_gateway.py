@@ -3,6 +3,8 @@
 import asyncio
 from typing import Any
 
+import pytest
+
 from raftimpl.etcd.http2.budgets import SharedBudgets
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.store.errors import RequestError
@@ -27,6 +29,7 @@ REQUESTS = (
 )
 
 
+@pytest.mark.costly
 def test_json_messages() -> None:
     for kind, text in MESSAGES.items():
 

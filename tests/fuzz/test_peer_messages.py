@@ -233,6 +233,7 @@ STOLEN = encode_batch(Batch(1, 2**31, 1, (Put(b"a"),)))
 """A batch in the name of server 1."""
 
 
+@pytest.mark.costly
 @example([(0, RequestVote(1, 0, 0)), (1, AppendEntries(1, 3, 1, (Entry(1, STOLEN),)))])
 @settings(max_examples=int(FUZZ_SECONDS * 5) or cases(100), report_multiple_bugs=False)
 @given(st.lists(st.tuples(st.integers(0, 1), lies()), max_size=20))

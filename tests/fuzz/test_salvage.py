@@ -99,6 +99,7 @@ def check(seed: int) -> str:
     return "complete" if found.is_complete else "partial" if found.knows_last_term else "snapshot"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("seeds", [60, thorough(10_000)])
 def test_any_damage(seeds: int) -> None:
     assert {check(seed) for seed in range(seeds)} == {"nothing", "complete", "partial", "snapshot"}

@@ -2,12 +2,15 @@
 
 from pathlib import Path
 
+import pytest
+
 from raftproof.checking.report import counterexample_file
 from raftproof.cli.main import main
 from raftproof.common.errors import RaftproofError
 from tests.support.fuzzing import fuzz
 
 
+@pytest.mark.costly
 def test_saved_behaviours(tmp_path: Path) -> None:
     bounds = ["--terms", "1", "--writes", "0", "--property", "Election Safety"]
     assert main(["check", "--mutant", "half-rounded-down", *bounds, "--save", str(tmp_path)]) == 1

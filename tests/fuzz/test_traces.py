@@ -39,6 +39,7 @@ def samples(form: FormatName) -> list[bytes]:
     return [raftproof_trace(servers) for servers in (1, 3)]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("form", ["raftproof", "etcd"])
 def test_traces(form: FormatName, tmp_path: Path) -> None:
     file = tmp_path / "trace"

@@ -269,6 +269,7 @@ def broken_in_walks(walker: Walker, walks: int, length: int) -> list[str]:
     return []
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("servers", "walks"), [thorough(1, 2), thorough(2, 4), (3, 4), thorough(4, 2), thorough(5, 2)])
 @pytest.mark.parametrize("guided", [0.0, 0.9])
 def test_random_executions_keep_the_invariants(servers: int, walks: int, guided: float) -> None:
@@ -278,6 +279,7 @@ def test_random_executions_keep_the_invariants(servers: int, walks: int, guided:
 CHANGES = (*voters((0, 1, 2), (0, 1), (1, 2), (2,)), VoterSets(frozenset({2}), frozenset({0, 1, 2})))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("when_appended", [False, True])
 def test_random_membership_changes_keep_the_invariants(when_appended: bool) -> None:
     universe = cluster(3, terms=5, indexes=4, messages=10, configurations=CHANGES, when_appended=when_appended)
@@ -287,6 +289,7 @@ def test_random_membership_changes_keep_the_invariants(when_appended: bool) -> N
 WALKER = walker(RAFT, servers=3, guided=0.95)
 
 
+@pytest.mark.costly
 @given(seed=st.integers(0, 10**6), length=st.integers(0, 60), data=st.data())
 @settings(max_examples=cases(20, part=2))
 def test_any_step_after_a_random_execution_keeps_the_invariants(seed: int, length: int, data: st.DataObject) -> None:
@@ -304,6 +307,7 @@ RATES = {1: 0.95, 2: 0.85, 3: 0.9, 4: 0.85, 5: 0.85}
 """How many of the guided executions commit an entry, at least."""
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("servers", thorough_except(RATES, 3))
 def test_guided_executions_commit(servers: int) -> None:
     universe = cluster(servers, terms=6, indexes=3, messages=12, values=2)

@@ -22,6 +22,7 @@ WITH_EXAMPLES = [
 FUNCTIONS = [name for name in raftproof.__all__ if inspect.isfunction(getattr(raftproof, name))]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "module",
     thorough_among(

@@ -83,6 +83,7 @@ def test_only_examples_that_run_in_ci_show_volatile_numbers() -> None:
                 assert VOLATILE_NUMBER.findall(block["shown"] or "") == [], f"{path}: {block['code']}"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "path",
     thorough_except([path for path in DOCUMENTS if examples(path)], *QUICK_DOCUMENTS, key=lambda path: path.stem),

@@ -108,6 +108,7 @@ def test_the_specification_depends_on_nothing() -> None:
             )
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("package", ["model", "checking.engine"])
 def test_the_engines_do_not_know_raft(package: str) -> None:
     for module, path, _ in sources(*PACKAGES):
@@ -158,6 +159,7 @@ READ_FROM_TOP_TO_BOTTOM = {"raftimpl.core.raft", "raftspec.raft", "raftspec.inva
 """The protocol as code, as a specification, and what is true of it: longer files, so that each is one text."""
 
 
+@pytest.mark.costly
 def test_functions_and_files_are_small() -> None:
     for module, path, tree in sources(*PACKAGES):
         if module not in READ_FROM_TOP_TO_BOTTOM:
@@ -187,6 +189,7 @@ def dotted_names(tree: ast.Module) -> Iterator[str]:
                 yield f"{owner}.{attribute}"
 
 
+@pytest.mark.costly
 def test_only_one_module_starts_python_or_changes_the_import_path() -> None:
     """Use `raftproof.common.safe_imports`, which keeps the files of the current folder from being executed."""
     files = [path for module, path, _ in sources(*PACKAGES) if module != "raftproof.common.safe_imports"]
@@ -203,6 +206,7 @@ def test_directories_are_small() -> None:
     assert {directory: size for directory, size in sizes.items() if size > MAX_MODULES} == {}
 
 
+@pytest.mark.costly
 def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
     """It would cost every server of a cluster memory, and the time that others wait for it when it comes back."""
     code = (
@@ -213,6 +217,7 @@ def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
     assert done.stdout.split() == []
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("command", "unused"),
     [
@@ -281,6 +286,7 @@ def test_all_distributions_have_one_version() -> None:
     assert len({importlib.import_module(module).__version__ for module in modules}) == 1
 
 
+@pytest.mark.costly
 def test_the_kit_does_not_need_the_implementation() -> None:
     """examples/libraries/reproduce.sh runs a Python adapter with nothing but checker/, spec/ and msgspec."""
     code = "import sys, raftproof.kit; print(*sorted({'raftimpl'} & sys.modules.keys()))"

@@ -5,6 +5,8 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable
 
+import pytest
+
 from tests.conftest import ROOT
 from tests.structure.test_source_conventions import PACKAGES, parsed, paths
 
@@ -79,6 +81,7 @@ def test_no_two_classes_share_a_name() -> None:
     assert {name: found for name, found in files.items() if len(found) > 1} == ONE_MEANING
 
 
+@pytest.mark.costly
 def test_retired_words_do_not_come_back() -> None:
     documents = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
     found = []

@@ -73,6 +73,7 @@ def test_kills_the_run():
 """
 
 
+@pytest.mark.costly
 def test_a_run_that_is_killed_leaves_its_failures(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")  # they take seconds to load

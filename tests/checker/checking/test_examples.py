@@ -45,6 +45,7 @@ def run(mode: Any, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixtur
     return output_of
 
 
+@pytest.mark.costly
 @MODES
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_an_example_holds(name: str, run: Callable[..., str]) -> None:
@@ -53,6 +54,7 @@ def test_an_example_holds(name: str, run: Callable[..., str]) -> None:
     assert f" {EXAMPLES[name][0]:,} states" in output.replace("abstract ", "")
 
 
+@pytest.mark.costly
 @MODES
 @pytest.mark.parametrize("name", [name for name, (_, steps) in EXAMPLES.items() if steps])
 def test_its_wrong_variant_is_refuted(name: str, run: Callable[..., str]) -> None:
@@ -85,6 +87,7 @@ def textbook_report(name: str, *options: str) -> dict[str, Any]:
     return report
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", [thorough(name) if states > 2_000 else name for name, states in TEXTBOOK.items()])
 @pytest.mark.parametrize("mode", ["variables", thorough("reference")])
 def test_a_textbook_algorithm_holds_with_the_published_number_of_states(name: str, mode: str) -> None:
@@ -92,6 +95,7 @@ def test_a_textbook_algorithm_holds_with_the_published_number_of_states(name: st
     assert (report["verdict"], report["states"]) == ("holds", TEXTBOOK[name])
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("name", "settings", "verdict"),
     [

@@ -226,6 +226,7 @@ def test_a_counterexample_file_that_is_none(
     assert err.count("\n") == 1
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("arguments", "text"),
     [
@@ -307,6 +308,7 @@ def test_a_bad_request_gets_one_clear_line_and_exit_code_2(
     assert err.count("\n") == 1
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("ending", ["graphml", "dot", thorough("GV")])
 def test_a_state_graph_in_a_file(ending: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "deep" / f"states.{ending}"
@@ -410,6 +412,7 @@ def test_mutants_fails_when_a_row_is_wrong(monkeypatch: pytest.MonkeyPatch, caps
     assert "VIOLATED: vote-only-once did not behave as expected" in out
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("changes", [{"action": "HandleVote"}, {"action": None, "invisible": "nobody sees it"}])
 def test_mutants_fails_when_another_action_is_refused(
     changes: dict[str, Any], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
@@ -456,6 +459,7 @@ sys.exit(main())
 """
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("arguments", "statistic"),
     [
@@ -510,6 +514,7 @@ def test_a_simulation_without_a_seed_tells_which_it_took(capsys: pytest.CaptureF
     assert {k: v for k, v in again.items() if k not in measured} == {k: v for k, v in once.items() if k not in measured}
 
 
+@pytest.mark.costly
 def test_progress_of_a_simulation(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr("raftproof.cli.progress.PLAIN_INTERVAL_SECONDS", 0.0)
     monkeypatch.setattr(sys.modules["raftproof.common.resource_limits"], "PROGRESS_SECONDS", 0.0)
@@ -525,6 +530,7 @@ def test_a_simulation_without_time_is_inconclusive(capsys: pytest.CaptureFixture
     assert "\nINCONCLUSIVE: the simulation was cut short; no violation found in 1 walk," in out
 
 
+@pytest.mark.costly
 def test_a_simulated_violation_says_how_to_see_it_again(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["simulate", "--mutant", "half-rounded-down", "--property", "Election Safety", "--seed", "1"]
     code, out, _ = run([*arguments, "--save", str(tmp_path)], capsys)
@@ -645,6 +651,7 @@ def test_every_number_is_the_bound_of_its_name(command: list[str], capsys: pytes
     assert {name: bounds[name] for name in NUMBERS} == NUMBERS
 
 
+@pytest.mark.costly
 def test_the_report_names_the_optional_bounds(capsys: pytest.CaptureFixture[str]) -> None:
     more = ["--compactions", "1", "--transfers", "2", "--quorum-timeouts", "1"]
     _, out, _ = run([*SMALL, *more, "--servers", "1"], capsys)

@@ -45,6 +45,7 @@ def test_the_whole_demo_fits_the_screen(capsys: pytest.CaptureFixture[str]) -> N
     assert "  ✓ 2k+1 servers survive k failures and 2k servers survive k-1 failures\n" in out
 
 
+@pytest.mark.costly
 def test_an_oracle_that_rejects_nothing_fails_the_demo(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(demo, "FAULTY_RAFT", "learner-never-campaigns")  # Figure 8 has no learner
     assert demo.judge_faulty_raft() == (["  ACCEPT: the oracle has not found the bug"], 1)

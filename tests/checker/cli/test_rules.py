@@ -35,6 +35,7 @@ def own_module(write_module: Callable[[str, str], None]) -> None:
     write_module("mine", MODULE)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "command",
     [
@@ -61,6 +62,7 @@ def test_a_rule_that_exits_is_not_a_pass(command: str, capsys: Capture) -> None:
     assert "mine.py:13" in err
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("variant", ["--rules mine:Alone", "--rules mine:Same --mutant half-rounded-down"])
 def test_a_saved_counterexample_runs_own_code_only_on_request(variant: str, capsys: Capture) -> None:
     _, out, _ = run(f"check {SMALL} {variant} --save found".split(), capsys)

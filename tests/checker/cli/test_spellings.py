@@ -34,6 +34,7 @@ def spellings(name: str) -> list[str]:
     return [name, "".join(map(str.title, words)), "-".join(words), "_".join(words), " ".join(words).upper()]
 
 
+@pytest.mark.costly
 def test_every_catalogue_takes_every_spelling() -> None:
     for name in MUTANTS:
         assert {mutant_named(spelling).name for spelling in spellings(name)} == {name}

@@ -89,6 +89,7 @@ def lines_of(*requests: Json) -> str:
 # Failures
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("value", "error"),
     [
@@ -209,6 +210,7 @@ def test_a_server_that_has_shut_down_takes_no_steps(stub: Program) -> None:
 # The template
 
 
+@pytest.mark.costly
 def test_the_template_has_most_capabilities_in_under_250_lines(template: Program) -> None:
     lines = (TEMPLATES / "c/adapter.c").read_text(encoding="utf-8").splitlines()
     assert len(lines) < 250

@@ -124,6 +124,7 @@ def test_the_reference_page_lists_every_capability() -> None:
     assert set(re.findall(r"`(\w+)`", first_cells)) >= set(get_args(Capability))
 
 
+@pytest.mark.costly
 def test_a_kit_declares_everything(stub: Stub, language: str) -> None:
     response = stub.begin(spares=["3"])
     assert (response.implementation, response.kit) == ("stub", f"{language} {__version__}")

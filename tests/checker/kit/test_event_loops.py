@@ -69,6 +69,7 @@ def variant(language: str, change: tuple[str, str], directory: Path) -> Sequence
         return catalogue.build_program(copy, catalogue.describe(name))
 
 
+@pytest.mark.costly
 def test_the_timers_are_measured(cluster: ScriptedCluster) -> None:
     """The heartbeat is 50 ms, and an election timeout is 150 to 300 ms. The shortest timeout is always six ticks."""
     clock = cluster.declared_clock
@@ -124,6 +125,7 @@ def test_a_follower_runs_its_other_timers_but_never_campaigns_at_a_heartbeat(clu
     assert (cluster.states["2"].term, cluster.applied["2"]) == (1, 1)
 
 
+@pytest.mark.costly
 def test_no_time_passes_after_a_heartbeat_has_sent_something(language: str) -> None:
     """Two timers send the time during the heartbeat, and a third timer does so at once afterwards."""
     with toolchains.building(), closing(AdapterProcess(build_programs(language))) as adapter:
@@ -135,6 +137,7 @@ def test_no_time_passes_after_a_heartbeat_has_sent_something(language: str) -> N
     assert first == second == afterwards
 
 
+@pytest.mark.costly
 def test_the_narration_names_the_call_that_was_counted_as_a_vote(language: str, tmp_path: Path) -> None:
     events = (
         ClusterEvent(1, "timeout", "1"),
@@ -150,6 +153,7 @@ def test_the_narration_names_the_call_that_was_counted_as_a_vote(language: str, 
     assert shown.sentences[3] == "server 2 becomes leader of term 1 when its RequestVote call to server 1 times out"
 
 
+@pytest.mark.costly
 def test_an_exception_in_a_timer_is_traced_to_the_library(language: str, tmp_path: Path) -> None:
     schedule = Schedule(ClusterSetup(), (ClusterEvent(1, "timeout", "1"),))
     with closing(AdapterProcess(variant(language, FAILS_AT_A_TIMEOUT[language], tmp_path))) as adapter:

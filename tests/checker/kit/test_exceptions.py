@@ -38,6 +38,7 @@ def reported_by_kit(adapter: AdapterProcess, program: str) -> list[str]:
     return reported
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "language", ["python", *(pytest.param(name, marks=pytest.mark.thorough) for name in ("javascript", "java"))]
 )

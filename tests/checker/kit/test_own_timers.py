@@ -50,6 +50,7 @@ def stub_without(methods: Sequence[str], language: str, directory: Path) -> Stub
         return Stub(build_stub(language, copy))
 
 
+@pytest.mark.costly
 def test_a_server_with_only_the_tick_owns_its_timers(language: str, tmp_path: Path) -> None:
     with closing(stub_without(TIMERS, language, tmp_path)) as stub:
         assert {"tick", "own_timers"} <= set(stub.ask(BEGIN)["can"])
@@ -58,6 +59,7 @@ def test_a_server_with_only_the_tick_owns_its_timers(language: str, tmp_path: Pa
         assert stub.step("tick").log == appended(0, "tick")
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("missing", [("timeout",), (*TIMERS, "tick")], ids="-".join)
 def test_missing_timers_are_a_clear_error(language: str, missing: Sequence[str], tmp_path: Path) -> None:
     with closing(stub_without(missing, language, tmp_path)) as stub:

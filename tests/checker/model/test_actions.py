@@ -41,6 +41,7 @@ def follow(edges: dict[int, int], state: int) -> int | None:
     return edges.get(state)
 
 
+@pytest.mark.costly
 @given(
     graph=st.dictionaries(st.sampled_from("abc"), st.dictionaries(STATES, STATES)),
     starts=st.sets(STATES, min_size=1, max_size=3),

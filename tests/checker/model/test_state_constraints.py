@@ -48,6 +48,7 @@ def text_of(result: Any) -> str:
     return " ".join(describe(result).split())
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("mode", ["variables", "reference"])
 @settings(max_examples=cases(2_000, part=50))
 @given(

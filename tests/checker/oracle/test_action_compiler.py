@@ -168,6 +168,7 @@ def random_fact(action: Action, given: dict[str, Any], server: SpecServer, rando
     return Fact(name, tuple(arguments))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("when_appended", [False, True])
 @pytest.mark.parametrize("name", [name for name in ACTIONS if name not in READ_ACTIONS])
 def test_a_compiled_action_agrees_with_its_formulas(name: str, when_appended: bool) -> None:

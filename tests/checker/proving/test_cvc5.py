@@ -62,6 +62,7 @@ def run_prove(arguments: str, directory: Path) -> tuple[dict[str, Any], list[Pat
 # The proofs
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("executed_servers", [3, thorough(quorums.MAX_EXECUTED_SERVERS)])
 def test_every_quorum_theorem_is_confirmed(
     executed_servers: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -74,6 +75,7 @@ def test_every_quorum_theorem_is_confirmed(
     assert counts.keys() == {"confirmed"}
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("options", "verdict"),
     [

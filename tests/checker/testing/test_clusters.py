@@ -51,12 +51,14 @@ def first_report(server, examples: int = 100) -> str | None:
     )
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", CORRECT)
 def test_a_correct_raft_passes(name: str) -> None:
     """test_pytest.py gives each template 1,000 examples."""
     assert first_report(CORRECT[name], cases(1000, part=200) if name == "reference" else 5) is None
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "bug", thorough_except(FAULTY, "does not save its vote", "does nothing", "event loop reads beyond its log")
 )
@@ -76,6 +78,7 @@ def test_the_script_of_a_mutant_fails_again(name: str) -> None:
         assert report.startswith(report_of(MUTANTS[name].variant, pasted(report)) or "it passes")
 
 
+@pytest.mark.costly
 def test_a_failure_in_a_run_with_ticks_is_told_without_them_if_time_does_not_matter() -> None:
     rules = MUTANTS["never-persist-vote"].variant
     seeds = (RandomSchedule(seed, 3) for seed in count())
@@ -157,6 +160,7 @@ def test_a_server_that_discards_the_values_does_not_pass() -> None:
     assert "all became entries with the data 'junk'" in (first_report(Forgetful, examples=20) or "")
 
 
+@pytest.mark.costly
 def test_the_script_of_a_server_with_random_choices_fails_again() -> None:
     class Moody(FAULTY["does not save its vote"]):
         def receive(self, sender: str, message) -> None:

@@ -130,6 +130,7 @@ def core_message(receiver: State, message) -> core.Message:
     return core.AppendEntriesResponse(message.term, False, rejected, conflict_index=rejected)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("design", ["Figure 2", "the reference", *DESIGNS])
 def test_a_correct_handler_passes_in_every_situation(design: str) -> None:
     handle = reference_handler if design == "the reference" else handler(DESIGNS.get(design))
@@ -146,6 +147,7 @@ def test_a_handler_that_does_nothing_fails(kind: type, role: str) -> None:
     assert any(failure_of(lambda state, _: (state, []), delivery) for delivery in chosen) != is_optional
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("bug", [bug for bug in HANDLER_BUGS if bug not in INVISIBLE_BUGS])
 def test_a_bug_fails_in_some_situation_and_its_example_fails_again(bug: str) -> None:
     handle = handler(HANDLER_BUGS[bug])

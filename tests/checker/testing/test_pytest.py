@@ -63,6 +63,7 @@ def printed_example(test: Callable[..., None], **fixtures: object) -> example:
     return eval(line, {"example": example, "script": script})
 
 
+@pytest.mark.costly
 def test_a_printed_example_names_all_strategies_unless_the_schedule_is_the_last_argument() -> None:
     def new_test() -> Callable[..., None]:
         @given(schedule=schedules(servers=3), allow=st.just(["back-off"]))

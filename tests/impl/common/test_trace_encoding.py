@@ -135,6 +135,7 @@ def test_a_step_with_a_crash_point_of_the_same_term_leaves_the_role() -> None:
     assert (known.role, known.log) == (Role.LEADER, disk.log)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("network", [thorough("duplicating"), thorough("unordered"), "fifo"])
 def test_a_walk_is_written_as_a_trace(network: str, tmp_path: Path) -> None:
     file = tmp_path / "deep" / "walk.jsonl"
@@ -168,6 +169,7 @@ def test_a_walk_is_written_as_a_trace(network: str, tmp_path: Path) -> None:
 WALK = ["--walks", "1", "--steps", "2000", "--compactions", "300", "--transfers", "100", "--quorum-timeouts", "50"]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "options",
     [

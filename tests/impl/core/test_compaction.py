@@ -7,6 +7,7 @@ of each message what that message says of whole logs.
 from collections.abc import Callable
 from typing import Any
 
+import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -253,6 +254,7 @@ BEHIND: Schedule = [*LED, ("write", 0, 1), ("write", 0, 2), ("settle", 2, 0), ("
 """Server 2 is behind the leader's snapshot, and all that was ever sent to it is in flight."""
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(300))
 @given(st.sampled_from([LED, BEHIND]), st.lists(ACTIONS, min_size=10, max_size=50))
 def test_compaction_does_not_change_the_behaviour_of_a_cluster(begun: Schedule, actions: Schedule) -> None:

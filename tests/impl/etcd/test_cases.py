@@ -72,6 +72,7 @@ def shown(status: int, body: str) -> str:
 Ask = Callable[[Case], str]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("path", "name", "cases"), CHAPTERS, ids=IDS)
 def test_the_gateway_answers_as_etcd(path: Path, name: str, cases: list[Case]) -> None:
     async def scenario() -> list[str]:

@@ -120,6 +120,7 @@ LARGE = rpc.RangeRequest(key=b"k", range_end=b"l")
 KEYS = 20_000
 
 
+@pytest.mark.costly
 def test_others_get_their_turn_while_a_large_answer_is_made() -> None:
     """The response lacks their writes: it is of one revision."""
 

@@ -80,6 +80,7 @@ async def test_a_restart_applies_nothing_again(cluster: Cluster) -> None:
         assert calls_of(node, "apply") == calls_of(node, "restore") == 0
 
 
+@pytest.mark.costly
 @with_cluster()
 async def test_a_late_node_gets_a_snapshot_and_all_calls_come_from_one_thread(cluster: Cluster) -> None:
     a, b = [await cluster.start(name, Watched) for name in "ab"]
@@ -256,6 +257,7 @@ class InMemory:
         self.db.deserialize(snapshot)
 
 
+@pytest.mark.costly
 @with_cluster()
 async def test_a_simple_machine_is_made_once_and_restored_in_the_event_loop(cluster: Cluster) -> None:
     a, b = [await cluster.start(name, InMemory) for name in "ab"]

@@ -59,6 +59,7 @@ def reset_connections() -> None:
             each.shutdown(socket.SHUT_RDWR)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("scheme", ["http", thorough("https")])
 def test_uvloop_and_lost_connections(tmp_path: Path, certificates: Path, scheme: str) -> None:
     """uvloop raises RuntimeError for a write to a closed connection (MagicStack/uvloop#506)."""
@@ -206,6 +207,7 @@ def use_host_names(cluster: Cluster) -> None:
     cluster.peers = {name: cluster.urls[name] for name in cluster.peers}
 
 
+@pytest.mark.costly
 @with_cluster()
 async def test_a_full_default_executor(cluster: Cluster) -> None:
     loop = asyncio.get_running_loop()

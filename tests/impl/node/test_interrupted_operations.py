@@ -60,6 +60,7 @@ async def restart_afresh(hosts: Hosts, *machines: Any) -> Hosts:
     return await hosts.begin(*machines)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("fault", "stride"), FAULTS_AND_STRIDES)
 @pytest.mark.parametrize("majority_returns", [True, False])
 @on_hosts
@@ -114,6 +115,7 @@ async def test_a_force_is_refused_while_the_cluster_can_work(hosts: Hosts, runni
     assert await a.items() == ["newer"]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("fault", "stride"), FAULTS_AND_STRIDES)
 @on_hosts
 async def test_an_interrupted_move(hosts: Hosts, fault: str, stride: int) -> None:

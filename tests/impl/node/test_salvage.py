@@ -199,6 +199,7 @@ async def stop_and_salvage(cluster: Cluster, lost: list[str]) -> None:
         salvage(found, cluster.directory / "a", "a")
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("lost", [["epochs"], thorough(["identity", "synced"]), thorough(["wal"])], ids=" and ".join)
 def test_a_salvaged_directory_only_begins_a_new_cluster(tmp_path: Path, lost: list[str]) -> None:
     @with_cluster("ab")

@@ -110,6 +110,7 @@ REFUSED: list[Any] = [
 ]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("command", REFUSED, ids=lambda command: repr(command)[:70])
 def test_a_harmful_command_fails_without_effect(database: Database, other: Database, command: Command) -> None:
     assert database.compared_result(apply(database, command)) == other.compared_result(apply(other, "nonsense"))
@@ -278,6 +279,7 @@ GRAMMAR = {
 }
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("seed", range(cases(30, part=30)))
 def test_random_commands_have_the_same_effect_after_restores(database: Database, other: Database, seed: int) -> None:
     random = Random(seed)

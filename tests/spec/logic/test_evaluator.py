@@ -215,6 +215,7 @@ def test_formulas_evaluate_as_defined(formula: Expression, state: State, after: 
     assert found == Plain(state, after).value(formula, OUTER)
 
 
+@pytest.mark.costly
 @given(
     chosen=variables,
     premises=st.lists(st.one_of(atoms, comparisons), max_size=4),
@@ -288,6 +289,7 @@ UPDATES = {
 }
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", UPDATES)
 @given(state=states(), server=st.sampled_from(range(2)), value=st.sampled_from(range(3)))
 @settings(max_examples=cases(40, part=2))

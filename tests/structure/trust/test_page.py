@@ -31,6 +31,7 @@ def names_of(files: set[Path]) -> list[str]:
     return sorted(str(file.relative_to(ROOT)) for file in files)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("run", thorough_except(SECTION_OF, *QUICK, key=lambda run: run.name), ids=lambda run: run.name)
 def test_every_file_that_runs_is_listed_or_excused(run: Run, tmp_path: Path) -> None:
     section = SECTION_OF[run]

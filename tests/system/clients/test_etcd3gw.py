@@ -104,6 +104,7 @@ def test_lock(client: Any) -> None:
     assert client.lock("mutex", ttl=100).acquire()
 
 
+@pytest.mark.costly
 def test_status_and_members(client: Any) -> None:
     status = client.status()
     members = client.members()

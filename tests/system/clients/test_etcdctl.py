@@ -69,6 +69,7 @@ SESSION: list[tuple[str, str]] = [
 ]
 
 
+@pytest.mark.costly
 def test_a_session() -> None:
     async def scenario(one: Served) -> None:
         for command, expected in SESSION:

@@ -64,6 +64,7 @@ def test_a_cluster_fails_when_all_servers_have_exited() -> None:
     assert re.fullmatch(r"s0 has ended \(SIGKILL\); its log: \S+/s0.log\n", errors)
 
 
+@pytest.mark.costly
 def test_log_lines_of_earlier_servers_are_ignored(tmp_path: Path) -> None:
     log = tmp_path / "s0.log"
     log.write_text('{"msg": "serving"}\n')

@@ -82,6 +82,7 @@ async def test_distant_servers_become_voters_under_steady_writes(cluster: Machin
     assert acknowledged <= cluster.stored_keys(2)
 
 
+@pytest.mark.costly
 @on_machines
 async def test_a_learner_is_promoted_only_on_request_and_only_if_it_runs(cluster: Machines) -> None:
     await cluster.bootstrap(2)
@@ -192,6 +193,7 @@ async def test_members_remove_themselves_answer_and_stop(cluster: Machines) -> N
     assert cluster.voters(1) == {1}
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("pre_vote", [True, False])
 def test_a_server_that_was_cut_off_for_a_minute_causes_no_election(pre_vote: bool) -> None:
     @in_virtual_time

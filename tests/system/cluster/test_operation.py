@@ -141,6 +141,7 @@ def test_kubeadms_options_probes_and_renewed_certificates(certificates: Path, tm
             cluster.kill(number)
 
 
+@pytest.mark.costly
 def test_the_quota_stops_puts_everywhere_until_the_alarm_is_disarmed(tmp_path: Path) -> None:
     with running(tmp_path, 2, ["--quota-backend-bytes", "5000"]) as cluster:
         one = cluster.client(0)

@@ -32,6 +32,7 @@ def test_concurrent_writes_have_one_order(tmp_path: Path) -> None:
             assert [cluster.client(reader).get("name") for reader in range(3)] == [last] * 3
 
 
+@pytest.mark.costly
 def test_killing_the_leader_loses_no_write_and_writes_continue(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         leader = cluster.leader()
@@ -141,6 +142,7 @@ def test_a_server_with_lost_state_stops(tmp_path: Path, directory: str) -> None:
         cluster.client(1).put("name", "z")
 
 
+@pytest.mark.costly
 def test_the_error_for_a_used_port_contains_its_option(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     with running(tmp_path, servers=1) as cluster:
         url = cluster.servers[0].client_url

@@ -114,6 +114,7 @@ def test_django_starts_its_node_without_a_request_and_management_commands_start_
     assert "Traceback" not in (tmp_path / "log").read_text(encoding="utf-8")
 
 
+@pytest.mark.costly
 def test_django_closes_its_database_when_gunicorn_stops(tmp_path: Path) -> None:
     with serving(SERVERS["django"], "a", peers_for("a"), tmp_path) as port:
         wait_for(port, "/ready")

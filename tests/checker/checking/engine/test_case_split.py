@@ -133,6 +133,7 @@ def test_a_counterexample_of_raft_is_as_short(name: str, mode: str) -> None:
 SMALL = check_of(Bounds(servers=1, writes=1, crashes=1))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("limit", [Limit.at(LimitKind.STATES, 1), OUT_OF_MEMORY, "lost"], ids=str)
 def test_one_unfinished_case_is_no_holds(limit: Limit | str) -> None:
     result = CaseSplit(SMALL, FaultyTasks(lambda task: limit if task.case == (2, 1) else None), MEMORY).run(6)

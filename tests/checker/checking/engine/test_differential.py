@@ -2,6 +2,7 @@
 
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -18,6 +19,7 @@ from tests.support.models import tables
 LIMIT = 4_000
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(400, part=20))
 @given(tables.systems())
 def test_the_exact_vectors_of_the_tests_are_those_of_reference_mode(system: System) -> None:
@@ -44,6 +46,7 @@ def test_every_counterexample_can_be_executed(system: System, properties: list[P
         assert shorter is None or first_violation(semantics, relevant, shorter) is None
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(200))
 @given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties())
 def test_the_reference_explorer_is_a_breadth_first_search(system: System, properties: list[Property]) -> None:

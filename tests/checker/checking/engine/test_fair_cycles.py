@@ -97,6 +97,7 @@ def fair_behaviour(model: Model, checked: Property, mode: Any) -> tuple[list[int
     return path, loop
 
 
+@pytest.mark.costly
 @MODES
 @settings(max_examples=cases(2_000, part=50))
 @given(models, subsets, subsets)
@@ -109,6 +110,7 @@ def test_leads_to(mode: str, model: Model, triggers: frozenset[int], goals: froz
         assert any(state in triggers and goals.isdisjoint(path[n:] + loop) for n, state in enumerate(path))
 
 
+@pytest.mark.costly
 @MODES
 @settings(max_examples=cases(2_000, part=50))
 @given(models, subsets)
@@ -118,6 +120,7 @@ def test_eventually(mode: str, model: Model, goals: frozenset[int]) -> None:
     assert not found or goals.isdisjoint(found[0])
 
 
+@pytest.mark.costly
 @MODES
 @settings(max_examples=cases(2_000, part=50))
 @given(models, subsets)
@@ -127,6 +130,7 @@ def test_eventually_always(mode: str, model: Model, bad: frozenset[int]) -> None
     assert not found or not bad.isdisjoint(found[1])
 
 
+@pytest.mark.costly
 @MODES
 @settings(max_examples=cases(2_000, part=50))
 @given(models, subsets)
@@ -136,6 +140,7 @@ def test_always_eventually(mode: str, model: Model, goals: frozenset[int]) -> No
     assert not found or goals.isdisjoint(found[1])
 
 
+@pytest.mark.costly
 @MODES
 @settings(max_examples=cases(2_000, part=50))
 @given(models, subsets, subsets)

@@ -364,6 +364,7 @@ def test_dot_is_read_by_another_program() -> None:
     assert '\\"' in dot(graph)
 
 
+@pytest.mark.costly
 def test_dot_colours_violating_states_and_marks_the_start() -> None:
     graph = nasty_graph()
     nodes = [node for node in drawn(graph).get_nodes() if node.get_name().isdigit()]
@@ -375,6 +376,7 @@ def test_dot_colours_violating_states_and_marks_the_start() -> None:
     assert [node.get_name() for node in nodes if node.get("peripheries") == "2"] == ["0"]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("symmetry", [False, True])
 def test_the_drawing_says_how_much_it_shows(symmetry: bool) -> None:
     graph = state_graph(raft_system(Bounds(servers=2, terms=1)), symmetry=symmetry)
@@ -394,6 +396,7 @@ def test_graphml_is_read_back(model: str, tmp_path: Path) -> None:
         assert {name: read.graph[name] for name in graph.graph} == graph.graph
 
 
+@pytest.mark.costly
 def test_a_graph_needs_no_compiler() -> None:
     program = (
         "import sys; sys.modules['numba'] = None; from raftproof import Bounds, state_graph;"

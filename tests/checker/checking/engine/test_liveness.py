@@ -182,6 +182,7 @@ WAKES = [
 ]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("mode", ["bfs", "reference"])
 @pytest.mark.parametrize("checked", WAKES)
 def test_progress_does_not_rely_on_a_duplicate(checked: Any, mode: Any) -> None:
@@ -217,6 +218,7 @@ def test_resending_forever_neither_avoids_an_input_nor_ends_a_deadlock() -> None
     assert check(stubborn, [WAKES[0]]).verdict == "violated"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("seed", range(cases(300, part=30)))
 def test_a_violation_on_a_perfect_network_is_one_on_the_default_network(seed: int) -> None:
     random = Random(seed)

@@ -41,6 +41,7 @@ TWO_CLOCKS = replace(CLOCK, processes=[*CLOCK.processes] * 2)
 WITH_KEY = replace(TWO_CLOCKS, abstraction_key=lambda _, hour: hour)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("system", "properties", "small", "large"),
     [
@@ -91,6 +92,7 @@ def test_a_violation_at_the_depth_limit_is_found(mode: Mode) -> None:
     assert result.counterexample.length == 4
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(300))
 @given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties(), st.integers(1, 40))
 def test_the_moment_of_giving_up_changes_no_verdict(system: System, properties: Any, events: int) -> None:
@@ -171,6 +173,7 @@ print({call}.verdict, "numba" in sys.modules)
     return done.stdout, done.stderr
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("arguments", ["two_phase_commit(3), []", "raft_system(bounds), raft_properties(bounds)"])
 def test_small_models_and_raft_need_no_compiler(arguments: str, tmp_path: Path) -> None:
     assert on_a_new_machine(f"check({arguments})", tmp_path) == ("holds False\n", "")

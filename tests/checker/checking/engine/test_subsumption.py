@@ -51,6 +51,7 @@ def forward_system(seed: int) -> System:
 systems = tables.systems() | st.integers(0, 10**6).map(forward_system)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(400, part=20))
 @given(systems, st.booleans())
 def test_exactly_the_reachable_vectors_are_checked(system: System, symmetry: bool) -> None:
@@ -64,6 +65,7 @@ def test_exactly_the_reachable_vectors_are_checked(system: System, symmetry: boo
     assert seen == reachable_vectors(system)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(400, part=20))
 @given(systems, tables.properties(), st.booleans())
 def test_verdicts_are_those_of_reference_mode(system: System, properties: list[Property], symmetry: bool) -> None:
@@ -175,6 +177,7 @@ def test_raft_holds_and_a_mutant_does_not() -> None:
     assert (result.verdict, result.mode) == ("violated", "subsumption")
 
 
+@pytest.mark.costly
 def test_paxos_is_decided_and_its_states_are_called_abstract() -> None:
     with patch.object(modes, "MAX_REFERENCE_EVENTS", 1):
         result = check(paxos_plain.paxos(2), paxos_plain.PROPERTIES)

@@ -341,6 +341,7 @@ def test_only_the_own_page_can_drive_the_server(url: str) -> None:
     assert status("ask", b"", Origin=own, **{"Content-Length": "2000001"}) == 413
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("width", [1280, 390])
 def test_a_report_lets_the_reader_choose_a_finding_and_its_steps(page: Page, tmp_path: Path, width: int) -> None:
     save_report(adapter_report(two_leaders()), tmp_path)

@@ -128,6 +128,7 @@ def test_an_impossible_address_is_refused(address: str) -> None:
         RaftExplorer(BOUNDS).page(address)
 
 
+@pytest.mark.costly
 def test_a_long_behaviour_needs_no_more_work_per_step(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(behaviour_cache, "MAX_SHOWN_STEPS", 5)
     monkeypatch.setattr(behaviour_cache, "MAX_SHOWN_ENTRIES", 2)

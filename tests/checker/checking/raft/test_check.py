@@ -55,6 +55,7 @@ def longer_if(is_long: bool, value: Any) -> Any:
     return pytest.param(value, marks=pytest.mark.thorough if is_long else ())
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "row", [longer_if(row[1] > 100, row) for row in COUNTS], ids=lambda row: row[0].in_words()[:70]
 )
@@ -98,6 +99,7 @@ def test_every_property_holds_and_every_situation_is_reached(bounds: Bounds) -> 
     assert {checked.name for checked in SAFETY} - names == (set() if bounds.reads else {"Linearizable Reads"})
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("network", [thorough(Network.UNORDERED), Network.FIFO])
 @pytest.mark.parametrize("lossy", [True, thorough(False)])
 def test_other_networks(network: Network, lossy: bool) -> None:
@@ -137,6 +139,7 @@ def test_every_reachability_property_is_expected_somewhere() -> None:
     assert all(any(each.possible(bounds) for bounds in SITUATION_BOUNDS) for each in REACHABILITY)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "bounds",
     [longer_if(bounds.servers * bounds.terms > 2, bounds) for bounds in SITUATION_BOUNDS],
@@ -232,6 +235,7 @@ def test_random_schedules_on_five_servers_keep_every_property(choices: list[int]
     walk(FIVE, choices, visit)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(30, part=3))
 @given(st.lists(st.integers(0, 10**6), min_size=30, max_size=60), st.sampled_from(list(permutations(range(5)))[1:]))
 def test_the_model_treats_all_servers_alike(choices: list[int], p: tuple[int, ...]) -> None:

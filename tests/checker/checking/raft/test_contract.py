@@ -104,6 +104,7 @@ ONE_THEN_OTHER = {1: 0, 2: 1}
 TIMER = "Election Timer Is Reset Correctly"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("variant", "name", "bounds"),
     [

@@ -30,6 +30,7 @@ def avoids(vector: Any) -> Property:
     return always("Avoids a state", lambda nodes, history: (nodes, history) != vector, over="cluster")
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("bounds", "stride"),
     [

@@ -1,5 +1,7 @@
 """The bounds must not hide an exception in a step that they allow."""
 
+import pytest
+
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import ServerState, Step
 from raftproof import check
@@ -13,6 +15,7 @@ class FailsToLeaveJoint(Raft):
         return super().handle_heartbeat_timeout(state)
 
 
+@pytest.mark.costly
 def test_the_heartbeat_that_ends_joint_consensus_needs_no_bound() -> None:
     bounds = Bounds(terms=1, writes=0, changes=1, joint=True, candidates={1: 0})
     assert check(raft_system(bounds, FailsToLeaveJoint), []).verdict == "violated"

@@ -105,6 +105,7 @@ def test_the_table_for_up_to_five_servers(tmp_path: Path, capsys: pytest.Capture
         assert (cell["impossible_example"] is None) == (cell["answer"] == "yes")
 
 
+@pytest.mark.costly
 def test_each_row_is_printed_before_the_next_one_begins(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -155,6 +156,7 @@ class AllElectAndCommit(Raft):
         return voters
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("variant", "differing"),
     [
@@ -222,6 +224,7 @@ class SecondIsStubbornLater(FirstIsStubbornLater):
     stubborn = 1
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("variant", [FirstIsStubbornLater, SecondIsStubbornLater])
 def test_symmetry_hides_no_server_that_differs_only_after_the_failure(variant: type[Raft]) -> None:
     assert explore_failures([2], variant, runs={2: Bounds(servers=2, terms=2, writes=0)}).wrong_cells
@@ -296,6 +299,7 @@ class ResetsItsTimerOften(Raft):
         return Step(after, (*outputs, ResetElectionTimer()))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("rules", "options", "code"),
     [
@@ -316,6 +320,7 @@ def test_changed_rules_must_have_an_effect(
     assert capsys.readouterr().out.startswith("VACUOUS") == (code == 4)
 
 
+@pytest.mark.costly
 def test_messages_in_flight_are_lost() -> None:
     """Where a leader commits alone, a single survivor goes on only if it leads: the votes of the others are lost."""
     table = explore_failures((1, 2, 3), OneCommits, runs=SMALL)
@@ -391,6 +396,7 @@ def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raf
         assert (continuations.search(situation) is not None) == (result.verdict == "violated"), situation
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("variant", [Raft, OneCommits])
 @pytest.mark.parametrize("pre_vote", [False, True])
 def test_the_shortcuts_change_no_answer(variant: type[Raft], pre_vote: bool, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -483,6 +489,7 @@ def test_an_unforeseen_error_is_no_answer() -> None:
     assert table.verdict == "inconclusive"
 
 
+@pytest.mark.costly
 def test_an_unforeseen_error_after_the_failure_is_no_answer() -> None:
     class BreaksLater(Raft):
         def appended_log(self, state: ServerState, entry: Any) -> Any:

@@ -161,6 +161,7 @@ def name_of(mutant: Mutant) -> str:
     return mutant.name
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "mutant",
     thorough_among(HARMFUL, *SLOW, key=name_of),
@@ -214,6 +215,7 @@ def test_a_harmless_mutant_passes(mutant: Mutant) -> None:
     assert is_as_expected(mutant, explore_mutant(mutant, mutant.violates))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("mutant", thorough_except(HARMFUL, "count-old-votes", key=name_of), ids=name_of)
 def test_the_correct_rules_hold_within_a_mutants_bounds(mutant: Mutant) -> None:
     """What the mutant's row shows is the mutant's fault: the same exploration of Raft finds nothing."""

@@ -335,6 +335,7 @@ def broken_system(change: type[Raft] | Change, bounds: Bounds) -> System:
     return System(processes, bounds.network, constraint=BoundsConstraint(bounds), permute=permute_raft)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", BROKEN)
 def test_more_bugs_are_refused(name: str) -> None:
     change, bounds, action, text = BROKEN[name]
@@ -346,6 +347,7 @@ def test_more_bugs_are_refused(name: str) -> None:
 # The implementation
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "bounds",
     [
@@ -379,6 +381,7 @@ def test_every_step_of_the_implementation_is_the_specifications(bounds: Bounds) 
     assert (result.verdict, result.complete) == ("holds", True)
 
 
+@pytest.mark.costly
 def test_crash_points_are_among_them() -> None:
     crashed: list[Step] = []
 
@@ -401,6 +404,7 @@ PROCESS = RaftProcess(s.CLUSTER, RELIABLE)
 JUDGE = Refinement(s.SERVERS)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(500))
 @given(s.servers_and_inputs())
 @example((ServerState(0, 1, log=Log((Entry(1),)), commit_index=1), Compact(1, b"")))
@@ -415,6 +419,7 @@ def test_every_step_of_any_server_is_the_specifications(server_and_input: tuple[
     assert JUDGE.holds(before, model_input(given_), step)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(300))
 @given(s.servers_and_inputs(), st.integers(1, 5))
 def test_every_crash_point_of_any_server_is_the_specifications(
@@ -458,6 +463,7 @@ def steps(draw: st.DrawFn) -> tuple[ModelNode, Any, Step]:
     return before, input, step._replace(state=server_changed, sends=sends)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(300))
 @given(steps())
 def test_the_verdict_does_not_depend_on_names(judged: tuple[ModelNode, Any, Step]) -> None:

@@ -99,6 +99,7 @@ class IgnoresForwardedChange(Raft):
         return super().handle_client_request(state, replace(request, change=None) if is_forwarded else request)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("mode", ["reference", thorough(None)])
 @pytest.mark.parametrize(
     ("variant", "bounds", "fault"),

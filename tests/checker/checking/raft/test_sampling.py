@@ -34,11 +34,13 @@ def test_the_suite_draws_every_value_of_every_bound() -> None:
         assert {getattr(bounds, name) for bounds in drawn} == set(values), name
 
 
+@pytest.mark.costly
 def test_only_changed_rules_get_sampled_runs_and_they_come_last() -> None:
     assert select_explorations(()) == list(SUITE)
     assert select_explorations((), has_changed_rules=True) == [*SUITE, *SAMPLED]
 
 
+@pytest.mark.costly
 def test_the_report_calls_the_runs_sampled(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr("raftproof.checking.raft.suite.selection.SAMPLED", [SAMPLED[0]._replace(seeds=range(5, 7))])
     code, out, _ = run(["check", "--exploration", SAMPLED[0].name, "--workers", "1"], capsys)
@@ -52,6 +54,7 @@ def test_a_limit_makes_the_runs_inconclusive(limit: str) -> None:
     assert sample(None, range(5, 9), **{limit: 1}).verdict == "inconclusive"
 
 
+@pytest.mark.costly
 def test_a_sampled_liveness_violation_is_shrunk_and_replays() -> None:
     variant = f"{combination_bugs.__name__}:LearnerThatIsFarBehindGetsNothing"
     result = sample(variant)

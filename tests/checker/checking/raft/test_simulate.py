@@ -70,6 +70,7 @@ def test_a_harmless_mutant_is_not_blamed(name: str, capsys: pytest.CaptureFixtur
     assert main(["simulate", "--mutant", name, "--seed", "2", "--walks", "20"]) == 0
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "options",
     [

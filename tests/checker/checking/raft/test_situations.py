@@ -101,6 +101,7 @@ def test_features_meet_by_their_steps_and_not_by_their_bounds() -> None:
     assert "writes with CheckQuorum" not in explored(replace(bounds, servers=2, cut=())).covered
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("bound", "message"), [("reads", "ReadIndexRequest"), ("writes", "ForwardedRequest")])
 def test_a_bound_of_one_never_handles_a_request_twice(bound: str, message: str) -> None:
     small: dict[str, Any] = {"servers": 2, "terms": 1, "writes": 0, "forwarding": True, "candidates": {1: 0}}

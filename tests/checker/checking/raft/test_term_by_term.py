@@ -57,6 +57,7 @@ FEATURES = {
 }
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("feature", thorough_except(list(FEATURES), "crashes"))
 def test_raft_holds_by_terms_under_all_permutations(feature: str, monkeypatch: pytest.MonkeyPatch) -> None:
     bounds = with_fields(NO_WRITE, **FEATURES[feature])
@@ -227,6 +228,7 @@ ATTACKS = {
 }
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("rules", thorough_except(list(ATTACKS), "OneServerObeysAStaleMessage"))
 def test_a_sceptic_gets_no_wrong_holds(rules: str) -> None:
     bounds, name = ATTACKS[rules]
@@ -255,6 +257,7 @@ class CountsHeartbeats(Raft):
 ONE_HEARTBEAT = "all properties are true with at most 1 heartbeat"
 
 
+@pytest.mark.costly
 def test_rules_that_count_an_unlimited_event_fall_back() -> None:
     bounds = Bounds(servers=2, terms=1, writes=0, heartbeats=1)
     result = problem_of(bounds, f"{__name__}:CountsHeartbeats", "Election Safety").search(WHOLE)
@@ -271,6 +274,7 @@ class ForgetsItsLeaderForANewerCandidate(Raft):
         return super().handle_message(state, input)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("crashes", "verdict"), [(0, "holds"), (1, "inconclusive")])
 def test_a_fallback_holds_only_if_it_covers_the_announced_bounds(crashes: int, verdict: str) -> None:
     bounds = Bounds(servers=2, writes=0, crashes=crashes)

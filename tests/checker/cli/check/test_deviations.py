@@ -67,6 +67,7 @@ def answer(command: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
     return code, json.loads(out)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("network", ["duplicating", thorough("fifo"), thorough("unordered")])
 def test_the_harm_is_found_beyond_the_bounds_and_replays(network: str, tmp_path: Path, capsys: Capture) -> None:
     options = f"--mutant read-without-confirming {SMALL} --servers 3 --reads 1 --network {network} --save {tmp_path}"
@@ -78,6 +79,7 @@ def test_the_harm_is_found_beyond_the_bounds_and_replays(network: str, tmp_path:
     assert run(["replay", str(tmp_path / "read-without-confirming-linearizable-reads.json")], capsys)[0] == 1
 
 
+@pytest.mark.costly
 def test_a_message_with_custom_fields_is_no_violation_and_replays(capsys: Capture) -> None:
     assert answer(f"check {SMALL} --rules different:VotesByPriority", capsys)[0] == 0
     wrong = f"check {SMALL} --servers 3 --terms 2 --candidates 1:0,2:1 --rules different:CustomMessageAndNoLogCheck"
@@ -93,6 +95,7 @@ def test_harm_within_the_bounds_needs_no_luck(monkeypatch: pytest.MonkeyPatch, c
     assert (code, document["counterexample"]["property"]) == (1, "Election Safety")
 
 
+@pytest.mark.costly
 @pytest.mark.usefixtures("few_continuations")
 @pytest.mark.parametrize(
     "command",
@@ -109,6 +112,7 @@ def test_a_harmless_deviation_is_no_violation(command: str, capsys: Capture) -> 
     assert document["deviation"]["property"] == "Refines the Specification"
 
 
+@pytest.mark.costly
 @pytest.mark.usefixtures("few_continuations")
 def test_the_report_of_a_deviation_says_that_the_proof_does_not_apply(tmp_path: Path, capsys: Capture) -> None:
     _, out, _ = run(f"check {SMALL} {DIFFERENT} --save {tmp_path}".split(), capsys)
@@ -147,6 +151,7 @@ def test_followers_that_commit_first_make_the_leaders_reads_stale() -> None:
     assert servers[0].commit_index == 1, "s1 has answered the write, and the later read does not see it"
 
 
+@pytest.mark.costly
 def test_members_are_fixed_only_on_purpose(capsys: Capture) -> None:
     assert has_fixed_members(safe_rules.FollowersCommit)
     assert not has_fixed_members(Raft)
@@ -161,6 +166,7 @@ def test_servers_that_let_a_timeout_pass_are_live(capsys: Capture) -> None:
     assert answer(f"check --rules different:WaitsItsTurn {options}", capsys)[0] == 0
 
 
+@pytest.mark.costly
 @pytest.mark.usefixtures("few_continuations")
 def test_the_suite_follows_up_a_known_deviation_once_for_each_cluster_size(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.checking.raft.suite.runner.WAVE_ENDS", (1,))

@@ -45,6 +45,7 @@ def ask(options: str, capsys: Capture) -> tuple[int, str]:
     return code, " ".join(capsys.readouterr().out.split())
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("options", "code", "phrases"),
     [
@@ -160,6 +161,7 @@ def test_rounding_to_ticks_does_not_postpone_an_election_by_a_whole_pause() -> N
     assert forecast.exact_mean == pytest.approx(1.9, abs=0.15)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("pre_vote", thorough_except([True, False], True))
 @pytest.mark.parametrize("name", TOPOLOGIES)
 def test_whole_servers_end_as_predicted(name: str, pre_vote: bool) -> None:

@@ -22,6 +22,7 @@ def announced(options: str, capsys: Capture) -> Bounds:
     return Bounds.from_dict(answer(f"check {options} --max-seconds 0 --workers 1", capsys)[1]["requested_bounds"])
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
@@ -56,6 +57,7 @@ def test_a_long_check_says_so_at_once(options: str, is_long: bool, capsys: Captu
     assert ("will probably be long" in out.split("\n\n")[0]) == is_long
 
 
+@pytest.mark.costly
 def test_the_last_line_is_a_larger_check(capsys: Capture) -> None:
     _, out, _ = run(["check", "--servers=1"], capsys)
     _, *larger = shlex.split(out.splitlines()[-1])

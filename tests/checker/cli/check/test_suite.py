@@ -118,6 +118,7 @@ def rules_option(mutant: str) -> str:
     return f"--rules raftproof.checking.raft.mutants:{MUTANTS[mutant].variant.__name__}"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", thorough_except(DETECTORS, "followers-apply-garbage"))
 def test_the_suite_finds_each_harmful_mutant_without_knowing_it(name: str, capsys: Capture) -> None:
     """A violation in any exploration is the verdict of the whole suite, so the declared exploration is enough."""
@@ -132,6 +133,7 @@ def test_the_suite_holds_for_each_harmless_mutant(name: str, capsys: Capture) ->
     assert (code, document["verdict"]) == (0, "holds")
 
 
+@pytest.mark.costly
 @pytest.mark.usefixtures("short_suite")
 def test_each_exploration_gets_a_line_before_the_verdict(capsys: Capture) -> None:
     code, out, _ = run(["check", "--verbose"], capsys)
@@ -146,6 +148,7 @@ def test_each_exploration_gets_a_line_before_the_verdict(capsys: Capture) -> Non
 TWO_SERVERS = Exploration("two", Bounds(servers=2, writes=0, crashes=1, candidates={1: 0})).unrestricted()
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("options", "ending"),
     [
@@ -180,6 +183,7 @@ def test_figure_8_is_told_to_its_end(capsys: Capture) -> None:
     assert "Raft forbids step" in out
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("options", "error"),
     [
@@ -202,6 +206,7 @@ def test_a_counterexample_of_the_suite_replays(capsys: Capture) -> None:
     assert run(shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0]), capsys)[0] == 1
 
 
+@pytest.mark.costly
 @pytest.mark.usefixtures("short_suite")
 @pytest.mark.parametrize(
     ("options", "code", "verdict"),
@@ -243,6 +248,7 @@ def test_the_limit_of_time_ends_a_rule_that_never_returns(capsys: Capture) -> No
     assert (code, document["limit"]) == (3, "max_seconds=2")
 
 
+@pytest.mark.costly
 def test_rules_that_refuse_a_cluster_get_one_line(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
     one_server = next(part for part in SUITE if part.bounds.servers == 1)
     monkeypatch.setattr("raftproof.checking.raft.suite.selection.SUITE", [one_server])
@@ -250,6 +256,7 @@ def test_rules_that_refuse_a_cluster_get_one_line(monkeypatch: pytest.MonkeyPatc
     assert (code, "cannot create NeedsThree for --servers 1" in err.splitlines()[-1]) == (2, True)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "rule",
     [thorough("is_read_confirmed"), thorough("handle_request_pre_vote"), "handle_compact", thorough("may_take_over")],
@@ -314,6 +321,7 @@ def test_the_suite_finds_bugs_that_need_a_combination_of_events(name: str, explo
     assert checked(f"--rules theirs:{name} --exploration '{exploration}'", capsys)[1]["verdict"] == "violated"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("gaps", "measured"), [((), [True, False]), (("a gap",), [True, True])])
 def test_coverage_is_measured_until_it_has_no_gap(
     gaps: tuple[Any, ...], measured: list[bool], monkeypatch: pytest.MonkeyPatch

@@ -74,6 +74,7 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
     assert found["tolerance"] is None
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("options", "expected", "says"),
     [
@@ -218,6 +219,7 @@ def test_quorums_that_do_not_overlap_are_refuted_before_the_code(capsys: pytest.
     assert (code, "when s1 joins a cluster of 1 server" in " ".join(out.split())) == (1, True)
 
 
+@pytest.mark.costly
 def test_a_refuted_step_lemma(capsys: pytest.CaptureFixture[str]) -> None:
     rules = "tests.checker.proving.liveness.stuck_rules:RestartsWithALeader"
     code, out, _ = run(["liveness", "--rules", rules, "--workers", "1"], capsys)

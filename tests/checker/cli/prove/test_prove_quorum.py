@@ -151,6 +151,7 @@ def run(options: str, capsys: pytest.CaptureFixture[str]) -> tuple[int, str, str
     return code, *capsys.readouterr()
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("options", "code", "says"), [each for commands in QUESTIONS.values() for each in commands])
 def test_a_question(options: str, code: int, says: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     found, out, err = run(f"{options} --verbose", capsys)
@@ -308,6 +309,7 @@ def test_invalid_input_gets_one_line(options: str, says: str, capsys: pytest.Cap
     assert says in err
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("options", "violated"),
     [
@@ -356,6 +358,7 @@ def test_the_commands_of_a_plan(options: str, commands: list[str] | None, capsys
     assert (found and [" ".join(each) for each in found]) == commands
 
 
+@pytest.mark.costly
 def test_safe_rules_hold_in_the_core(capsys: pytest.CaptureFixture[str]) -> None:
     bounds = ["--terms", "1", "--writes", "0", "--crashes", "0"]
     assert main(["check", *bounds, "--election-rule", "n", "--commit-rule", "any(s0, s1)"]) == 0

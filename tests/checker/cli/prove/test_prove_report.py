@@ -92,6 +92,7 @@ def verdict_paragraph(text: str) -> str:
 # The screen
 
 
+@pytest.mark.costly
 @pytest.mark.usefixtures("provers")
 @pytest.mark.parametrize(
     "arguments",
@@ -122,6 +123,7 @@ def test_assumptions_are_summarized_and_verbose_has_them_all(subject: str, capsy
     assert len(json.loads(run_on_screen(f"prove {subject} --json -", capsys)[1])["assumptions"]) == full.count("\n- ")
 
 
+@pytest.mark.costly
 @pytest.mark.usefixtures("provers")
 @pytest.mark.parametrize(
     "subject", ["raft", "election-safety", "election-safety --mutant forget-log", "every-read-is-answered"]
@@ -262,6 +264,7 @@ def test_election_safety_shows_its_statement_and_its_closest_lemmas(provers: Fak
     assert all(f"✓ {lemma['name']}" in words(full) for lemma in described["lemmas"])
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("arguments", "failing"),
     [

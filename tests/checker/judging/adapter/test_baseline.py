@@ -115,6 +115,7 @@ def test_a_written_baseline_accepts_the_same_runs_and_a_narrower_one_does_not(tm
     assert judge(seed=seed, baseline=file).findings
 
 
+@pytest.mark.costly
 def test_the_command_adds_entries_to_a_baseline(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     reviewed = AcceptedDeviation("skip-terms", reason="reviewed")
     file = baseline_with(tmp_path, reviewed)
@@ -189,6 +190,7 @@ def test_a_replay_whose_liveness_test_is_abandoned_is_inconclusive() -> None:
     assert (judgement.verdict, "could not be finished" in judgement.inconclusive_reason) == ("inconclusive", True)
 
 
+@pytest.mark.costly
 def test_a_suite_whose_runs_are_abandoned_is_inconclusive() -> None:
     judgement = judge_adapter(losing_track_after(3), only=["scripts"], servers=5, allow=UNKNOWN_LOG)
     assert judgement.verdict == "inconclusive"

@@ -118,6 +118,7 @@ def test_a_bad_file_gets_one_line(text: str | None, complaint: str, tmp_path: Pa
     assert complaint in line
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("options", "complaint"),
     [

@@ -115,6 +115,7 @@ STALLS: dict[str, tuple[Callable[[], FinishedRun], str, str]] = {
 }
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("goal", STALLS)
 def test_each_goal_can_be_missed(goal: str) -> None:
     run, rule, reason = STALLS[goal]
@@ -163,10 +164,12 @@ class ReadsWaitForAll(Raft):
         return all(state.acked_round[peer] >= read.read_round for peer in self.peers(state))
 
 
+@pytest.mark.costly
 def test_a_state_machine_that_gets_no_entries_is_a_stall() -> None:
     assert replay(Cluster("", partial(StopsApplying, Raft)), IDLE).stall.goal == "apply"
 
 
+@pytest.mark.costly
 def test_reads_must_be_answered_while_a_minority_is_down() -> None:
     assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE).stall is None
     assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE._replace(down=("3",))).stall.goal == "read"
@@ -177,6 +180,7 @@ def test_a_replay_without_heartbeats_is_no_accept() -> None:
     assert replayed(responding("heartbeat", {"unsupported": "no"}), schedule).verdict == "inconclusive"
 
 
+@pytest.mark.costly
 def test_the_suite_tries_liveness_tests_without_a_minority() -> None:
     judgement = sampled(ReferenceAdapter(WaitsForAll), 20_000, fail_fast=True)
     assert judgement.findings[0].kind == "stall"
@@ -227,6 +231,7 @@ def test_the_backlog_of_a_hanging_disk_is_no_flood(monkeypatch: pytest.MonkeyPat
     assert run_liveness_test(cluster, down=["3"], patience=1) is None
 
 
+@pytest.mark.costly
 def test_a_saved_stall_is_repeated_and_drawn_with_its_loop(tmp_path: Path) -> None:
     adapter = ReferenceAdapter(IgnoresRejections)
     file = tmp_path / "found.json"
@@ -308,6 +313,7 @@ HABITS: dict[str, Callable[[Host], ReferenceServer]] = {
 }
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("down", ["", "1", "2"])
 @pytest.mark.parametrize("script", [leave_one_behind, leave_two_leaders])
 @pytest.mark.parametrize("habit", HABITS)
@@ -376,6 +382,7 @@ class ResendsOnlyAfterAWrite(ReferenceServer):
             super().receive(sender, message)
 
 
+@pytest.mark.costly
 def test_a_follower_must_catch_up_without_a_new_write() -> None:
     assert after(leave_one_behind, Cluster("lazy", partial(ResendsOnlyAfterAWrite, Raft))).stall.goal == "catch-up"
 
@@ -410,6 +417,7 @@ class FloodingServer(ReferenceServer):
         pass
 
 
+@pytest.mark.costly
 def test_a_flood_of_messages_ends_a_liveness_test_early() -> None:
     cluster = AdapterCluster(Cluster("flood", partial(FloodingServer, Raft)), ClusterSetup(), "properties")
     assert run_liveness_test(cluster, patience=2)

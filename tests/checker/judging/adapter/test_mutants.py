@@ -33,16 +33,19 @@ def test_a_mutant_is_rejected(name: str) -> None:
     assert_rejected(name, discover_rejection(mutant(name)))
 
 
+@pytest.mark.costly
 def test_a_script_rejects_a_deep_bug() -> None:
     name = "change-before-own-commit"
     assert_rejected(name, by_scripts(mutant(name), 4, fail_fast=True))
 
 
+@pytest.mark.costly
 def test_a_script_rejects_a_learner_that_blocks_all_elections() -> None:
     name = "learner-never-campaigns"
     assert_rejected(name, by_scripts(mutant(name), 3, effort=0.001, fail_fast=True))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", ["forget-log", "never-persist-vote"])
 def test_a_few_random_runs_reject_a_shallow_bug(name: str) -> None:
     assert_rejected(name, discover(lambda seed: sampled(mutant(name), 5_000, seed=seed, fail_fast=True), is_rejected))
@@ -55,6 +58,7 @@ def test_a_harmless_mutant_is_not_rejected(name: str) -> None:
     assert judgement.verdict in ("accept", "deviates"), str(judgement)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "fault",
     thorough_except([fault for fault in FAULTS if fault != "double-vote"], "drop-vote", "lose-entry-on-restart"),

@@ -155,6 +155,7 @@ class HidesItsDisk(QueuedServer):
         return {"term": 0, "vote": None, "log": []}
 
 
+@pytest.mark.costly
 def test_the_self_check_notices_an_adapter_that_reports_no_disk() -> None:
     judgement = judge_adapter(Cluster("test", partial(HidesItsDisk, Raft)), only=["self-check"])
     assert [each.name for each in judgement.questions if each.answer == "no"] == ["pending"]
@@ -193,6 +194,7 @@ def test_each_mutant_is_found_with_the_defaults(mutant: str) -> None:
 # The verdict and the protocol
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("effort", [0.005, pytest.param(0.3, marks=pytest.mark.thorough)])
 def test_the_correct_server_is_accepted_and_the_verdict_says_by_what(effort: float) -> None:
     judgement = judge_adapter(queued_adapter(), effort=effort, only=["random"])

@@ -16,6 +16,7 @@ from tests.support.marks import thorough, thorough_except
 from tests.support.seeds import discover
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("network", thorough_except(Network, Network.DUPLICATING))
 @pytest.mark.parametrize("servers", [thorough(1), thorough(2), 3, thorough(5)])
 def test_the_reference_is_accepted(network: Network, servers: int) -> None:
@@ -67,6 +68,7 @@ def busy(request: Mapping[str, Any], ask: Ask) -> Any:
     return {"steps": []} if request["do"] == "propose" else ask(request)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("change", "goal"), [(lazy, "election"), (busy, "commit")])
 def test_an_adapter_that_does_nothing_is_rejected(change: Any, goal: str) -> None:
     judgement = sampled(Changed(change), 100, fail_fast=True)

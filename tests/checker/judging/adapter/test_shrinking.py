@@ -50,6 +50,7 @@ def first_fault(name: str) -> tuple[FinishedRun, Symptom]:
     pytest.fail("no run has a fault")
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "name", thorough_except(MAX_LENGTHS, "compare-term-only", "forget-log", "read-locally-without-leader")
 )

@@ -46,6 +46,7 @@ def plain(request: Mapping[str, Any], ask: Ask) -> Any:
     return ask(request) | ({"can": []} if request["do"] == "begin" else {})
 
 
+@pytest.mark.costly
 def test_the_report_names_missing_capabilities() -> None:
     judgement = sampled(Changed(plain), only=())
     assert judgement.is_accepted, str(judgement)
@@ -84,6 +85,7 @@ def failing_once(do: str, failure: Any) -> Changed:
     return Changed(change)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "failure",
     [
@@ -119,6 +121,7 @@ def test_a_panic_in_an_undeclared_change_is_rejected() -> None:
     assert violation.reason == "boom"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("has_bug", [True, False])
 def test_a_size_that_cannot_begin_is_skipped(has_bug: bool) -> None:
     def only_three(request: Mapping[str, Any], ask: Ask) -> Any:
@@ -197,12 +200,14 @@ def test_the_suite_goes_on_after_an_invalid_response() -> None:
     assert len(judgement.sampled) == len(sampled(ReferenceAdapter(), 10).sampled)
 
 
+@pytest.mark.costly
 def test_the_fixture_fails_on_an_invalid_response_even_if_inconclusive_is_allowed(judge: Judge) -> None:
     broken = failing_once("propose", {"nonsense": 1})
     with pytest.raises(pytest.fail.Exception, match=r"INCONCLUSIVE.*nonsense"):
         judge.adapter(broken, allow_inconclusive=True, only=["random"], servers=1, effort=0.001, workers=1)
 
 
+@pytest.mark.costly
 def test_an_invalid_response_hides_no_violation() -> None:
     responses = {"compact": {"nonsense": 1}, "read": {"error": "boom"}}
     judgement = sampled(Changed(lambda request, ask: responses.get(request["do"]) or ask(request)), 2_000)

@@ -17,6 +17,7 @@ SEEDS = st.integers(0, 2**32 - 1)
 NAMES = sorted(WORLDS)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", NAMES)
 @settings(max_examples=cases(100, part=4))
 @given(SEEDS, st.integers(1, 60), st.integers(1, 6), st.booleans())
@@ -42,6 +43,7 @@ def require_linearization(model: Model, calls: tuple[ClientCall, ...], order: tu
             assert later.completed is None or later.completed > earlier.invoked
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", NAMES)
 @settings(max_examples=cases(400, part=4))
 @given(SEEDS, st.integers(2, 6), st.integers(1, 4))
@@ -72,6 +74,7 @@ def rejected(
     return (judgement, events) if judgement.explanation else None
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", NAMES)
 @settings(max_examples=cases(200, part=4))
 @given(SEEDS, st.integers(2, 6), st.integers(1, 4))
@@ -91,6 +94,7 @@ def test_the_first_impossible_event_is_the_first(name: str, seed: int, operation
     assert is_legal(judgement.model, impossible.found.order)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", NAMES)
 @settings(max_examples=cases(200, part=4))
 @given(SEEDS, st.integers(2, 6), st.integers(1, 4))

@@ -84,6 +84,7 @@ def test_errors_are_one_line(arguments: list[str], words: str, capsys: pytest.Ca
     assert len(err.splitlines()) == 1
 
 
+@pytest.mark.costly
 def test_stdin() -> None:
     done = subprocess.run(
         [*COMMAND, "-", "--format", "jepsen"], input=Path(BAD).read_bytes(), capture_output=True, check=False
@@ -187,6 +188,7 @@ def test_inconclusive_is_allowed(judge):
 """
 
 
+@pytest.mark.costly
 def test_the_fixture_fails_a_test_with_the_report(
     pytester: pytest.Pytester, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -204,6 +206,7 @@ def test_the_fixture_fails_a_test_with_the_report(
     )
 
 
+@pytest.mark.costly
 def test_pytest_starts_without_the_engines(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """

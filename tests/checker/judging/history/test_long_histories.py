@@ -36,6 +36,7 @@ KINDS = [
 SEEDS = st.integers(0, 2**32)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("kind", thorough_among(KINDS, "bank", "counter"))
 def test_a_valid_history_needs_few_configurations(kind: str, tmp_path: Path) -> None:
     shape = Shape(kind, 2_000, clients=10, timeouts=0.02)
@@ -43,6 +44,7 @@ def test_a_valid_history_needs_few_configurations(kind: str, tmp_path: Path) -> 
     assert judge_history(tmp_path / "history", model=shape.model, max_configurations=60_000).verdict == "accept"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "kind", ["register", thorough("unique"), thorough("unique-cas"), "counter", "queue", thorough("bank")]
 )
@@ -106,6 +108,7 @@ def faulty_calls(kind: str, seed: int, size: int) -> list[ClientCall]:
     return calls_of(faulty(world_of(kind), Random(seed), size, processes=3))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("kind", ["register", "unique", "unique-cas", "keyvalue", "etcd", "queue"])
 @settings(max_examples=cases(2_000, part=25))
 @given(SEEDS, st.integers(3, 6))
@@ -122,6 +125,7 @@ def test_the_verdict_is_that_of_brute_force(kind: str, seed: int, size: int) -> 
     assert (judgement.verdict != "reject") == all(is_linearizable(model, each) for each in calls)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(3_000, part=10))
 @given(SEEDS, st.integers(3, 7))
 def test_unique_values(seed: int, size: int) -> None:
@@ -139,6 +143,7 @@ def test_unique_values(seed: int, size: int) -> None:
         assert not any(b.completed and b.end < a.invoked for at, a in enumerate(order) for b in order[at:])
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("kind", ["register", "unique-cas"])
 @settings(max_examples=cases(3_000, part=10))
 @given(SEEDS)
@@ -149,6 +154,7 @@ def test_a_plainly_stale_read_has_no_linearization(kind: str, seed: int) -> None
         assert not is_linearizable(Register(), calls)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(3_000, part=10))
 @given(SEEDS, st.integers(6, 14))
 def test_a_queue_without_a_search_agrees_with_the_search(seed: int, size: int) -> None:

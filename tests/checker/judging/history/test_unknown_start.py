@@ -55,6 +55,7 @@ def random_history(random: Random) -> list[ClientEvent]:
     return events
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("histories", [60, pytest.param(5_000, marks=pytest.mark.thorough)])
 @pytest.mark.parametrize("consistency", ["linearizable", "sequential"])
 def test_the_verdict_agrees_with_trying_every_initial_value(consistency: str, histories: int) -> None:

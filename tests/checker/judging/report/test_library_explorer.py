@@ -18,6 +18,7 @@ from tests.support.marks import thorough
 from tests.support.seeds import discover
 
 
+@pytest.mark.costly
 def test_a_way_is_found_and_no_way_is_audited() -> None:
     explorer = LibraryExplorer(ReferenceAdapter(), Bounds(servers=2, terms=1, writes=0))
     way = find(explorer, "", "2 is leader and 1 votes for 2")
@@ -33,6 +34,7 @@ def test_a_way_is_found_and_no_way_is_audited() -> None:
     assert "steps were audited" in none.text
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "name",
     [

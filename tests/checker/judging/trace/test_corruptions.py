@@ -67,6 +67,7 @@ def lines() -> dict[int, str]:
     return {id(event): json.dumps({"tag": "trace", "event": event}) for event in example().events}
 
 
+@pytest.mark.costly
 def test_the_example_is_legal_and_breaks_no_invariant() -> None:
     assert first_broken(example().events) is None
     judgement = judge_trace(EXAMPLE, "etcd")
@@ -74,6 +75,7 @@ def test_the_example_is_legal_and_breaks_no_invariant() -> None:
     assert judgement.checked == len(example().events)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("seed", thorough_except([*range(10), 100], 0))
 def test_impossible_corruptions_are_rejected_in_time_and_legal_ones_accepted(seed: int, tmp_path: Path) -> None:
     """500 corruptions with the seeds 0 to 9, 50 with another; a tenth of all if there is little time."""

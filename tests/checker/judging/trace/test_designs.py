@@ -323,6 +323,7 @@ def run_of(new_server: Callable[[Host], Server], voters: int, seed: int) -> Adap
     return random_run(Cluster("variant", new_server), ClusterSetup(seed=seed).resized(voters, 4 - voters), 300)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", VARIANTS)
 def test_random_runs_of_a_design_do_not_deviate(name: str) -> None:
     for seed in range(cases(8, part=4)):
@@ -330,6 +331,7 @@ def test_random_runs_of_a_design_do_not_deviate(name: str) -> None:
         assert (run.violation, run.validator.deviations) == (None, {}), seed
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("mutant", "guard"),
     [

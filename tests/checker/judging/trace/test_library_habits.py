@@ -119,6 +119,7 @@ def test_a_follower_need_not_commit_a_snapshot_whose_entries_it_has(tmp_path):
     assert judged(tmp_path, records).verdict == "accept"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("do", ["begin", "timeout"])
 def test_an_entry_of_term_0_is_blamed_on_the_library(do):
     def lead_unelected(request, ask):
@@ -155,6 +156,7 @@ def test_a_new_leader_may_crash_between_its_first_entries():
     assert crash_within_next_message(cluster, "2", "1", 1) == [1]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("servers", [1, 2])
 def test_explorations_accept_a_crash_between_the_first_entries_of_a_leader(servers):
     bounds = Bounds(servers=servers, terms=1, writes=0, crashes=1, crash_points=True)

@@ -163,6 +163,7 @@ CHANGES = [
 ]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("name", "place", "path", "value", "rule", "answer"), CHANGES)
 def test_a_change_breaks_a_rule(
     name: str, place: int, path: str, value: Any, rule: str, answer: str, tmp_path: Path
@@ -378,6 +379,7 @@ def test_simulated_traces_are_accepted(seed: str, tmp_path: Path) -> None:
     assert judgement.checked > 3_000
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("mutant", "rule"),
     [

@@ -150,6 +150,7 @@ def failed_questions(judgement: AdapterJudgement) -> list[str]:
     return [f"{each.name}: {each.reason}" for each in judgement.questions if each.answer in ("no", "not_asked")]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("library", DESIGNS)
 def test_a_design_passes_the_self_check(library: type, cluster_of: Callable[..., Cluster]) -> None:
     judgement = judge_adapter(cluster_of(library), only=["self-check"])
@@ -200,6 +201,7 @@ def test_a_follower_that_has_answered_is_owed_heartbeats(
     assert neglected == {forgotten} - {None}
 
 
+@pytest.mark.costly
 def test_reads_can_be_limited_to_runs_with_ticks() -> None:
     class HasALease(CoreOnALoop):
         def start(self) -> None:
@@ -319,6 +321,7 @@ class CoreOnALoop(ReferenceServer, EventLoopServer):
         raise AttributeError
 
 
+@pytest.mark.costly
 def test_snapshots_reads_and_changes_work_on_the_loop() -> None:
     judgement = sampled(Cluster("", partial(CoreOnALoop, Core)), 4_000)
     assert judgement.is_accepted, str(judgement)

@@ -33,6 +33,7 @@ def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeO
     return prove_theorem(variant, CodeOptions(compare=compare), theorem)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "theorem",
     [
@@ -65,6 +66,7 @@ def test_the_core_is_proved_and_every_statement_is_on_a_path() -> None:
     assert {type(node) for node in statements if node.lineno not in executed} == {ast.Raise}
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", thorough_except(THEOREM_OF, "read-locally-without-leader", "compact-uncommitted"))
 def test_an_unsafe_mutant_has_a_counterexample(name: str) -> None:
     result = result_of(MUTANTS[name].variant, THEOREM_OF[name])
@@ -110,6 +112,7 @@ def test_a_search_by_position_is_proved() -> None:
     assert result_of(SearchesByPosition, "AppendEntries").outcome.verdict == "proved"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "variant",
     thorough_except(
@@ -151,6 +154,7 @@ def test_a_comparison_needs_examples(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "no small example" in result_of(Raft, "CheckQuorum", compare=True).outcome.detail
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("compare", [False, thorough(True)])
 def test_contradictory_assumptions_prove_nothing(monkeypatch: pytest.MonkeyPatch, compare: bool) -> None:
     monkeypatch.setattr("raftproof.proving.code.assumptions.MAX_SERVERS", 0)
@@ -164,6 +168,7 @@ def test_the_proof_stops_at_the_first_refutation() -> None:
     assert (proof.verdict, len(proof.results)) == ("refuted", 1)
 
 
+@pytest.mark.costly
 def test_a_server_uses_the_rules_only_as_the_proof_does() -> None:
     trees = [
         ast.parse(file.read_text())
@@ -219,6 +224,7 @@ def test_other_servers_need_election_safety(monkeypatch: pytest.MonkeyPatch) -> 
     assert not is_proved(lambda: cluster_induction.other_servers_stay_related(leads=True))
 
 
+@pytest.mark.costly
 def test_the_assumptions_of_the_argument_are_consistent(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.proving.interpreter.path.ATTEMPTS", ())
     for part in (

@@ -72,6 +72,7 @@ def test_rules_that_are_safe_for_another_reason_deviate(variant: type[Raft], the
     assert outcome.verdict == "deviates", outcome.detail
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "variant",
     thorough_except(WRONG, "InheritedOption", "UntypedOption", "OptionInKeywords", "FieldLeavesItsType", key=name_of),
@@ -104,6 +105,7 @@ def test_liveness(variant: type[Raft], theorem: str, verdict: str, words: str) -
     assert (outcome.verdict, words in outcome.detail) == (verdict, True), outcome.detail
 
 
+@pytest.mark.costly
 def test_the_sizes_for_fixed_voters_need_fixed_voters(monkeypatch: pytest.MonkeyPatch) -> None:
     def overlaps() -> list[bool]:
         spec_state.QUORUMS.set(spec_state.Quorums(spec_state.VOTER_COUNT / 2 + 1, fixed_voters=True))

@@ -115,6 +115,7 @@ def without_long_attempts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.proving.interpreter.path.ATTEMPTS", ())  # most goals here are false
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("function", functions_of(samples))
 def test_the_result_is_that_of_cpython(function: Callable[..., Any]) -> None:
     drawn: list[tuple[Any, ...]] = []

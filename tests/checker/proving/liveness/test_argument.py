@@ -38,6 +38,7 @@ def is_proved(lemma: Lemma) -> bool:
     return not [goal for _ in path.explore(lemma.prove) for goal in path.goals]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "name",
     [
@@ -82,6 +83,7 @@ def test_the_corollary_does_not_assume_what_it_derives() -> None:
     assert not set(used) & {assumptions.quorum_is_live, *tolerance.IMPLIED}
 
 
+@pytest.mark.costly
 def test_an_induction_proves_nothing_false() -> None:
     @Lemma
     def terms_stay(k: State, p: Server) -> Claim:

@@ -187,6 +187,7 @@ def test_a_candidate_is_lucky_with_its_second_timeout() -> None:
     assert [recording.value(leadership.is_unopposed_winner, k) for k in (first, second)] == [False, True]
 
 
+@pytest.mark.costly
 def test_a_timer_that_expires_too_early_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     def reset_to_half(_: Timers, timers: TimerState, draw: float) -> TimerState:
         return replace(timers, election_in=0.4 + 0.2 * draw)

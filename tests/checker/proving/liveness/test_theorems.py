@@ -59,6 +59,7 @@ def test_the_proof_succeeds_with_other_seeds(seed: int) -> None:
     assert_live(CodeOptions(seed))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", thorough_except(INPUT_OF, "isolated-leader-stays", "asks-one-first"))
 def test_a_mutant_that_can_get_stuck_is_refuted(name: str) -> None:
     outcome = step_lemmas_of(INPUT_OF[name], MUTANTS[name].variant).outcome
@@ -88,6 +89,7 @@ def test_a_harmless_mutant_is_proved(name: str) -> None:
     assert outcome.verdict == "proved", outcome.detail
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "rules",
     thorough_except(STUCK, "RestartsWithALeader", "SaysNoConflict", key=lambda each: each.__name__),
@@ -110,6 +112,7 @@ def test_the_driver_admits_the_messages_of_proved_rules() -> None:
     assert (outcome.verdict, outcome.detail) == ("proved", "")
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("limit", "value"), [("MAX_NUMBER_IN_1970", 2**50 - 1), ("MAX_PENDING_READS", 99)])
 def test_a_stricter_filter_is_not_proved(limit: str, value: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(message_checks, limit, value)
@@ -126,6 +129,7 @@ class NeverTimesOut(Raft):
     timers = EndlessTimers
 
 
+@pytest.mark.costly
 def test_rules_with_their_own_timers_are_not_proved_live() -> None:
     assert step_lemmas_of("CheckQuorum", NeverTimesOut).outcome.verdict == "proved"
     assert prove_safety_theorem(NeverTimesOut, CodeOptions(), "CheckQuorum").outcome.verdict == "proved"

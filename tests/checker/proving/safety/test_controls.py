@@ -59,6 +59,7 @@ def not_preserved(mutant: Mutant) -> list[Obligation]:
     return broken
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("mutant", thorough_except(HARMFUL, "vote-twice", key=name_of), ids=name_of)
 def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> None:
     propositions = not_preserved(mutant)
@@ -73,6 +74,7 @@ def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> N
     assert evaluator.after(found.action, found.before, found.arguments) == found.after
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("mutant", thorough_except(HARMFUL, "change-two-servers", key=name_of), ids=name_of)
 def test_a_harmful_mutant_is_not_proved(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
     """Z3 must not say that what is false is true: neither as it proves the real specification nor in another way."""
@@ -86,6 +88,7 @@ def test_a_harmful_mutant_is_not_proved(mutant: Mutant, monkeypatch: pytest.Monk
         assert portfolio.search(obligation, rlimit) is None
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("mutant", HARMLESS, ids=name_of)
 def test_a_harmless_mutant_is_proved(mutant: Mutant) -> None:
     """A proof that refuses what is right would refuse for the wrong reasons."""

@@ -59,6 +59,7 @@ def test_every_obligation_belongs_to_one_theorem() -> None:
     )
 
 
+@pytest.mark.costly
 def test_the_proof_as_stored() -> None:
     """The stored proofs work as they are, but for a very few: Z3's ways depend on what it was asked before."""
     stored = load_certificate()
@@ -111,6 +112,7 @@ FALSE_PROPOSITIONS = [
 ]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("proposition", FALSE_PROPOSITIONS, ids=lambda proposition: proposition.name)
 @pytest.mark.parametrize("strategy", STRATEGIES, ids=lambda name: name)
 def test_no_strategy_proves_a_false_proposition(
@@ -129,6 +131,7 @@ def hasty(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(f"raftproof.proving.safety.induction.{limit}", 100_000)
 
 
+@pytest.mark.costly
 @pytest.mark.usefixtures("hasty")
 def test_a_property_that_does_not_follow_is_refuted_by_a_state() -> None:
     proof = prove_raft(load_certificate(), replace(only(), derived=(), safety=(FALSE_PROPOSITIONS[1],)))

@@ -81,6 +81,7 @@ def runs(seed: int, length: int) -> Iterator[SpecExecution]:
     yield from Walker(EVALUATOR, guided=0.9).walk(Random(seed), length)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("seed", range(cases(10)))
 def test_propositions_are_true_of_the_same_states(seed: int) -> None:
     random = Random(seed)
@@ -96,6 +97,7 @@ def scope_of(step: ActionStep, state: State) -> SymbolicScope:
     return SymbolicScope(known(state), bindings={p.name: number_of(p.sort, step.arguments[p.name]) for p in parameters})
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("seed", thorough_except(range(3), 0))
 def test_actions_lead_to_the_same_states(seed: int) -> None:
     random = Random(seed)
@@ -120,6 +122,7 @@ def test_actions_lead_to_the_same_states(seed: int) -> None:
     assert len(seen) >= 6
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("function", RAFT.state, ids=lambda function: function.name)
 def test_an_unknown_argument_chooses_from_the_table(function: Function) -> None:
     """A function of an unknown element is what it is of that element, whichever it is."""

@@ -59,6 +59,7 @@ def test_writes_must_resume_and_continue(works_at: Callable[[float], bool], prob
     assert run(find_outage(fails_to_write, 3, 1.0)) == problem
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("seconds", [None, thorough(4.0)])
 def test_a_connected_majority_keeps_writing(tmp_path: Path, seconds: float | None) -> None:
     result = torture_servers(TorturePlan(1, seconds=seconds, cut=parse_directed_cut("0-2,1>0", NAMES)), tmp_path)
@@ -66,6 +67,7 @@ def test_a_connected_majority_keeps_writing(tmp_path: Path, seconds: float | Non
     assert result.repeat[-2:] == ("--cut", "s0-s2,s1>s0")
 
 
+@pytest.mark.costly
 def test_no_other_fault_heals_a_cut_and_an_expected_outage_is_reported(tmp_path: Path) -> None:
     plan = TorturePlan(1, cut=parse_directed_cut("0>1,1>2,2>0", NAMES))
     report = torture_text(TortureSeries(plan, [torture_servers(plan, tmp_path)], 0), verbose=False)

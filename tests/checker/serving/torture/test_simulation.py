@@ -147,6 +147,7 @@ def test_a_core_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.
     assert_caught(name, tmp_path, monkeypatch)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "name", thorough_except([name for name in CAUGHT if name not in CORE_MUTANTS], "confirms-reads-at-once")
 )

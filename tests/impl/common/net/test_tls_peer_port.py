@@ -68,6 +68,7 @@ async def fail_to_connect(dialing: TlsFiles | None, accepting: TlsFiles | None) 
         assert not second.transport.is_connected(0)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("fault", CLIENT_REFUSALS)
 def test_the_accepting_server_refuses(certificates: Certificates, run: Run, logs: Logs, fault: str) -> None:
     run(fail_to_connect(certificates[fault], certificates["valid"]))
@@ -75,6 +76,7 @@ def test_the_accepting_server_refuses(certificates: Certificates, run: Run, logs
     assert_logged_once(logs, "refused a certificate", refusal.reason, refusal.alert)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("fault", SERVER_REFUSALS)
 def test_the_dialing_server_refuses(certificates: Certificates, run: Run, logs: Logs, fault: str) -> None:
     run(fail_to_connect(certificates["valid"], certificates[fault]))
@@ -82,6 +84,7 @@ def test_the_dialing_server_refuses(certificates: Certificates, run: Run, logs: 
     assert_logged_once(logs, "the other side aborted a TLS handshake", refusal.alert, refusal.reason)
 
 
+@pytest.mark.costly
 def test_a_certificate_with_many_wrong_names_gives_short_lines(
     certificates: Certificates, run: Run, logs: Logs
 ) -> None:
@@ -171,6 +174,7 @@ def test_a_sibling_of_the_trusted_authority_cannot_answer(certificates: Certific
     assert_logged_once(logs, "the other side aborted a TLS handshake", "unknown ca", "verify failed")
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", ["expiring", "expiring intermediate"])
 def test_both_links_end_at_the_expiry_and_return_after_a_late_renewal(
     certificates: Certificates, run: Run, logs: Logs, date: Date, tmp_path: Path, name: str
@@ -188,6 +192,7 @@ def test_both_links_end_at_the_expiry_and_return_after_a_late_renewal(
     run(scenario())
 
 
+@pytest.mark.costly
 def test_an_early_renewal_ends_no_link_even_after_a_bad_one(
     certificates: Certificates, run: Run, logs: Logs, date: Date, tmp_path: Path
 ) -> None:

@@ -132,6 +132,7 @@ def refused(content: bytes, skip_hash_check: bool = False) -> str:
     return str(error.value)
 
 
+@pytest.mark.costly
 def test_every_flipped_bit_is_detected() -> None:
     """Without the hash, the error must still be a clear one, if there is any."""
     for bit in range(8 * len(BACKUP)):

@@ -51,6 +51,7 @@ async def until_caught_up(cluster: Machines) -> None:
     await until(lambda: cluster.node(2).replica.applied_index >= cluster.node(0).state.commit_index)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("obstacle", [thorough("slow restore"), thorough("narrow link"), thorough("pause"), "resets"])
 def test_one_snapshot_is_enough(obstacle: str) -> None:
     @on_machines
@@ -82,6 +83,7 @@ def test_one_snapshot_is_enough(obstacle: str) -> None:
     scenario()
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("limit", [{"retained_entries": 20}, thorough({"retained_bytes": 1, "snapshot_bytes": 2_000})])
 def test_the_leader_keeps_entries_only_within_its_limit(limit: dict[str, int]) -> None:
     @on_machines
@@ -115,6 +117,7 @@ async def test_a_dead_follower_keeps_no_entries(cluster: Machines) -> None:
         assert lengths[-1] < 2 * LIMITS.snapshot_entries
 
 
+@pytest.mark.costly
 @on_machines
 async def test_the_retries_of_a_lagging_follower_do_not_grow_the_log(cluster: Machines) -> None:
     await fall_behind(cluster)
@@ -148,6 +151,7 @@ async def test_retries_do_not_grow_the_log_while_nothing_commits(cluster: Machin
     await until(lambda: leader.replica.sessions[1] == (incarnation, sequence + 1))
 
 
+@pytest.mark.costly
 @on_machines
 async def test_a_future_voter_catches_up_with_less_than_one_entry_per_heartbeat(cluster: Machines) -> None:
     cluster.limits = LIMITS._replace(append_entries=1, catch_up_entries=1_000)
@@ -157,6 +161,7 @@ async def test_a_future_voter_catches_up_with_less_than_one_entry_per_heartbeat(
         await cluster.grow("s1")
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("value_bytes", "bytes_per_s"), [(100_000, 1_000_000), thorough(10_000, 150_000)])
 def test_small_writes_pass_while_a_learner_receives_large_ones(value_bytes: int, bytes_per_s: int) -> None:
     @on_machines
@@ -187,6 +192,7 @@ def test_small_writes_pass_while_a_learner_receives_large_ones(value_bytes: int,
     scenario()
 
 
+@pytest.mark.costly
 @on_machines
 async def test_a_few_large_writes_pass_while_a_learner_receives_many_small_ones(cluster: Machines) -> None:
     cluster.limits = LIMITS._replace(append_entries=8, catch_up_entries=1_000)
@@ -200,6 +206,7 @@ async def test_a_few_large_writes_pass_while_a_learner_receives_many_small_ones(
         await asyncio.sleep(0.1)
 
 
+@pytest.mark.costly
 @on_machines
 async def test_large_writes_are_slowed_until_a_learner_has_caught_up(cluster: Machines) -> None:
     cluster.limits = LIMITS._replace(catch_up_entries=10_000)
@@ -217,6 +224,7 @@ async def test_large_writes_are_slowed_until_a_learner_has_caught_up(cluster: Ma
     writing.cancel()
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("large_at", "small_at"), [(0, 0), thorough(0, 1), thorough(1, 0), (1, 1)])
 def test_the_throttle_holds_large_writes_and_lets_small_ones_pass(large_at: int, small_at: int) -> None:
     @on_machines

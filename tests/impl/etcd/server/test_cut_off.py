@@ -3,11 +3,14 @@
 import time
 from pathlib import Path
 
+import pytest
+
 from raftproof.serving.launcher import launch
 from raftproof.serving.torture.processes.ports import free_ports
 from tests.system.cluster.processes import MAX_WAIT_S, Running
 
 
+@pytest.mark.costly
 def test_an_isolated_server_keeps_its_term(tmp_path: Path) -> None:
     """It only asks whether it would win an election. So it disturbs nobody when it comes back."""
     client, *peers = free_ports(4)

@@ -26,6 +26,7 @@ from tests.support.marks import thorough
 from tests.system.cluster.processes import running
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("end", ["kill", thorough("clean stop and power failure"), "power failure"])
 def test_a_server_restarts_with_its_revision_without_a_leader(end: str) -> None:
     @on_machines
@@ -291,6 +292,7 @@ def test_forcing_an_empty_directory_is_refused(tmp_path: Path, capfd: pytest.Cap
     assert "expected the data directory of a surviving server" in capfd.readouterr().err
 
 
+@pytest.mark.costly
 def test_a_mount_point_is_used_and_restored_with_the_data_dir_alone(tmp_path: Path) -> None:
     data = tmp_path / "s0"
     (data / "lost+found").mkdir(parents=True)

@@ -18,6 +18,7 @@ from tests.impl.etcd.store.strategies import READS, WRITES
 REQUESTS = st.lists(WRITES, max_size=25)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(300, part=4), deadline=None)
 @given(st.lists(st.one_of(WRITES, WRITES, READS), max_size=25))
 def test_every_response_equals_that_of_the_model(requests: list[Write]) -> None:

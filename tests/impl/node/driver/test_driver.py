@@ -163,6 +163,7 @@ async def seconds_without_a_leader(seed: int, dies: bool) -> float:
         return asyncio.get_running_loop().time() - began
 
 
+@pytest.mark.costly
 @in_virtual_time
 async def test_a_crashed_leader_is_replaced_sooner_than_a_silent_one() -> None:
     dead = [await seconds_without_a_leader(seed, dies=True) for seed in range(11)]
@@ -658,6 +659,7 @@ async def test_the_log_is_also_compacted_by_size() -> None:
         assert len(leader.state.log.entries) < 30
 
 
+@pytest.mark.costly
 def test_heartbeats_and_reads_continue_during_a_large_deletion(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each step of the deletion takes half an election timeout here."""
     monkeypatch.setattr("tests.impl.node.driver.cluster.TIMING", TIMING._replace(work_slice=0, work_pause=0.5))

@@ -106,6 +106,7 @@ def test_kill_in_a_loop(tmp_path: Path) -> None:
     assert refused < KILLS, "garbage after the end must not be refused"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("seed", range(3))
 def test_a_new_directory_contains_the_expected_records(tmp_path: Path, seed: int) -> None:
     """The first start begins with an empty directory."""

@@ -115,6 +115,7 @@ def count_of_calls() -> int:
     return system.calls
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("part", thorough_except(range(11), 0))
 def test_stop_before_every_system_call(part: int) -> None:
     for stop_at in range(1 + part, count_of_calls() + 1, 11):
@@ -127,6 +128,7 @@ def test_stop_before_every_system_call(part: int) -> None:
                 directory.close()
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("part", thorough_except(range(11), 1))
 def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
     """A restarted process must make the records of the killed one durable before it uses them."""
@@ -139,6 +141,7 @@ def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
             check_after_power_loss(life, system)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("number", [errno.ENOSPC, thorough(errno.EIO)])
 @pytest.mark.parametrize("part", thorough_except(range(11), 2))
 def test_error_in_every_system_call(part: int, number: int) -> None:
@@ -163,6 +166,7 @@ def check_after_power_loss(life: Life, system: MemoryFileSystem) -> None:
         directory.close()
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("seed", range(cases(40, part=4)))
 def test_crash_after_crash(seed: int) -> None:
     """Crashes and power failures, also while the directory is opened and repaired."""

@@ -147,6 +147,7 @@ def reachable(system: System) -> tuple[list[Any], list[Any]]:
     return list(vectors), list(steps)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(400, part=80))
 @given(systems())
 def test_a_complete_search_has_every_state_and_step_of_reference_mode(system: System) -> None:
@@ -172,6 +173,7 @@ def test_a_complete_search_has_every_state_and_step_of_reference_mode(system: Sy
         assert any(search.symmetry.state(state, names).vector in abstract for names in search.symmetry.permutations)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(400, part=100))
 @given(systems(), st.sampled_from([None, lambda state: state.at, lambda state: state.vote == 0]), st.integers(0, 99))
 def test_no_violation_of_reference_mode_is_missed(system: System, view: Any, choice: int) -> None:
@@ -245,6 +247,7 @@ BROKEN_CONDITIONS = {
 }
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("reason", BROKEN_CONDITIONS)
 def test_a_false_side_condition_is_reported_and_another_search_decides(reason: str) -> None:
     result = check(BROKEN_CONDITIONS[reason], [])

@@ -32,12 +32,14 @@ local_keys = st.sampled_from(
 systems = st.builds(replace, tables.systems(), abstraction_key=local_keys)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(400, part=20))
 @given(systems, st.booleans(), st.booleans())
 def test_every_reachable_vector_is_in_an_abstract_state(system: System, symmetry: bool, is_finest: bool) -> None:
     assert abstract_vectors(system, symmetry=symmetry, merges_only_networks=is_finest) >= reachable_vectors(system)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(400, part=20))
 @given(systems, tables.properties(), st.booleans())
 def test_verdicts_are_those_of_bfs_mode(system: System, properties: list[Property], symmetry: bool) -> None:
@@ -66,6 +68,7 @@ def test_rafts_local_key_keeps_all_states_and_decides_all_properties(bounds: Bou
     assert abstract_vectors(system, raft_properties(bounds)) >= finer
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "name",
     thorough_except(
@@ -102,6 +105,7 @@ class Coin:
 COIN = System([Coin()], abstraction_key=lambda before, state: 0)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("checked", "verdict", "note"),
     [

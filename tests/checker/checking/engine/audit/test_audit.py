@@ -91,6 +91,7 @@ def in_closure() -> Voter:
 AGREEMENT = always("Agreement", lambda a, b: not (a and b) or a == b, "pair")
 
 
+@pytest.mark.costly
 @every_engine
 @pytest.mark.parametrize("create", [InAttribute, InClass, InHelper, InGlobal, in_closure])
 def test_a_process_that_keeps_state_outside_its_state_is_refused(create: Any, engine: str) -> None:

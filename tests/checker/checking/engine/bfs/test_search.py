@@ -20,6 +20,7 @@ LIMIT = cases(3_000, part=6)
 networks = st.sampled_from(Network)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("restarts", "symmetry", "generated", "distinct", "depth"),
     [
@@ -37,6 +38,7 @@ def test_tlc_counts_the_same(restarts: bool, symmetry: bool, generated: int, dis
     assert result.all_states == (65_610 if restarts else 33_422)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("bounds", [(1, 3, 2), (2, 2, 2), thorough((2, 3, 1)), (3, 2, 0), thorough((4, 2, 0))])
 def test_other_bounds_of_the_same_model(bounds: tuple[int, int, int]) -> None:
     reference = check(monoraft(*bounds), [], mode="reference")
@@ -46,6 +48,7 @@ def test_other_bounds_of_the_same_model(bounds: tuple[int, int, int]) -> None:
         assert bfs.local_vectors == reference.local_vectors
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(400, part=20))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_exact_agrees_with_reference(system: System, properties: list[Property], symmetry: bool) -> None:
@@ -75,6 +78,7 @@ def assert_same_statistics(bfs: Result, reference: Result) -> None:
         assert bfs.local_transitions == reference.local_transitions
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(200, part=20))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_every_counterexample_can_be_executed(system: System, properties: list[Property], symmetry: bool) -> None:
@@ -88,6 +92,7 @@ def test_every_counterexample_can_be_executed(system: System, properties: list[P
     assert [semantics.initial(), *(s.state for s in executed if s.state)] == list(found.states)
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(60))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_the_number_of_workers_changes_nothing(system: System, properties: list[Property], symmetry: bool) -> None:

@@ -73,6 +73,7 @@ def test_every_step_of_a_walk_is_a_step_of_the_system(system: System, seed: int)
     assert [successor.state for successor in executed] == states
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(200))
 @given(NETWORKS, SEEDS)
 def test_a_walk_visits_only_reachable_states(system: System, seed: int) -> None:
@@ -86,6 +87,7 @@ def test_a_walk_visits_only_reachable_states(system: System, seed: int) -> None:
         walk.step()
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(200))
 @given(NETWORKS, tables.properties(), SEEDS)
 @example(ONLY_STARTS, [always_step("no step", lambda before, given, step: False)], 0)
@@ -242,6 +244,7 @@ def test_messages_arrive_are_lost_repeated_and_reordered() -> None:
     assert heard != sorted(heard)  # type: ignore[type-var]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
 def test_on_other_networks_a_loss_is_an_event_and_nothing_is_repeated(network: Network) -> None:
     for lossy in (True, False):

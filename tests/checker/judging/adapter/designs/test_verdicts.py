@@ -23,6 +23,7 @@ def assert_rejected(server: type, kind: str) -> None:
     )
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", DESIGNS)
 def test_a_random_run_follows_the_specification(name):
     run = random_run(Cluster(name, DESIGNS[name].build()), ClusterSetup(seed=SEED_OFFSET).resized(3), 300)
@@ -36,6 +37,7 @@ def test_a_design_is_accepted(name):
     assert judgement.verdict == "accept", str(judgement)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", thorough_except(DESIGNS, "truncate"))
 def test_a_safety_bug_is_rejected(name):
     design = DESIGNS[name]

@@ -105,6 +105,7 @@ def test_a_baseline_or_its_name_accepts_a_neglect(tmp_path: Path) -> None:
         replay_schedule(adapter, saved, allow=["forward-write"])
 
 
+@pytest.mark.costly
 def test_a_liveness_test_that_needs_the_negligent_server_stalls_with_the_duty_as_its_cause() -> None:
     adapter = VARIANTS["back-off"]
     cluster = led_by_1(adapter)

@@ -76,6 +76,7 @@ def test_a_violation_names_its_guard_and_is_replayed(tmp_path: Path, capsys: pyt
     assert "Raft forbids this (lead-without-a-quorum)" in capsys.readouterr().out
 
 
+@pytest.mark.costly
 def test_an_allowed_deviation_holds_but_is_named(check: Check) -> None:
     bounds = f"{TINY} --candidates 1:1 --changes 1"
     hasty = mutant("change-before-own-commit")

@@ -31,6 +31,7 @@ def test_a_reported_field_that_is_ignored_is_noticed_at_once() -> None:
     assert "end with different terms, votes, roles, logs or commit indexes" in text
 
 
+@pytest.mark.costly
 def test_the_judge_does_not_depend_on_the_hash() -> None:
     assert sampled(adapter_of(WithoutCommitIndex), 100, only=(), servers=2).verdict == "accept"
 
@@ -66,6 +67,7 @@ class Counts(ReferenceServer):
         super().receive(sender, message)
 
 
+@pytest.mark.costly
 def test_a_growing_field_is_named_and_bounded() -> None:
     summary = explored(adapter_of(Counts), Bounds(servers=2, terms=1, writes=0, candidates={1: 0}))
     assert (summary.ending, summary.growing_fields) == ("complete", ("Counts.deliveries",))

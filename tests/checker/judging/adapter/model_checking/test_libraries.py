@@ -75,6 +75,7 @@ class StatusClearsTheVote(Raft):
         return core.Step(replace(state, read_round=1, voted_for=None if state.read_round else state.voted_for))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("rules", "bounds"),
     [
@@ -112,11 +113,13 @@ class WritesTwice(ReferenceServer):
             send(*sent)
 
 
+@pytest.mark.costly
 def test_a_crash_between_two_writes_is_no_violation() -> None:
     result = explored(adapter_of(WritesTwice), with_fields(TINY, crashes=1, crash_points=True, candidates={1: 0}))
     assert result.ending == "complete", result
 
 
+@pytest.mark.costly
 def test_forwarded_writes_are_bounded() -> None:
     bounds = with_fields(TINY, writes=1, forwarding=True, network=Network.UNORDERED)
     assert explored(ReferenceAdapter(), bounds, mode="bfs").ending == "complete"
@@ -183,6 +186,7 @@ class NumbersItsRequests(ReferenceServer):
         return super().describe(message[1])
 
 
+@pytest.mark.costly
 def test_a_counter_in_messages_is_bounded_and_accepted() -> None:
     result = checked(
         Cluster("numbered", partial(NumbersItsRequests, NeverRests)),
@@ -211,6 +215,7 @@ def test_a_state_that_cannot_be_hashed_is_one_clear_error() -> None:
         checked(adapter_of(WaitsInAFuture))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("requests", [30, 1_550])
 def test_the_time_limit_ends_an_exploration_at_the_next_request(requests: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each request takes a second. The limits fall into the self-check, and into the exploration."""

@@ -81,6 +81,7 @@ def misbehaving(misdeed: str, directory: Path) -> str:
     return f"{sys.executable} {program}"
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("misdeed", "said"),
     [

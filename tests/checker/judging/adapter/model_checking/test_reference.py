@@ -25,6 +25,7 @@ CORRECT = {
 }
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("subject", thorough_except(CORRECT, "members"))
 def test_the_reference_holds(subject: str) -> None:
     result = explored(ReferenceAdapter(), CORRECT[subject])
@@ -32,6 +33,7 @@ def test_the_reference_holds(subject: str) -> None:
     assert result.audited_steps >= result.library_steps > 0
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("network", Network)
 @pytest.mark.parametrize("symmetry", [True, False])
 def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bool) -> None:

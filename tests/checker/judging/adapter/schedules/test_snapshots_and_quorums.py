@@ -21,6 +21,7 @@ def by_scripts(adapter: Adapter, servers: int | None = None) -> AdapterJudgement
     return judge_adapter(adapter, only=["scripts"], servers=servers, effort=0.00001, fail_fast=True)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("name", "servers"),
     [
@@ -44,6 +45,7 @@ def test_a_script_rejects_a_mutant(name: str, servers: int) -> None:
     assert judgement.verdict == "reject", str(judgement)
 
 
+@pytest.mark.costly
 def test_the_reference_passes_all_scripts() -> None:
     judgement = by_scripts(ReferenceAdapter())
     assert (judgement.verdict, judgement.cluster_sizes) == ("accept", {1, 2, 3, 5, 7})

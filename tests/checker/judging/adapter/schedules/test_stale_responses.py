@@ -29,6 +29,7 @@ class CountsResponses(ReferenceServer):
         super().receive("5" if is_repeated and self.host.name != "5" else sender, message)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     "message_type", thorough_except(["RequestVoteResponse", "AppendEntriesResponse"], "RequestVoteResponse")
 )
@@ -38,11 +39,13 @@ def test_a_response_that_counts_twice_is_found(message_type: str) -> None:
     assert judgement.findings[0].main.found_by == "script repeated-responses"
 
 
+@pytest.mark.costly
 def test_no_message_is_repeated_on_a_network_without_duplicates() -> None:
     adapter = Cluster("counter", partial(CountsResponses, "RequestVoteResponse"))
     assert not by_scripts(adapter, 5, network="unordered").findings
 
 
+@pytest.mark.costly
 def test_the_reference_counts_servers() -> None:
     assert not by_scripts(ReferenceAdapter(), 5).findings
 

@@ -50,6 +50,7 @@ def test_the_number_of_features_is_bounded(monkeypatch: pytest.MonkeyPatch) -> N
     assert len(corpus.tapes) == len(corpus.hits) == len(merged.tapes) == len(merged.hits) == 5
 
 
+@pytest.mark.costly
 def test_a_long_run_keeps_one_result_for_all_its_batches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(scheduler, "ITERATION_REQUESTS", (300,))
     adapter = ReferenceAdapter()
@@ -70,6 +71,7 @@ def test_a_saved_tape_that_no_longer_suits_the_adapter_is_skipped() -> None:
     assert to_saved([corpus], 1).restore(ClusterSetup(), generator.could_write).tapes == {0: TAPE}
 
 
+@pytest.mark.costly
 def test_a_run_continues_from_an_earlier_corpus_with_other_tapes() -> None:
     first = sampled(ReferenceAdapter(), 600)
     second = sampled(ReferenceAdapter(), 600, corpus=first.corpus)

@@ -106,6 +106,7 @@ def test_a_process_pauses_only_in_a_run_with_ticks() -> None:
     assert play(TapeOperation(Do.PAUSE, 0)).events == []
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(200, part=20))
 @given(tapes({"pre_vote", "apply", "tick", "batch", "change"}, {}))
 def test_any_tape_is_a_schedule_that_the_reference_passes(tape: Tape) -> None:

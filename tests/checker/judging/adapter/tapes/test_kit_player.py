@@ -66,6 +66,7 @@ def test_tapes_that_end_at_once_still_use_up_the_budget() -> None:
     assert 0 < sampled(Hasty(), 200).played.tapes <= 200
 
 
+@pytest.mark.costly
 def test_a_false_suspicion_is_no_finding_and_the_report_counts_it() -> None:
     def suspect(cluster: AdapterCluster) -> str:
         return "a hunch" if cluster.executed else ""
@@ -166,6 +167,7 @@ def plays_nothing(_: Mapping[str, Any], played: list[dict[str, Any]]) -> None:
     played[:] = [{"steps": 0}] * len(played)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("misbehaviour", "reason"),
     [

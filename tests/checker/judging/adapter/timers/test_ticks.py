@@ -68,6 +68,7 @@ def test_the_step_of_a_tick_names_its_timer() -> None:
     assert {step.event for step in cluster.steps[first:]} == {"heartbeat", "timeout", "check_quorum"}
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("ticks", range(MAX_ELECTION_TICKS + 1))
 def test_a_timer_that_was_about_to_expire_before_the_liveness_test_is_no_disturbance(ticks: int) -> None:
     cluster = working_cluster(ReferenceAdapter())
@@ -75,6 +76,7 @@ def test_a_timer_that_was_about_to_expire_before_the_liveness_test_is_no_disturb
     assert (run_liveness_test(cluster), cluster.violation) == (None, None)
 
 
+@pytest.mark.costly
 def test_the_reference_is_accepted() -> None:
     assert with_ticks(ReferenceAdapter(), 2_000).is_accepted
 
@@ -197,6 +199,7 @@ def test_shrinking_removes_the_clocks_from_a_fault_that_does_not_need_them() -> 
     assert not found.saved.options.ticks
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("declared", "reason"),
     [

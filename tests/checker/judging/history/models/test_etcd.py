@@ -59,6 +59,7 @@ def is_rejected(events: list[ClientEvent]) -> bool:
     return judgement.verdict == "reject"
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(5_000, part=40))
 @given(histories(st.integers(3, 6)))
 def test_the_verdict_is_that_of_brute_force(events: list[ClientEvent]) -> None:
@@ -69,6 +70,7 @@ def test_the_verdict_is_that_of_brute_force(events: list[ClientEvent]) -> None:
         assert is_rejected(events) == expected
 
 
+@pytest.mark.costly
 @settings(max_examples=cases(5_000, part=40))
 @given(histories(st.integers(7, 14)))
 def test_the_verdict_is_that_of_the_plain_search(events: list[ClientEvent]) -> None:
@@ -77,6 +79,7 @@ def test_the_verdict_is_that_of_the_plain_search(events: list[ClientEvent]) -> N
         assert found == is_rejected(events)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("operations", [400, thorough(10_000)])
 @pytest.mark.parametrize("name", LONG)
 def test_a_long_history_with_timeouts_needs_few_configurations(name: str, operations: int) -> None:
@@ -119,6 +122,7 @@ def test_a_refused_compaction_may_be_the_only_trace_of_later_writes(unseen_puts:
 UPDATE = {"compare": [{"key": "a", "target": "mod_revision", "value": 43}], "success": []}
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("last", "name"),
     [

@@ -78,6 +78,7 @@ def test_the_report_marks_a_stale_read(tmp_path: Path, picture: str, capsys: pyt
     assert "-> 2 (may be stale), invoked in line 3" in capsys.readouterr().out
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("name", sorted(WORLDS))
 @settings(max_examples=cases(400, part=4))
 @given(st.integers(0, 2**32), st.integers(2, 6), st.integers(1, 4))

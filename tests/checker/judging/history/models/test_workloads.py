@@ -202,6 +202,7 @@ def compared(model: str, level: str, seed: int, size: int) -> str:
 CASES = [*product(EMPTY, ["linearizable", "sequential"]), *product(TRANSACTIONS, ISOLATION_LEVELS)]
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(("model", "level"), CASES)
 @settings(max_examples=cases(600, part=40))
 @given(SEEDS, st.integers(3, 6))
@@ -219,6 +220,7 @@ def test_the_comparison_sees_both_verdicts(model: str, level: str) -> None:
     assert min(answers["accept"], answers["reject"]) >= 2
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("level", ["serializable", "snapshot-isolation"])
 def test_orders_of_writes_that_need_backtracking(level: str) -> None:
     """Each transaction reads from an earlier one and writes blindly. All are concurrent, so their order is hidden."""

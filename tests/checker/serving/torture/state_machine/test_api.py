@@ -204,6 +204,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize("machine", thorough_among(FAULTS, KnowsItsProcess, DependsOnItsClient, InTheOrderOfASet))
 def test_a_fault_is_found(machine: type) -> None:
     result = torture_machine(machine, COMMANDS)
@@ -213,6 +214,7 @@ def test_a_fault_is_found(machine: type) -> None:
     assert text in str(result)
 
 
+@pytest.mark.costly
 def test_a_correct_machine_passes_under_faults_that_have_an_effect() -> None:
     result = torture_machine(JobQueue, COMMANDS, runs=2)
     assert result.verdict == "not violated", str(result)

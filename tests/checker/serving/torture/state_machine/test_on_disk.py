@@ -78,6 +78,7 @@ class RestoresInPlace(Counter):
         self.file.write_bytes(b"".join(pieces))
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("machine", "check"),
     [
@@ -113,6 +114,7 @@ def test_each_other_write_must_be_atomic_too(machine: Any, doing: str) -> None:
     assert f"VIOLATED: torn {doing}" in str(result)
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("machine", "options"),
     [

@@ -48,6 +48,7 @@ class ReturnsNothing(JobQueue):
         """Forget to return the hash."""
 
 
+@pytest.mark.costly
 @pytest.mark.parametrize(
     ("machine", "text"),
     [
