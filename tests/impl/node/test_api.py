@@ -108,7 +108,10 @@ def with_cluster(names: str = "abc") -> Callable[[Any], Callable[[Path], None]]:
             async with cluster_in(directory, names) as cluster:
                 await test(cluster)
 
-        return lambda tmp_path: asyncio.run(main(tmp_path))
+        def run(tmp_path: Path) -> None:  # not a lambda, which pytest cannot mark
+            asyncio.run(main(tmp_path))
+
+        return run
 
     return as_test
 
