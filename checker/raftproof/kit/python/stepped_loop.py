@@ -86,6 +86,9 @@ class SteppedLoop(asyncio.BaseEventLoop):
                 break
             if not (handle := self._ready.popleft()).cancelled():
                 handle._run()
+            # Since Python 3.12, the traceback of a failed task keeps this frame. Through the last callback, a forgotten
+            # `gather` would then be in a reference cycle, and its exception would never be reported.
+            del handle
         else:
             self._ready.clear()
             raise RuntimeError("a task spins without waiting for a timer or a message")
