@@ -18,7 +18,7 @@ ROOT = Path(__file__).parent.parent
 COUNTING = """
 import os, sys
 from {package} import judge_adapter
-from {package}.process import AdapterProcess
+from {package}.{module} import AdapterProcess
 steps = 0
 ask = AdapterProcess.ask
 def counting(self, request):
@@ -44,7 +44,8 @@ def measure(checkout: Path, library: str, effort: float, adapter_options: list[s
     options = ["--", *adapter_options] if adapter_options else []
     has_old_layout = (checkout / "adapters/__main__.py").exists()
     builder = "adapters" if has_old_layout else "examples.libraries"
-    program = COUNTING.format(package="raftproof.adapter" if has_old_layout else "raftproof.judging.adapter")
+    package = "raftproof.adapter" if has_old_layout else "raftproof.judging.adapter"
+    program = COUNTING.format(package=package, module="process" if has_old_layout else "child_process")
     adapter = shlex.split(run_python(checkout, "-m", builder, library, "--build", *options))
     steps, seconds = map(float, run_python(checkout, "-c", program, str(effort), *adapter).split())
     print(f"{checkout}: {steps:,.0f} steps in {seconds:.0f} CPU seconds, {steps / seconds:,.0f} per second", flush=True)

@@ -37,24 +37,24 @@ class Measurement:
     """What judging a trace took: seconds of processor time, and the peak of memory in bytes."""
 
     name: str
-    answer: str
+    verdict: str
     events: int
     seconds: float
     memory: int
 
     def __str__(self) -> str:
-        each = 1e6 * self.seconds / self.events
+        event_us = 1e6 * self.seconds / self.events
         return (
-            f"{self.name:24} {self.verdict:8} {self.events:>9,} events  {self.seconds:7.2f} s  {each:5.0f} us each  "
-            f"{self.memory / 2**20:5.0f} MiB"
+            f"{self.name:24} {self.verdict:8} {self.events:>9,} events  {self.seconds:7.2f} s  {event_us:5.0f} us each"
+            f"  {self.memory / 2**20:5.0f} MiB"
         )
 
 
 def measured(name: str, trace: Any) -> Measurement:
     """Judge what comes out of a stream."""
     done = subprocess.run([sys.executable, "-c", JUDGE], stdin=trace, capture_output=True, check=True, cwd=ROOT)
-    answer, events, seconds, memory = json.loads(done.stdout)
-    return Measurement(name, answer, events, seconds, memory)
+    verdict, events, seconds, memory = json.loads(done.stdout)
+    return Measurement(name, verdict, events, seconds, memory)
 
 
 def generated(events: int) -> Measurement:
