@@ -365,10 +365,11 @@ class LinearizationSearch:
                 heappop(heap)
 
     def _explore_forced(self) -> Iterator[SearchConfiguration]:
-        """Yield every reachable search state, depth first.
+        """Yield every reachable search state with a plain depth-first search.
 
-        This simple strategy is used when the responses dictate when timed-out writes took effect, as etcd's revisions
-        do.
+        Usually the search must guess when each timed-out write took effect, and `_explore` tries the best guesses
+        first. Some histories need no guessing: in etcd, for example, the revision in a response shows how many writes
+        came before it. This simpler method is for those histories.
         """
         first = SearchConfiguration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
         stack: list[Iterator[SearchConfiguration]] = [iter([first])]

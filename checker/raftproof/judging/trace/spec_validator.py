@@ -308,7 +308,12 @@ class TraceValidator(SafetyValidator):
         return sequence
 
     def _earlier_origin(self, message: msg.Message, before: SpecServer) -> SpecServer | None:
-        """Return an earlier state in which the server may have built `message`, or None if the message is new."""
+        """If `message` is being sent late, return the state that its sender had when it created the message.
+
+        A library may create a message in one step and send it in a later one. Such a message must be checked against
+        the earlier state. Returns None if the message should be checked as part of the current step, either because it
+        is not late or because the earlier state does not justify it.
+        """
         if not self._remembers_past or self._step.event == "start":
             return None
         past = self._pasts[message.sender]

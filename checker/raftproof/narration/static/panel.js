@@ -14,13 +14,13 @@ const colour = (term) => `var(--t${term > 0 ? ((term - 1) % TERM_COLOURS) + 1 : 
 function statesAfter(page, steps) {
   const states = [...page.start];
   for (const step of steps) states[step.lane] = step.state;
-  const down = isRecovering(page, steps) ? page.stay_down : [];
+  const down = isInLivenessTest(page, steps) ? page.stay_down : [];
   return states.map((state, lane) => (down.includes(page.lanes[lane]) ? { ...state, role: "down" } : state));
 }
 
 /** Return whether the liveness test has begun after some steps. It may have no steps of its own.
  * @param {Page} page @param {NarratedStep[]} steps */
-const isRecovering = (page, steps) =>
+const isInLivenessTest = (page, steps) =>
   page.liveness_test_start !== null && (steps.length > page.liveness_test_start || steps.length === page.steps.length);
 
 /** @param {NarratedStep} step */
@@ -168,7 +168,8 @@ function messageList(page, steps) {
     ?? page.messages.filter(({ sent }, number) => sent <= steps.length && !arrived.has(number));
   /** @param {ShownMessage} message */
   const isLost = ({ sent, to }) =>
-    isRecovering(page, steps) && (sent <= (page.liveness_test_start ?? 0) || page.stay_down.includes(page.lanes[to]));
+    isInLivenessTest(page, steps) &&
+    (sent <= (page.liveness_test_start ?? 0) || page.stay_down.includes(page.lanes[to]));
   return [
     messageGroup(page, "messages", "in flight", waiting.filter((message) => !isLost(message))),
     messageGroup(page, "lost-messages", "lost", waiting.filter(isLost)),

@@ -114,7 +114,14 @@ def explorations_for(capabilities: Capabilities) -> list[Exploration]:
 def plan_explorations(
     capabilities: Capabilities, bounds: Bounds | None, names: Collection[str], network: Network | None
 ) -> list[Exploration]:
-    """Return the explorations for the arguments of `check_adapter`. Raises UsageError if one is not possible."""
+    """Decide which model checking runs to perform on a library.
+
+    If the user gave `bounds`, there is one run with those bounds. Otherwise, `names` selects built-in explorations.
+    With neither, we take the default explorations that the adapter supports.
+
+    Raises UsageError if the arguments conflict, a name is unknown, or the user asks for a feature that the adapter
+    lacks.
+    """
     if bounds is not None:
         if names:
             raise UsageError("--exploration cannot be combined with bounds: an exploration has its own")

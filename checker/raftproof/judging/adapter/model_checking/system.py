@@ -95,8 +95,8 @@ class LibraryConstraint(BoundsConstraint):
     def forbids(self, history: HistoryVariables, pid: int, before: Any, input: Any) -> bool:
         """Return whether `input` would exceed the bounds, such as a third write when only two are allowed.
 
-        This is called when the library has failed on that input, because a failure outside the bounds is not reported.
-        Delivering a message never exceeds the bounds.
+        The search runs an input before it checks the bounds. So if the library fails on an input, the search calls this
+        method, and reports the failure only if the input was within the bounds. A message delivery always is.
         """
         if isinstance(input, Deliver):
             return False

@@ -105,10 +105,11 @@ class Configurations:
         return self._in_force.get(0, TraceConfiguration()).voters
 
     def skip_changes(self, sequence: ActionSequence, *, rejectable_until: int = 0) -> None:
-        """Advance a server past committed membership changes that leave its configuration as it is.
+        """Mark a server's next committed membership changes as applied, as long as they do not alter its members.
 
-        The trace has no event for a change that the application rejects. So if no server is known to have applied a
-        change, and its index is at most `rejectable_until`, we assume that it was rejected.
+        Such changes may be missing from the trace. In particular, etcd records no event when the application rejects a
+        change, so we have to infer it: a change counts as rejected if we have seen no server apply it. We infer this
+        only up to the log index `rejectable_until`, because the application may not have received later entries yet.
         """
         members = sequence.now.configuration
         while 0 < (index := sequence.next_change()) <= sequence.now.commit_index:

@@ -376,7 +376,11 @@ def without_repetitions(found: list[Alternative]) -> list[Alternative]:
 
 
 def require_match(sequence: ActionSequence, event: EtcdEvent, alternative: Alternative) -> Alternative:
-    """Return the state that `sequence` has reached. Raises StepViolation if `event` reports a different state."""
+    """Check that the server state recorded in `event` is the state that the specification predicts.
+
+    The prediction is the state after the actions in `sequence`. If the two agree, return a copy of `alternative` with
+    that state. Otherwise, raise StepViolation.
+    """
     mismatch = event.mismatch(sequence.now)
     if mismatch is not None:
         raise sequence.mismatch(*mismatch)

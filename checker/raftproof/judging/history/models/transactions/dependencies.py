@@ -39,9 +39,10 @@ KINDS = (*DATA_KINDS, "realtime", "process")
 
 
 class TimePoint(msgspec.Struct, frozen=True, order=True, cache_hash=True, gc=False):
-    """A node of the dependency graph: a transaction's snapshot, its commit, or a clock tick for real-time order.
+    """A node of the dependency graph: the moment at which a transaction starts or commits.
 
-    `position` is its approximate place in the history. The search first tries to order the nodes by this position.
+    `transaction` is the transaction's number, or `CLOCK` for the helper nodes that `_realtime_edges` adds. `position`
+    says roughly where the moment lies in the history, which gives the search a first guess at the order of the nodes.
     """
 
     position: int
