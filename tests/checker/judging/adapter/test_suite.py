@@ -229,7 +229,8 @@ for request in map(json.loads, sys.stdin):
 def test_the_suite_goes_on_after_the_adapter_has_crashed() -> None:
     judgement = sampled([sys.executable, "-c", EXITS_AT_A_READ], 10, servers=1)
     (finding,) = judgement.findings
-    assert (finding.kind, finding.main.length, finding.main.is_repeated) == ("panic", 1, True)
+    assert (finding.kind, finding.main.is_repeated) == ("panic", True)
+    assert finding.main.length <= 2  # the election may stay: a read at a follower counts as an unusual event
     assert "exit code 7" in finding.main.violation.reason
 
 

@@ -49,7 +49,11 @@ def test_a_cluster_runs_on_after_a_violation(judged: bool) -> None:
 
 def after_figure_8(adapter: ReferenceAdapter) -> ScriptedCluster:
     cluster = ScriptedCluster(adapter, SERVERS, options=single_entries(reference_adapter.ReferenceServer.can))
-    figure_8(cluster)
+    try:
+        figure_8(cluster)
+    except InconclusiveError:
+        if cluster.violation is None:  # a server that has wrongly committed the old entries may keep them
+            raise
     return cluster
 
 
