@@ -31,12 +31,12 @@ type monitors struct {
 	agreed      membership // the last committed configuration
 	everMember  set
 
-	changes      int    // the number of events that have changed a server
-	answered     set    // the servers that have answered a read
-	transferTerm uint64 // the last term in which a transfer was requested
-	isRecovering bool
-	heard        [maxServers]set // during a liveness test: the leaders that a server has heard, or the followers of a leader
-	arrivedTypes int             // during a liveness test: a bit for each type of message
+	changes        int    // the number of events that have changed a server
+	answered       set    // the servers that have answered a read
+	transferTerm   uint64 // the last term in which a transfer was requested
+	inLivenessTest bool
+	heard          [maxServers]set // during a liveness test: the leaders that a server has heard, or the followers of a leader
+	arrivedTypes   int             // during a liveness test: a bit for each type of message
 
 	seen      map[uint32]bool
 	sightings [][3]uint32
@@ -120,7 +120,7 @@ func (w *world[M]) checkStep(server int, r *request, before *State) {
 	}
 	w.changes += bit(w.hasChanged)
 	w.newestTerm = max(w.newestTerm, now.Term)
-	if r.Do == "deliver" && w.isRecovering {
+	if r.Do == "deliver" && w.inLivenessTest {
 		w.noteContact(&w.letters[r.Message], before)
 	}
 }
@@ -128,7 +128,7 @@ func (w *world[M]) checkStep(server int, r *request, before *State) {
 // recordFeatures computes the first four families of raftproof/judging/adapter/tapes/features.py.
 func (w *world[M]) recordFeatures(server int, do string, message *letter, before *State) {
 	n := w.nodes[server]
-	if w.isRecovering {
+	if w.inLivenessTest {
 		return
 	}
 	input := mix(int(do[0]), len(do), int(before.roleLetter()))

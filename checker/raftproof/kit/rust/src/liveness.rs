@@ -108,7 +108,7 @@ impl<S: Server> LivenessTest<'_, '_, S> {
     fn end_faults(&mut self) -> Watched<()> {
         self.player.faults = Faults::default();
         let world = &mut self.player.world;
-        (world.monitors.is_recovering, world.crash_countdown) = (true, 0);
+        (world.monitors.in_liveness_test, world.crash_countdown) = (true, 0);
         world.waiting.clear();
         let crashing = world.failed | if world.tape.ticks { self.down } else { 0 };
         for server in self.player.servers() {

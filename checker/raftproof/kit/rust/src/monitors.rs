@@ -45,7 +45,7 @@ pub struct Monitors {
     pub has_sent: bool,
     /// The last term in which a transfer was requested.
     pub transfer_term: u64,
-    pub is_recovering: bool,
+    pub in_liveness_test: bool,
     /// During a liveness test: the leaders that a server has heard, or the followers of a leader.
     pub heard: [Set; MAX_SERVERS],
     /// During a liveness test: a bit for each type of message that has arrived.
@@ -157,7 +157,7 @@ impl Monitors {
         if action == "transfer" {
             self.transfer_term = self.transfer_term.max(before.term);
         }
-        if self.is_recovering {
+        if self.in_liveness_test {
             letter.inspect(|letter| self.note_contact(letter, before, now));
             return;
         }
