@@ -66,7 +66,7 @@ SMALL = "--servers 2 --terms 1 --writes 0 --crashes 0"
     [
         f"simulate --rules my_rules:Rules --workers 2 --walks 4 {SMALL}",
         pytest.param(f"simulate --rules my_rules:Rules --ray local:1 --walks 4 {SMALL}", marks=RAY),
-        f"judge adapter --rules my_rules:Rules {SMALL}",
+        "judge adapter --rules my_rules:Rules --only scripts --workers 2",
         "torture --rules my_rules:Rules --seconds 2",
     ],
 )

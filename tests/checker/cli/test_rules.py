@@ -48,9 +48,10 @@ def own_module(write_module: Callable[[str, str], None]) -> None:
     ],
 )
 def test_the_rules_decide_the_verdict(command: str, capsys: Capture) -> None:
-    for rules, expected in (("mine:Same", 0), ("mine:Alone", 1)):
+    is_vacuous_without_effect = command.split()[0] in ("check", "fault-tolerance")
+    for rules, expected in (("mine:Same", 4 if is_vacuous_without_effect else 0), ("mine:Alone", 1)):
         code, out, _ = run([*command.split(), "--rules", rules], capsys)
-        assert code == (4 if (command.split()[0], rules) == ("check", "mine:Same") else expected)
+        assert code == expected
         assert rules in out
 
 
