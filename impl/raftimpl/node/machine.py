@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar, get_type_hints, runtime_c
 import msgspec
 from msgspec import inspect as schema
 
-from raftimpl.common.codec import ENCODER
+from raftimpl.common.codec import ENCODER, MAX_DEPTH, require_shallow
 from raftimpl.common.time_slicing import Steps
 from raftimpl.node.errors import ConfigurationError, Reason, RequestRefusedError, StateMachineError
 
@@ -19,13 +19,6 @@ T = TypeVar("T")
 
 MAX_COMMAND_BYTES = 12 << 20
 """The maximum encoded size of a command, chosen so that the command and the rest of its batch fit in one message."""
-
-SPARE_NESTING = b"\x91" * 400
-"""The beginning of 400 nested arrays. How deep a decoder can go depends on its caller's stack, and no node may fail on
-a command that another has accepted. So a command must still be readable inside of these."""
-
-MAX_PLAINLY_FLAT_BYTES = 64
-"""Each level of nesting takes a byte, so shorter commands need no such check."""
 
 
 class StateMachine(Protocol):
@@ -284,7 +277,6 @@ class CommandEncoder:
 
     def __init__(self, command_type: Any) -> None:
         self._decode = msgspec.msgpack.Decoder(command_type).decode
-        self._skip = msgspec.msgpack.Decoder(msgspec.Raw).decode
         self._type = schema_of(command_type)
 
     def encode(self, command: object) -> msgspec.Raw:
@@ -294,11 +286,10 @@ class CommandEncoder:
         """
         try:
             encoded = ENCODER.encode(command)
+            require_shallow(encoded)
             decoded = self._decode(encoded)
-            if len(encoded) > MAX_PLAINLY_FLAT_BYTES:
-                self._skip(SPARE_NESTING + encoded)
         except RecursionError:
-            raise refusal(command, "it is nested too deeply") from None
+            raise refusal(command, f"it is nested too deeply: expected at most {MAX_DEPTH} levels") from None
         except (msgspec.MsgspecError, TypeError, ValueError, OverflowError) as error:
             raise refusal(command, str(error)) from error
         if len(encoded) > MAX_COMMAND_BYTES:

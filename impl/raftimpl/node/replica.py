@@ -17,7 +17,7 @@ import msgspec
 from msgspec import inspect as schema
 from msgspec.structs import replace
 
-from raftimpl.common.codec import ENCODER, decoder
+from raftimpl.common.codec import ENCODER, decoder, require_shallow
 from raftimpl.common.time_slicing import Steps, result_of, split
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
 from raftimpl.node.checksums import ResultChecksum
@@ -88,8 +88,8 @@ class AppliedRequests:
     Results are kept encoded, so a node that got a snapshot gives the same answers.
 
     Attributes:
-        results: The encoded results by request id, oldest first. A result is stored as None if it is too large or would
-            not decode to the same value.
+        results: The encoded results by request id, oldest first. A result is stored as None if it is too large, is
+            nested too deeply, or would not decode to the same value.
     """
 
     def __init__(self, result_type: Any) -> None:
@@ -102,6 +102,7 @@ class AppliedRequests:
         with suppress(Exception):  # a result may be any object, and its comparison may raise, too
             encoded = ENCODER.encode(result)
             if len(encoded) <= MAX_RESULT_BYTES and self._decode(encoded) == result:
+                require_shallow(encoded)
                 self.results[request_id] = encoded
         while len(self.results) > window:
             self.results.popitem(last=False)

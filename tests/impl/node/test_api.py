@@ -2,7 +2,6 @@
 
 import asyncio
 import math
-import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
@@ -177,11 +176,14 @@ async def test_a_leader_that_stops_transfers_leadership_and_watchers_see_it(clus
     for name in "abc":
         await cluster.start(name)
     await cluster["a"].propose(Add(1))
-    old = await cluster.leader()
-    watcher = next(node for node in cluster.values() if node is not old)
-    await watcher.read()
-    changes = watcher.watch_leadership()
-    first = await anext(changes)
+    while True:  # on a busy machine, another election may depose the leader before the watch begins
+        old = await cluster.leader()
+        watcher = next(node for node in cluster.values() if node is not old)
+        await watcher.read()
+        changes = watcher.watch_leadership()
+        first = await anext(changes)
+        if first.leader == old.configuration.me:
+            break
     await old.stop()
     async for term, leader, _ in changes:
         if leader not in (None, old.configuration.me):
@@ -317,7 +319,7 @@ async def test_a_command_arrives_unchanged_or_is_refused(cluster: Cluster) -> No
     for _ in range(10_000):
         deep = [deep]
     nearly = msgspec.msgpack.decode(b"\x91" * 700 + b"\x90")  # readable here, but not from every stack
-    for command in (deep, {"key": (1, 2)}, *([nearly] if sys.version_info < (3, 12) else [])):
+    for command in (deep, {"key": (1, 2)}, nearly):
         with pytest.raises(RequestRefusedError, match=r"nested too deeply|would get \{'key': \[1, 2\]"):
             await node.propose(command)
     assert len(await node.propose([math.nan])) == 1
