@@ -1,7 +1,8 @@
 """The kit for Python, whose names `raftproof.kit` exports. Read `server` first.
 
 - `server`: the class for a library that does no I/O, and the `Host` through which it sends messages.
-- `event_loop`: the class for a library that runs on asyncio. `stepped_loop` is its event loop.
+- `event_loop`: the class for a library that runs on asyncio. `stepped_loop` is its event loop, and
+  `monotonic_clocks` makes the `time` module follow that loop.
 - `cluster`: begins runs, and routes requests.
 - `observed_server`: turns requests into calls, and their effects into steps. `timers` does so for an event loop.
 - `failures`: describes an exception. `unread_exceptions` finds those that asyncio would only log.

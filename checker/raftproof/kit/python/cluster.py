@@ -2,7 +2,8 @@
 
 import random
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, redirect_stdout
 from functools import cached_property
 from typing import Any
 
@@ -14,9 +15,11 @@ from raftproof.common.version import __version__
 from raftproof.kit.python.dump import Dumper, UnreadableError, hash_of
 from raftproof.kit.python.event_loop import EventLoopServer, LibraryTiming
 from raftproof.kit.python.failures import describe_failure
+from raftproof.kit.python.monotonic_clocks import CLOCK_VARIABLES
 from raftproof.kit.python.observed_server import FAILURES, Messages, ObservedServer
 from raftproof.kit.python.server import Host, Json, Server
 from raftproof.kit.python.timers import ObservedLoopServer, measure_timing
+from raftproof.kit.python.unread_exceptions import UnreadExceptions
 
 
 @checks_arguments
@@ -38,6 +41,8 @@ class Cluster:
         self.new_server = new_server
         self.members: dict[str, ObservedServer] = {}
         self.error: BaseException | None = None
+        self._may_have_event_loop = True  # a factory reveals the class of its servers only when it is called
+        self._random_state = random.Random(0).getstate()
 
     def __getstate__(self) -> dict[str, Any]:
         """Pickle the cluster without its servers and messages.
@@ -52,6 +57,27 @@ class Cluster:
 
     def ask(self, request: Mapping[str, Any]) -> Json:
         """Execute one request of the adapter protocol, and return the response."""
+        if request["do"] == "begin" and self._may_have_event_loop:
+            CLOCK_VARIABLES.search_new_modules()
+        with self._simulating():
+            return self._execute(request)
+
+    @contextmanager
+    def _simulating(self) -> Iterator[None]:
+        """Give the servers their own random numbers and clocks during a block. The caller's are restored afterwards."""
+        callers_state = random.getstate()
+        random.setstate(self._random_state)
+        try:
+            if self._may_have_event_loop:
+                with CLOCK_VARIABLES.simulated(), UnreadExceptions.observing_collector():
+                    yield
+            else:
+                yield
+        finally:
+            self._random_state = random.getstate()
+            random.setstate(callers_state)
+
+    def _execute(self, request: Mapping[str, Any]) -> Json:
         if request["do"] == "begin":
             try:
                 return self._begin(request)
@@ -67,12 +93,16 @@ class Cluster:
 
     def close(self) -> None:
         """Shut down all servers."""
+        with self._simulating():
+            self._discard_members()
+
+    def _discard_members(self) -> None:
         for member in self.members.values():
             member.discard()
         self.members = {}
 
     def _begin(self, request: Mapping[str, Any]) -> Json:
-        self.close()
+        self._discard_members()
         self._begun = request
         self._seed()
         self._sent = Messages()
@@ -80,6 +110,7 @@ class Cluster:
         self.members = {
             name: self._member(name, self._sent) for name in (*request["servers"], *request.get("spares", ()))
         }
+        self._may_have_event_loop = any(isinstance(member, ObservedLoopServer) for member in self.members.values())
         first = next(iter(self.members.values()))
         server = first.server
         if request.get("spares") and not hasattr(server, "change"):
@@ -170,8 +201,8 @@ class Cluster:
 def serve(cluster: Cluster) -> None:
     """Answer requests from stdin until end of file. Anything that the library prints is redirected to stderr."""
     output = sys.stdout
-    sys.stdout = sys.stderr
-    for line in sys.stdin.buffer:
-        output.buffer.write(msgspec.json.encode(cluster.ask(msgspec.json.decode(line))) + b"\n")
-        output.buffer.flush()
-    cluster.close()
+    with redirect_stdout(sys.stderr):
+        for line in sys.stdin.buffer:
+            output.buffer.write(msgspec.json.encode(cluster.ask(msgspec.json.decode(line))) + b"\n")
+            output.buffer.flush()
+        cluster.close()

@@ -7,7 +7,7 @@ from copy import deepcopy
 from typing import Any, ClassVar, NamedTuple
 
 from raftproof.kit.python.server import Host, Json, Server
-from raftproof.kit.python.stepped_loop import SteppedLoop, replace_clocks
+from raftproof.kit.python.stepped_loop import SteppedLoop
 
 CALL_TIMEOUT_S = 1.0
 
@@ -92,7 +92,6 @@ class EventLoopServer(Server):
 
     def __init__(self, host: Host) -> None:
         super().__init__(host)
-        replace_clocks()
         self.loop = SteppedLoop(0.0)
         self.waiting_calls: list[RemoteCall] = []
         self.failed_calls: list[RemoteCall] = []

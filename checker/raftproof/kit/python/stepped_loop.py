@@ -1,16 +1,11 @@
-"""A simulated asyncio event loop, on which time passes only on request, and replacements for Python's clocks."""
+"""A simulated asyncio event loop, on which time passes only on request."""
 
 import asyncio
-import ctypes
-import datetime
-import gc
 import sys
-import time
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import Context
-from functools import cache, wraps
 from heapq import heappop, heappush
 from pathlib import PurePath
 from types import FrameType
@@ -72,11 +67,14 @@ class SteppedLoop(asyncio.BaseEventLoop):
     @contextmanager
     def running(self) -> Iterator[None]:
         """Execute a block with this loop as the running one, and then all the callbacks that it has made ready."""
+        import time_machine  # an adapter without an event loop needs only msgspec
+
         outer = asyncio._get_running_loop()
         asyncio._set_running_loop(self)
         try:
-            yield
-            self._run_ready()
+            with time_machine.travel(EPOCH_S + self.now, tick=False):  # for the other clocks, see `monotonic_clocks`
+                yield
+                self._run_ready()
         finally:
             asyncio._set_running_loop(outer)
 
@@ -234,36 +232,3 @@ class SteppedLoop(asyncio.BaseEventLoop):
         raise RuntimeError("the simulated event loop has no sockets: replace the library's transport in the adapter")
 
     create_server = create_connection = create_datagram_endpoint = getaddrinfo = _refuse_socket
-
-
-def simulated_time() -> float | None:
-    """Return the seconds since 1970 on the clock of the running server, or None outside a server."""
-    loop = asyncio._get_running_loop()
-    return EPOCH_S + loop.now if isinstance(loop, SteppedLoop) else None
-
-
-def simulated_clock(real: Callable[[], Any], is_nanoseconds: bool) -> Callable[[], Any]:
-    @wraps(real)
-    def clock() -> Any:
-        now = simulated_time()
-        if now is None:
-            return real()
-        return round(now * 1e9) if is_nanoseconds else now
-
-    return clock
-
-
-@cache
-def replace_clocks() -> None:
-    """Patch `time` and `datetime`, so that code in a server sees simulated time. Other code sees the real time."""
-    names = [name + unit for name in ("time", "monotonic", "perf_counter") for unit in ("", "_ns")]
-    clocks = {id(getattr(time, name)): simulated_clock(getattr(time, name), name.endswith("_ns")) for name in names}
-    for module in list(sys.modules.values()):  # the library may have run `from time import monotonic`
-        namespace = vars(module) if isinstance(module, type(sys)) else {}
-        namespace.update({name: clocks[id(value)] for name, value in namespace.items() if id(value) in clocks})
-
-    # A subclass of datetime would confuse the libraries that compare types, so the immutable class itself is changed.
-    (methods,) = gc.get_referents(vars(datetime.datetime))
-    methods["now"] = classmethod(lambda cls, tz=None: cls.fromtimestamp(time.time(), tz))
-    methods["utcnow"] = classmethod(lambda cls: cls.now(datetime.UTC).replace(tzinfo=None))
-    ctypes.pythonapi.PyType_Modified(ctypes.py_object(datetime.datetime))

@@ -7,6 +7,8 @@ depends on the garbage collector, so the same schedule could fail in a different
 import asyncio
 import gc
 import weakref
+from collections.abc import Iterator
+from contextlib import contextmanager
 from types import ModuleType
 from typing import Any, ClassVar
 
@@ -17,18 +19,28 @@ ErrorContext = dict[str, Any]
 class UnreadExceptions:
     """Keeps failed futures alive, so that they can be garbage-collected only at a known point, in `take_lost`."""
 
-    _is_collector_running: ClassVar[bool] = False
+    _may_be_collecting: ClassVar[bool] = True
 
     def __init__(self) -> None:
         self._futures: list[asyncio.Future[Any]] = []
         self._released: dict[int, ErrorContext | None] = {}  # by the id of the future, in the order of their failures
         self._lost: list[ErrorContext] = []
-        if self._note_collection not in gc.callbacks:
-            gc.callbacks.append(self._note_collection)
 
     @classmethod
-    def _note_collection(cls, phase: str, _statistics: object) -> None:
-        cls._is_collector_running = phase == "start"
+    @contextmanager
+    def observing_collector(cls) -> Iterator[None]:
+        """During a block, distinguish the garbage collector's work from that of reference counting."""
+
+        def note_collection(phase: str, _statistics: object) -> None:
+            cls._may_be_collecting = phase == "start"
+
+        gc.callbacks.append(note_collection)
+        cls._may_be_collecting = False
+        try:
+            yield
+        finally:
+            gc.callbacks.remove(note_collection)
+            cls._may_be_collecting = True
 
     def watch(self, ended: asyncio.Future[Any]) -> None:
         if is_unread(ended):
@@ -38,7 +50,7 @@ class UnreadExceptions:
         """Record the "exception was never retrieved" report that asyncio makes when it destroys a failed future."""
         if id(context["future"]) in self._released:
             self._released[id(context["future"])] = context
-        elif not self._is_collector_running:
+        elif not self._may_be_collecting:
             # The loop has not created this future, so only its reference count gives a reproducible moment.
             self._lost.append(context)
 
