@@ -10,6 +10,8 @@ from functools import partial
 from itertools import chain
 from typing import Any, NamedTuple, get_args
 
+import z3
+
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.common.argument_checks import checks_arguments
@@ -309,7 +311,7 @@ def attempt_theorem(
     started = time.perf_counter()
     path.reset(options.seed)
     attempt = Attempt(SymbolicStep(rules if isinstance(rules, type) else rules()), options.compare)
-    with deep_recursion(), recording(name):
+    with deep_recursion(), without_z3_argument_checks(), recording(name):
         copy_context().run(attempt.prove, theorem)
     verdict: Verdict = "inconclusive" if attempt.inconclusive_reasons else "proved"
     detail = next(iter(attempt.inconclusive_reasons), "")
@@ -328,6 +330,17 @@ def attempt_theorem(
         tuple(attempt.extensions),
         attempt.proposal,
     )
+
+
+@contextmanager
+def without_z3_argument_checks() -> Iterator[None]:
+    """Save the time in which Z3's Python wrappers would check all sorts, which its C library does again."""
+    was_checking = z3.z3.Z3_DEBUG
+    z3.z3.Z3_DEBUG = False
+    try:
+        yield
+    finally:
+        z3.z3.Z3_DEBUG = was_checking
 
 
 @contextmanager

@@ -10,8 +10,6 @@ import z3
 Term = Any
 """An integer or a truth value: a Z3 expression, or a Python constant."""
 
-z3.z3.Z3_DEBUG = False  # the wrappers would check all sorts, which the C library does again
-
 INT = z3.IntSort()
 BOOL = z3.BoolSort()
 CONTEXT = INT.ctx
