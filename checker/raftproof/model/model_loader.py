@@ -5,7 +5,8 @@ import sys
 import traceback
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, redirect_stdout, suppress
-from importlib.util import find_spec
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import find_spec, module_from_spec
 from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple
@@ -82,7 +83,7 @@ def _executed(path: Path, settings: Sequence[str]) -> ModuleType:
     if not path.is_file():
         raise UsageError(f"cannot read {path}: there is no such file")
     resolved = path.resolve()
-    module = ModuleType(MODULE)
+    module = module_from_spec(ModuleSpec(MODULE, SourceFileLoader(MODULE, str(resolved)), origin=str(resolved)))
     module.__file__ = str(resolved)
     sys.modules[MODULE] = module  # dataclasses look up their module
     allow_user_module(MODULE, resolved.parent)  # for the modules in its directory

@@ -23,6 +23,16 @@ MAX_COLUMNS = 100
 """Longer lines of prose are hard to read, however wide the window is."""
 
 
+SOURCE_LOCATION = re.compile(r"(?<!\S)\(?(?:/|[A-Za-z]:\\)[^\s:][^:]{0,1000}?\.\w{1,5}:\d+\S*")
+"""FILE:LINE with an absolute path, which may contain spaces, and the punctuation around it."""
+
+
+class PathKeepingWrapper(textwrap.TextWrapper):
+    """Treats FILE:LINE as one word, so that a terminal or an editor can still open it."""
+
+    wordsep_simple_re = re.compile(f"({SOURCE_LOCATION.pattern}| +)")
+
+
 def terminal_columns() -> int:
     """Return the width of the terminal in characters. The environment variable COLUMNS overrides it."""
     with suppress(KeyError, ValueError):
@@ -55,9 +65,9 @@ def wrapped(text: str, first: str = "", rest: str | None = None, columns: int | 
         prefix = rest if lines else first
         indentation = re.match(r" {1,16}(- )?", paragraph)
         hanging = rest + " " * (indentation.end() if indentation else 0)
-        lines += textwrap.wrap(
-            paragraph, columns, initial_indent=prefix, subsequent_indent=hanging, break_on_hyphens=False
-        )
+        wrapper = PathKeepingWrapper(columns, prefix, hanging, break_on_hyphens=False)
+        wrapper.break_long_words = not SOURCE_LOCATION.search(paragraph)
+        lines += wrapper.wrap(paragraph)
     return lines
 
 

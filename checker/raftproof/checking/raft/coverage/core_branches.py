@@ -207,7 +207,9 @@ def new_measurement(files: Iterable[str], *excluded: str) -> Iterator["coverage.
 
     patterns = [re.sub(r"[\[\]*]", "?", file) for file in files]
     measurement = coverage.Coverage(data_file=None, config_file=False, branch=True, include=patterns)
-    measurement.set_option("run:disable_warnings", ["no-data-collected", "no-ctracer", "no-sysmon"])
+    # Since Python 3.14, the default core is sys.monitoring, which records no arc for entering a function.
+    measurement.set_option("run:core", "ctrace")
+    measurement.set_option("run:disable_warnings", ["no-data-collected", "no-ctracer"])
     measurement.set_option("report:exclude_lines", [r"^\s*raise\b", *excluded])  # a step that raises is a violation
     try:
         yield measurement
