@@ -17,16 +17,16 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
-PYTEST := $(BIN)/python -m pytest --dist worksteal -n $$(( $$(getconf _NPROCESSORS_ONLN) + 1 ))
-# One process more than there are cores: some tests wait for servers.
+PYTEST := $(BIN)/python -m pytest --dist worksteal --numprocesses auto  # see tests/conftest.py
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt
 
 # Without cached bytecode, each of the many processes of the tests would compile the sources again.
 unexport PYTHONDONTWRITEBYTECODE
 
 # Commands that run outside of make may be unable to cache bytecode, so the installation writes it. Unlike pip, this uses
-# all cores and skips the tests of libraries. A file that does not compile is reported when it is imported.
-compile = $(BIN)/python -m compileall -qq -j 0 -x /tests/ $(1) || true
+# several cores and skips the tests of libraries. A file that does not compile is reported when it is imported.
+WORKERS = $$($(BIN)/python -c 'from raftproof.common.capacity import default_workers; print(default_workers())')
+compile = $(BIN)/python -m compileall -qq -j $(WORKERS) -x /tests/ $(1) || true
 
 .PHONY: run install test test-ci thorough thorough-list coverage kubernetes lint lint-pages bench docs release lock proto clean
 
@@ -100,8 +100,8 @@ proto: $(VENV)/installed-dev
 	$(BIN)/python -m pytest -q tests/impl/etcd/proto/test_generated.py --rewrite
 
 $(VENV)/python-is-new-enough:
-	@$(PYTHON) -c 'import sys; sys.version_info >= (3, 11) or sys.exit("raftproof needs Python 3.11 or newer; this is " + sys.version.split()[0] + ": run make PYTHON=python3.11")'
-	$(PYTHON) -m venv $(VENV)
+	@"$(PYTHON)" -c 'import sys; sys.version_info >= (3, 11) or sys.exit("raftproof needs Python 3.11 or newer; this is " + sys.version.split()[0] + ": run make PYTHON=python3.11")'
+	"$(PYTHON)" -m venv $(VENV)
 	@touch $@
 
 $(VENV)/installed: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough

@@ -27,7 +27,7 @@ from tests.support.models.monoraft import monoraft
 from raftproof import Property, System, check
 from raftproof.checking.engine import Mode
 from raftproof.checking.raft import Bounds, raft_properties, raft_system
-from raftproof.common.resource_limits import available_cores
+from raftproof.common.capacity import available_cores
 
 ROOT = Path(__file__).parent.parent
 RUNS = 3

@@ -37,7 +37,7 @@ from raftproof.checking.raft.process import RaftProcess
 from raftproof.checking.raft.rules_loader import code_of
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.suite import SUITE, Exploration
-from raftproof.common.resource_limits import available_cores
+from raftproof.common.capacity import available_cores
 from raftproof.proving.code import theorems
 from raftspec.properties import LIVENESS, MESSAGES_KEEP_THEIR_LIMITS, RECOVERY
 

@@ -6,9 +6,11 @@ from collections.abc import Generator, Iterator
 from pathlib import Path
 
 import pytest
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, given, settings, strategies
 
+from raftproof.common.capacity import available_cores, default_memory, workers_within
 from raftproof.common.verdict import HasVerdict
+from tests.support.systems import IS_UNIX, LACKS_UNIX
 from tests.support.truth import guarded_bool
 
 THOROUGH = bool(os.environ.get("THOROUGH"))
@@ -32,6 +34,12 @@ ALLOWED_SKIPS = os.environ.get("ALLOWED_SKIPS")
 
 PATHS_GIVEN = "RAFTPROOF_TEST_PATHS_GIVEN"
 
+MAX_PROCESSES = 8
+"""Each process collects all tests, so further processes save little time."""
+
+PROCESS_BYTES = 2**30
+"""A process grows to about 840 MB, and its tests start servers and workers."""
+
 ROOT = Path(__file__).parent.parent
 
 # Otherwise NumPy starts a busy thread per core in every process, for linear algebra that nothing uses.
@@ -50,9 +58,17 @@ def pytest_configure(config: pytest.Config) -> None:
         os.environ.setdefault(PATHS_GIVEN, "1")  # the environment tells xdist's workers
 
 
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_auto_num_workers() -> int:
+    """Start one process more than there are cores, because some tests wait for servers."""
+    return workers_within(default_memory(), min(available_cores() + 1, MAX_PROCESSES), PROCESS_BYTES)
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Hide the modules and the collected tests from the garbage collector, which would scan them again and again."""
+    # In its first test, Hypothesis asks the collector who refers to its random generator, and warns if that is hidden.
+    settings(database=None)(given(strategies.none())(lambda _: None))()
     gc.disable()
     try:
         return (yield)
@@ -104,7 +120,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         items[:] = [item for item in items if not waits_for_thorough(item)]
 
 
-def failed_unless_allowed(report: pytest.TestReport | pytest.CollectReport) -> pytest.TestReport | pytest.CollectReport:
+def apply_skip_rules(report: pytest.TestReport | pytest.CollectReport) -> pytest.TestReport | pytest.CollectReport:
+    if not IS_UNIX and report.failed and LACKS_UNIX.search(report.longreprtext + report.capstderr):
+        report.outcome = "skipped"
+        report.longrepr = (report.fspath, 0, "Skipped: needs Unix")
     if ALLOWED_SKIPS is not None and report.skipped and isinstance(report.longrepr, tuple):
         _, _, reason = report.longrepr
         if not re.search(ALLOWED_SKIPS, reason):
@@ -115,12 +134,12 @@ def failed_unless_allowed(report: pytest.TestReport | pytest.CollectReport) -> p
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, object]:
-    return failed_unless_allowed((yield))
+    return apply_skip_rules((yield))
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, object]:
-    return failed_unless_allowed((yield))
+    return apply_skip_rules((yield))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

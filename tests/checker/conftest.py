@@ -6,4 +6,4 @@ import pytest
 @pytest.fixture(autouse=True)
 def one_worker(monkeypatch: pytest.MonkeyPatch) -> None:
     """Run tasks in the process of the test: there they see its patches, and no worker has to start."""
-    monkeypatch.setattr("raftproof.common.worker_pool.available_cores", lambda: 1)
+    monkeypatch.setattr("raftproof.common.worker_pool.default_workers", lambda: 1)

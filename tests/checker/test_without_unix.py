@@ -1,4 +1,4 @@
-"""The checker and the judge of histories work without the modules and calls that only Unix has.
+"""Without the modules and calls that only Unix has, each command works or recommends WSL.
 
 They are blocked in a child process. This is no test on Windows.
 """
@@ -11,18 +11,29 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import ROOT
+from tests.support.systems import needs_unix
+
+pytestmark = needs_unix
 
 WITHOUT_UNIX = """
 import os, signal, sys
 
-import asyncio, numpy  # they ask the real system about itself
+import asyncio, concurrent.futures.thread, random, subprocess, numpy  # they ask the real system about itself
 
 for module in ("resource", "fcntl", "pwd", "grp", "termios"):
     sys.modules[module] = None
 for name in ("sysconf", "uname", "sched_getaffinity", "fork", "killpg", "set_blocking", "O_NONBLOCK"):
-    delattr(os, name)
-for name in ("SIGKILL", "SIGALRM", "SIGSTOP"):
+    vars(os).pop(name, None)
+del os.register_at_fork, os.pread, os.pwrite
+for name in ("SIGKILL", "SIGALRM", "SIGPROF", "SIGCHLD", "SIGSTOP", "alarm", "setitimer", "pthread_kill"):
     delattr(signal, name)
+
+class WithoutDescriptors(subprocess.Popen):
+    def __init__(self, *arguments, **options):
+        assert "pass_fds" not in options
+        super().__init__(*arguments, **options)
+
+subprocess.Popen = WithoutDescriptors
 """
 
 
@@ -40,7 +51,7 @@ def test_check_and_judge_history(tmp_path: Path) -> None:
 from pathlib import Path
 import raftproof
 from examples.two_phase_commit import PROPERTIES, two_phase_commit
-from raftproof.common.resource_limits import default_memory
+from raftproof.common.capacity import default_memory
 from raftproof.checking.engine.jit.cache import locked
 from raftproof.checking.engine.jit.kernel import interpreting
 from raftproof.common.files import read_file
@@ -70,3 +81,37 @@ with patch("builtins.open", side_effect=FileNotFoundError):  # no /proc
         print("refused")
 """
     assert output_without_unix(code, tmp_path) == ["refused"]
+
+
+@pytest.mark.costly
+def test_commands_give_their_verdicts_or_recommend_wsl(tmp_path: Path) -> None:
+    code = """
+from contextlib import redirect_stderr, redirect_stdout
+from io import StringIO
+from raftproof.cli import main
+
+for command in ("prove quorum-overlap", "judge history --workers 2" + 2 * " tests/data/histories/stale-read.log"):
+    with redirect_stdout(sys.stderr):
+        code = main(command.split())
+    print(code)
+for command in ("cluster", "serve", "torture", "data inspect x", "judge adapter x", "check --adapter x", "judge lab x"):
+    with redirect_stderr(StringIO()) as errors:
+        assert main(command.split()) == 2, command
+    [line] = errors.getvalue().splitlines()
+    assert line.endswith("use WSL"), line
+"""
+    assert output_without_unix(code, tmp_path) == ["0", "1"]
+
+
+def test_an_endless_loop_is_interrupted_without_alarms(tmp_path: Path) -> None:
+    code = """
+from raftproof.common.resource_limits import interrupt_after
+
+try:
+    with interrupt_after(0.01):
+        while True:
+            pass
+except KeyboardInterrupt:
+    print("interrupted")
+"""
+    assert output_without_unix(code, tmp_path) == ["interrupted"]

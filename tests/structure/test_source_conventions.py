@@ -261,7 +261,11 @@ def test_exported_functions_and_classes_are_described() -> None:
 def test_every_rule_of_raft_names_its_source() -> None:
     """A reader finds each rule of the paper by its section."""
     for name, method in (vars(Raft) | vars(FlowControl)).items():
-        if callable(method) and name not in {"__init__", "start", "step", "handle", "peers", "number_of_ids"}:
+        if (
+            callable(method)
+            and not name.startswith("__")
+            and name not in {"start", "step", "handle", "peers", "number_of_ids"}
+        ):
             text = method.__doc__ or ""
             assert any(word in text for word in ("section", "Figure", "thesis", "AppendEntries")), name
 

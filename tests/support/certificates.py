@@ -71,13 +71,13 @@ class Authority:
 
     def _sign(self, name: str, extensions: str, not_before: float | None, not_after: float) -> None:
         (self.directory / "extensions").write_text(extensions)
-        self._openssl("req", *NEW_KEY, "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", "request")
+        self.openssl("req", *NEW_KEY, "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", "request")
         issuer = ["-selfsign"] if name == self.name else ["-cert", str(self.cert)]
         dates = ["-startdate", format_date(not_before or time.time() - 2 * DAY_S), "-enddate", format_date(not_after)]
-        self._openssl("ca", "-batch", "-notext", "-config", "ca.conf", *issuer, "-keyfile", f"{self.name}.key", *dates,
-                      "-extfile", "extensions", "-in", "request", "-out", f"{name}.crt")  # fmt: skip
+        self.openssl("ca", "-batch", "-notext", "-config", "ca.conf", *issuer, "-keyfile", f"{self.name}.key", *dates,
+                     "-extfile", "extensions", "-in", "request", "-out", f"{name}.crt")  # fmt: skip
 
-    def _openssl(self, *arguments: str) -> None:
+    def openssl(self, *arguments: str) -> None:
         if shutil.which("openssl") is None:
             pytest.skip("openssl is not installed")
         subprocess.run(["openssl", *arguments], cwd=self.directory, check=True, capture_output=True)

@@ -1,6 +1,7 @@
 """Only complete passes on a clean commit are recorded, and `PART=oldest` follows the record."""
 
 import json
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -9,6 +10,8 @@ import pytest
 from tests.thorough import __main__ as runner
 from tests.thorough.parts import PARTS
 from tests.thorough.record import RECORD, find_clean_commit, read_passes
+
+pytestmark = pytest.mark.skipif(shutil.which("git") is None, reason="git is not installed")
 
 COMMIT = "git -c user.name=a -c user.email=a@example.org -c commit.gpgsign=false commit -qn --allow-empty -m a"
 SKIP = "echo a test > build/thorough/docs/skipped.txt"

@@ -18,6 +18,11 @@ class Command(NamedTuple):
     """MODULE.FUNCTION in `raftproof.cli`."""
     summary: str
 
+    @property
+    def needs_unix(self) -> bool:
+        """Whether the command uses the server or the runtime for Go, neither of which works on Windows."""
+        return self.function.startswith(("serve.", "judge.threads."))
+
     def load(self) -> Callable[..., int]:
         module, _, name = self.function.rpartition(".")
         function: Callable[..., int] = getattr(import_module(f"raftproof.cli.{module}"), name)

@@ -7,13 +7,44 @@ A stream cannot tell a quoted newline from the end of a line. A report that quot
 with `wording.join_lines`, or passes the quotation through `wording.printable` before wrapping it.
 """
 
+import codecs
 import io
+import json
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
 from typing import Any, TextIO
 
 from raftimpl.common.escapes import escape_unprintable
+
+ASCII_SIGNS = {
+    "✓": "+",
+    "✗": "x",
+    "→": "->",
+    "⇒": "=>",
+    "≠": "!=",
+    "≤": "<=",
+    "∀": "\\A ",
+    "∧": "/\\",
+    "∨": "\\/",
+    "¬": "~",
+    "±": "+/-",
+    "…": "...",
+    "·": ".",
+    "▪": "*",
+    "─": "-",
+    "│": "|",
+    **dict.fromkeys("┌┬┐├┼┤└┴┘", "+"),
+    **dict.fromkeys("“”", '"'),
+}
+"""Substitutes for our signs, if the output's encoding lacks them. Python would print "?", which means inconclusive."""
+
+
+def substitute_ascii(error: UnicodeError) -> tuple[str, int]:
+    """An error handler for `codecs`, which replaces our signs with their substitutes, and escapes other characters."""
+    assert isinstance(error, UnicodeEncodeError)
+    missing = error.object[error.start : error.end]
+    return "".join(ASCII_SIGNS.get(character) or json.dumps(character)[1:-1] for character in missing), error.end
 
 
 class EscapingStream:
@@ -52,11 +83,11 @@ class EscapingBuffer(io.RawIOBase):
 @contextmanager
 def escaping_output() -> Iterator[None]:
     """Escape all that the block writes to stdout and stderr, also in a pipe or a file, which may be displayed later."""
+    codecs.register_error("raftproof", substitute_ascii)
     with ExitStack() as undo:
         for stream, redirect in ((sys.stdout, redirect_stdout), (sys.stderr, redirect_stderr)):
             if isinstance(stream, io.TextIOWrapper):
-                # Print "?" for characters that the encoding of the terminal lacks, instead of losing the verdict.
-                stream.reconfigure(errors="replace")
+                stream.reconfigure(errors="raftproof")
             if stream is not None:  # Python has no stream for a closed descriptor
                 escaping: Any = EscapingStream(stream)
                 undo.enter_context(redirect(escaping))

@@ -18,7 +18,7 @@ from raftproof.cli.control_characters import escaping_output
 from raftproof.cli.exit_codes import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
 from raftproof.cli.help import command_help, group_help, program_help, short_command_help, short_program_help
 from raftproof.cli.option_records import expand_record
-from raftproof.common.errors import RaftproofError, UsageError, unexpected_exit, unknown_name
+from raftproof.common.errors import RaftproofError, UsageError, require_unix, unexpected_exit, unknown_name
 from raftproof.common.version import __version__
 
 HELP_OPTIONS = ["-h", "--help"]
@@ -124,6 +124,8 @@ def find_command(group: str | None, word: str) -> Command:
 
 
 def run_command(command: Command, arguments: list[str]) -> int:
+    if command.needs_unix:
+        require_unix(f"`raftproof {command.name}`")
     parser = parser_of(command)
     if command.name == "serve":
         from raftproof.cli.serve.command import translate_arguments

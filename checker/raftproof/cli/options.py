@@ -52,7 +52,7 @@ MODEL = argument(
 RULES = SUBJECT.option("FILE:CLASS", "Use your subclass of Raft, such as my_rules.py:MyRaft or my_rules:MyRaft.")
 PROPERTY = SUBJECT.option("NAME", "Check only this property. May be repeated.", "--property")
 MAX_SECONDS = LIMITS.option("SECONDS", "Stop after this many seconds.")
-WORKERS = PARALLEL.option("N", "Use N cores of this machine. [default: all]")
+WORKERS = PARALLEL.option("N", "Use N cores of this machine. [default: as many as the CPU and memory limits allow]")
 RAY = PARALLEL.option(
     "ADDRESS",
     "Distribute the work over a Ray cluster. ADDRESS is HOST:PORT, `auto` to find a running Ray cluster, or "

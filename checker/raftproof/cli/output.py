@@ -1,5 +1,7 @@
 """Send a report to stdout or to a file, depending on the options."""
 
+import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -29,8 +31,10 @@ def print_report(report: Report, json_target: str | None) -> None:
 
 def write_json(document: dict[str, Any], target: str | None) -> None:
     """Write a document as --json says: to a file, to stdout, or not at all. Raises UsageError if that fails."""
-    if target:
-        write_or_print(json_text(document), None if target == STDOUT else Path(target))
+    if target == STDOUT:  # JSON must be UTF-8, whatever the encoding of stdout is, so it gets only ASCII
+        typer.echo(re.sub(r"[^\0-\x7f]+", lambda text: json.dumps(text[0])[1:-1], json_text(document)), nl=False)
+    elif target:
+        write_file(Path(target), json_text(document))
 
 
 def write_document(kind: str, fields: dict[str, Any], target: str | None) -> None:

@@ -4,6 +4,7 @@ Any other exception is a bug in raftproof. The command line prints a `RaftproofE
 other exceptions it prints the traceback and exits with 70. A violated property is not an error, but a verdict.
 """
 
+import os
 import traceback
 from collections.abc import Iterable
 from difflib import get_close_matches
@@ -93,6 +94,12 @@ def missing_extra(feature: str, extra: str) -> UsageError:
     The advice installs from a clone, because raftproof is not on PyPI.
     """
     return UsageError(f"{feature} needs the extra {extra!r}: in your clone of raftproof, run pip install '.[{extra}]'")
+
+
+def require_unix(feature: str) -> None:
+    """Raise UsageError on a system without Unix's processes, signals and file locks."""
+    if not hasattr(os, "fork"):
+        raise UsageError(f"{feature} needs a Unix system: on Windows, use WSL")
 
 
 def unexpected_exit(error: SystemExit) -> ModelError:

@@ -95,7 +95,10 @@ def temporary_directory(prefix: str, option: str) -> Path:
         raise UsageError(f"cannot create a temporary directory: {error}; give {option} DIR") from error
 
 
-def cache_home() -> Path:
-    """Return the directory for files that can be made again. It may not exist yet."""
+def cache_home() -> Path | None:
+    """Return the directory for files that can be made again, which may not exist yet; None without a home."""
     home = os.environ.get("RAFTPROOF_CACHE") or Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "raftproof")
-    return Path(home).expanduser().absolute()
+    try:
+        return Path(home).expanduser().absolute()
+    except RuntimeError:
+        return None

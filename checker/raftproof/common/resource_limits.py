@@ -2,62 +2,21 @@
 
 import enum
 import math
-import mmap
-import os
-import sys
+import signal
+import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 
+from raftproof.common.capacity import used_memory
 from raftproof.common.errors import UsageError
 
 PROGRESS_SECONDS = 0.25
 """The shortest time between two reports of progress."""
 
-
-# The functions that measure the machine also work without the modules and calls of Unix. They then know less.
-
-
-def available_cores() -> int:
-    """Return the number of cores that this process may use."""
-    try:
-        return len(os.sched_getaffinity(0))
-    except AttributeError:
-        return os.cpu_count() or 1
-
-
-def default_memory() -> int | None:
-    """Return three quarters of the memory of this machine or container, in bytes; None if it is unknown."""
-    try:
-        size = os.sysconf("SC_PHYS_PAGES") * mmap.PAGESIZE
-    except AttributeError:
-        return None
-    with suppress(OSError, ValueError), open("/sys/fs/cgroup/memory.max", encoding="ascii") as limit:
-        size = min(size, int(limit.read()))
-    return size * 3 // 4
-
-
-def peak_memory() -> int:
-    """Return the greatest resident memory of this process so far, in bytes; 0 if it is unknown."""
-    try:
-        import resource
-    except ImportError:
-        return 0
-    peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    return peak if sys.platform == "darwin" else peak * 1024
-
-
-def used_memory() -> int:
-    """Return the resident memory of this process in bytes; without /proc, its peak.
-
-    Limits use this and not the peak, so that memory that was used only for compiling does not count.
-    """
-    try:
-        with open("/proc/self/statm", encoding="ascii") as pages:
-            return int(pages.read().split()[1]) * mmap.PAGESIZE
-    except OSError:
-        return peak_memory()
+MAX_ALARM_S = 10**6
+"""Longer alarms overflow the timers of some systems."""
 
 
 @dataclass(frozen=True)
@@ -275,3 +234,26 @@ class Budget:
         most = self._limits.max_memory
         if most is not None and used_memory() + more > most:
             raise MemoryLimitError(Limit.at(LimitKind.MEMORY, most))
+
+
+@contextmanager
+def interrupt_after(seconds: float | None, counts_cpu_time: bool = False) -> Iterator[None]:
+    """Raise KeyboardInterrupt in a block that takes too long, such as a rule that never returns. None is no limit.
+
+    The block must run in the main thread. Windows has no timer for CPU time, so there the elapsed time always counts.
+    """
+    if seconds is None or seconds > MAX_ALARM_S:
+        yield
+        return
+    with ExitStack() as undo:
+        if hasattr(signal, "setitimer"):
+            alarm = signal.SIGPROF if counts_cpu_time else signal.SIGALRM
+            timer = signal.ITIMER_PROF if counts_cpu_time else signal.ITIMER_REAL
+            undo.callback(signal.signal, alarm, signal.signal(alarm, signal.default_int_handler))
+            undo.callback(signal.setitimer, timer, *signal.setitimer(timer, seconds))
+        else:
+            undo.callback(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
+            thread = threading.Timer(seconds, signal.raise_signal, [signal.SIGINT])
+            undo.callback(thread.cancel)
+            thread.start()
+        yield

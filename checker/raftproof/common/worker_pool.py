@@ -5,17 +5,13 @@ the caller's code, and a worker with different code refuses the task, because it
 
 `Tasks` runs tasks in this process, `LocalTasks` in child processes, and `RayTasks` on a cluster. Code with independent
 tasks takes a `Tasks`, so it needs no separate single-process path. `tasks_on` creates the right runner from --workers
-and --ray.
-
-Importing raftproof takes longer than many tasks, so local workers are reused. A task that needs a new process runs in a
-fork of a fork server: a worker that has imported our own modules, but never unpickles or executes a task itself.
+and --ray. The code that runs inside a worker is in `worker_process`.
 """
 
-import gc
-import hashlib
 import io
 import os
 import pickle
+import random
 import re
 import signal
 import socket
@@ -23,28 +19,39 @@ import subprocess
 import sys
 import sysconfig
 import threading
-import traceback
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, as_completed, wait
-from contextlib import chdir, closing, contextmanager, redirect_stdout, suppress
-from functools import cache
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from contextlib import ExitStack, chdir, closing, contextmanager, redirect_stdout, suppress
 from importlib import import_module
 from importlib.util import find_spec
 from itertools import chain, islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import FunctionType
-from typing import Any, BinaryIO, NamedTuple, NoReturn, TypeVar
+from typing import Any, TypeVar
 
-from raftproof.common.errors import RaftproofError, UsageError, missing_extra, unexpected_exit
-from raftproof.common.resource_limits import available_cores
+from raftproof.common.capacity import default_workers, workers_within
+from raftproof.common.errors import UsageError, missing_extra
 from raftproof.common.safe_imports import environment_with_import_path, interpreter_command
+from raftproof.common.worker_process import (
+    PACKAGES,
+    READY,
+    STARTED,
+    STARTUP_CODE,
+    ErrorParts,
+    TaskOutcome,
+    WorkerStartError,
+    call_in_folder,
+    read_message,
+    serve_forks,
+    source_digest,
+    work,
+    write_message,
+)
 
 T = TypeVar("T")
 R = TypeVar("R")
-
-PACKAGES = ("raftspec", "raftimpl", "raftproof")
 
 MAX_WORKERS = 1_000
 
@@ -54,85 +61,48 @@ MAX_RETRIES = 3
 TASKS_AHEAD = 32
 """Tasks for each worker that are submitted before their results are needed."""
 
-BEFORE_WORKER_EXITS: list[Callable[[], None]] = []
-"""A worker calls these when it is cancelled or has no more tasks, possibly from another thread."""
+POLL_SECONDS = 1
+"""The longest single wait for a result. Windows delivers Ctrl-C only between waits, and a Ray cluster may grow."""
 
-EXITS_AFTER_TASK = threading.Event()
-"""Set in a process that executes only one task, which therefore need not free its memory."""
+KILLED_STATUSES = (-9, -15)
+"""The exit statuses after SIGKILL and SIGTERM."""
 
-EXIT_LOCK = threading.Lock()
-"""Several threads of a worker may want to exit, and none may cut another's clean-up short."""
+NEW_PROCESS_GROUP: dict[str, Any] = {"process_group": 0}
+"""With these arguments of Popen, Ctrl-C reaches only this process, which reports the results so far."""
+if sys.platform == "win32":
+    NEW_PROCESS_GROUP = {"creationflags": subprocess.CREATE_NEW_PROCESS_GROUP}
 
-ANSWERED_STATUS = 99
-"""The exit status of a process that has sent the whole outcome of its only task. A cancelled worker exits with 0."""
-
-READY = b"\0"
-"""A fork server sends this byte after its child has answered and exited. No pickle starts with it."""
+RAY_ENVIRONMENT = {"RAY_USAGE_STATS_ENABLED": "0", "RAY_COLOR_PREFIX": "0"}
+"""Ray must not phone home, nor colour the lines that it forwards, because our output escapes control characters."""
 
 
 class WorkerLostError(ChildProcessError):
     """The worker of a task died in every attempt."""
 
 
-class ErrorParts(NamedTuple):
-    """An exception that pickle cannot copy, usually because its constructor takes other arguments than its message."""
-
-    cls: type[Exception]
-    arguments: tuple[Any, ...]
-    attributes: dict[str, Any]
-
-    def rebuild(self) -> Exception:
-        error = self.cls.__new__(self.cls)
-        error.args = self.arguments
-        vars(error).update(self.attributes)
-        return error
-
-
-def pack_error(error: Exception) -> Exception | ErrorParts:
-    """Prepare an exception for pickling, so that the caller can catch the same type with any number of workers."""
-    if can_pickle(error) and str(pickle.loads(pickle.dumps(error))) == str(error):
-        return error
-    arguments = error.args if can_pickle(error.args) else (str(error),)
-    attributes = {name: value for name, value in vars(error).items() if can_pickle(value)}
-    # Fall back to the nearest base class if the class is local to a function, or needs a value that was dropped above.
-    candidates = [ErrorParts(type(error), arguments, attributes)]
-    bases = [base for base in type(error).__mro__[1:] if issubclass(base, Exception)]
-    candidates += [ErrorParts(base, (str(error),), attributes) for base in bases]
-    return next(filter(can_rebuild, candidates))
-
-
-def can_rebuild(parts: ErrorParts) -> bool:
-    try:
-        str(parts.rebuild())
-    except Exception:
-        return False
-    return can_pickle(parts)
-
-
-def can_pickle(value: object) -> bool:
-    try:
-        pickle.loads(pickle.dumps(value))
-    except Exception:
-        return False
-    return True
-
-
-class TaskOutcome(NamedTuple):
-    """The answer of a worker. An exception travels as a value, so that it differs from the loss of the worker."""
-
-    result: Any = None
-    error: Exception | ErrorParts | None = None
-
-
 class Tasks:
     """Runs tasks one after another in this process. In subclasses, `width` tasks run at a time."""
 
-    width = 1
     shares_memory = True
     """Whether all tasks run on this machine."""
 
+    @property
+    def width(self) -> int:
+        """The number of workers."""
+        return 1
+
+    def share_memory(self, memory: int | None, count: int) -> tuple[int, int | None]:
+        """Return how many of `count` tasks may run at a time within `memory` bytes, and the memory limit of each.
+
+        On other machines, each task gets the whole limit. None means no limit.
+        """
+        if not self.shares_memory:
+            return count, memory
+        width = workers_within(memory, min(self.width, count))
+        return width, memory and memory // width
+
     def map(self, function: Callable[[T], R], items: Iterable[T], in_new_process: bool = False) -> Iterator[R]:
-        """Yield the results in order. There may be endless items. Raises WorkerLostError.
+        """Yield the results in order. There may be endless items. Raises WorkerLostError or WorkerStartError.
 
         With `in_new_process`, each task gets a process in which no other task has run.
         """
@@ -142,14 +112,14 @@ class Tasks:
         self,
         function: Callable[[T], R],
         items: Iterable[T],
-        width: int,
+        max_width: int = sys.maxsize,
         in_new_process: bool = True,
         while_waiting: Callable[[], None] | None = None,
     ) -> Iterator[tuple[T, R | None]]:
-        """Run `width` tasks at a time; yield results as they come, None for a lost worker.
+        """Run at most `max_width` tasks at a time; yield results as they come, None for a lost worker.
 
         After the last result, workers that may be reused stay for the next call. `while_waiting` is called after each
-        second in which other processes have delivered no result.
+        second in which other processes have delivered no result. Raises WorkerStartError.
         """
         return ((item, function(item)) for item in items)
 
@@ -169,8 +139,8 @@ class RemoteTasks(Tasks):
         try:
             waiting = deque(islice(futures, TASKS_AHEAD * self.width))
             while waiting:
-                yield result_of(waiting.popleft())
-                waiting.extend(islice(futures, 1))
+                yield self._result_of(waiting.popleft())
+                waiting.extend(islice(futures, max(0, TASKS_AHEAD * self.width - len(waiting))))
         finally:
             self.close()
 
@@ -178,78 +148,51 @@ class RemoteTasks(Tasks):
         self,
         function: Callable[[T], R],
         items: Iterable[T],
-        width: int,
+        max_width: int = sys.maxsize,
         in_new_process: bool = True,
         while_waiting: Callable[[], None] | None = None,
     ) -> Iterator[tuple[T, R | None]]:
         futures = ((self._submit(function, item, in_new_process), item) for item in items)
+        running: dict[Future[TaskOutcome], T] = {}
         try:
-            running = dict(islice(futures, width))
-            while running:
-                while while_waiting and not wait(running, timeout=1, return_when=FIRST_COMPLETED).done:
+            while True:
+                free_workers = min(max_width, self.width) - len(running)
+                running.update(islice(futures, max(0, free_workers)))
+                if not running:
+                    return
+                if done := wait(running, POLL_SECONDS, FIRST_COMPLETED).done:
+                    future = next(future for future in running if future in done)
+                    try:
+                        result = self._result_of(future)
+                    except WorkerLostError:
+                        result = None
+                    yield running.pop(future), result
+                elif while_waiting:
                     while_waiting()
-                future = next(as_completed(running))
-                try:
-                    result = result_of(future)
-                except WorkerLostError:
-                    result = None
-                yield running.pop(future), result
-                running.update(islice(futures, 1))
         except BaseException:
             self.close()
             raise
 
-
-def result_of(future: Future[TaskOutcome]) -> Any:
-    """Wait for a task; return its result or raise its exception. Raises WorkerLostError."""
-    try:
+    def _result_of(self, future: Future[TaskOutcome]) -> Any:
+        """Wait for a task; return its result or raise its exception. Raises WorkerLostError or WorkerStartError."""
+        while not future.done():
+            wait([future], POLL_SECONDS)
         result, error = future.result()
-    except Exception as lost:
-        raise WorkerLostError(f"a task failed on its workers: {str(lost).strip().splitlines()[-1]}") from lost
-    if error:
-        raise error.rebuild() if isinstance(error, ErrorParts) else error
-    return result
-
-
-def call(code: Callable[[], str], expected: str, function: Callable[[T], R], item: T) -> TaskOutcome:
-    """Execute a task in a worker; return its result or its exception."""
-    try:
-        if code() != expected:
-            raise UsageError(f"the worker on {socket.gethostname()} has another version of raftproof or of the rules")
-        return TaskOutcome(result=function(item))
-    except RaftproofError as error:
-        return TaskOutcome(error=pack_error(error))
-    except Exception as error:
-        error.add_note(f"in a worker: {traceback.format_exc()}")
-        return TaskOutcome(error=pack_error(error))
-    except SystemExit as error:
-        # Without this, the worker would end, and its task would be repeated as if it had lacked memory.
-        frame, _ = list(traceback.walk_tb(error.__traceback__))[-1]
-        if frame.f_globals.get("__name__", "").startswith("ray."):
-            raise  # Ray is stopping this worker
-        return TaskOutcome(error=unexpected_exit(error))
-
-
-@cache
-def source_digest() -> str:
-    """Return a hash of the code of raftproof."""
-    packages: list[Any] = [find_spec(name) for name in PACKAGES]
-    files: list[Path] = []
-    for package in packages:
-        files += sorted(Path(package.origin).parent.rglob("[!.]*.py"))
-    return digest_of(files)
-
-
-def digest_of(files: Iterable[Path]) -> str:
-    return hashlib.sha256(b"\0".join(file.read_bytes() for file in files)).hexdigest()
+        if error:
+            raise error.rebuild() if isinstance(error, ErrorParts) else error
+        return result
 
 
 class LocalTasks(RemoteTasks):
     """Tasks in `width` child processes."""
 
     def __init__(self, width: int) -> None:
-        self.width = width
+        self._width = width
         self._pool: WorkerPool | None = None
+
+    @property
+    def width(self) -> int:
+        return self._width
 
     def map(self, function: Callable[[T], R], items: Iterable[T], in_new_process: bool = False) -> Iterator[R]:
         if in_new_process:
@@ -261,9 +204,13 @@ class LocalTasks(RemoteTasks):
         return super().map(function, chain(first, remaining))
 
     def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
-        self._pool = self._pool or WorkerPool(self.width)
         task = (source_digest, source_digest(), function, item)
-        return self._pool.submit(pickle_with_modules(task) if in_new_process else pickle.dumps(task), in_new_process)
+        pickled = pickle_with_modules(task) if in_new_process else pickle.dumps(task)
+        try:
+            self._pool = self._pool or WorkerPool(self.width)
+            return self._pool.submit(pickled, in_new_process)
+        except (OSError, RuntimeError) as error:  # there is no temporary directory, or no further thread is allowed
+            raise WorkerStartError.caused_by(error) from error
 
     def close(self) -> None:
         pool, self._pool = self._pool, None  # a second Ctrl-C may interrupt the closing, which cannot be repeated
@@ -287,17 +234,14 @@ def pickle_with_modules(task: object) -> bytes:
 
 
 class WorkerPool:
-    """Child processes that execute tasks. Unlike those of multiprocessing, they end with this one, even after kill -9.
-
-    The workers watch a pipe to which nobody writes. Only this process has its writing end, and each worker
-    waits for the end of the file. Closing the pipe also cancels all tasks.
-    """
+    """Child processes that execute tasks. Unlike multiprocessing's, they end with this one, even after kill -9."""
 
     def __init__(self, width: int) -> None:
         # A cancelled worker ends at once, and cannot delete its temporary files. So they are all in this directory.
         self._temporary = TemporaryDirectory(prefix="raftproof-workers-", ignore_cleanup_errors=True)
         self._threads = ThreadPoolExecutor(width)
-        self._exit_pipe_reader, self._exit_pipe_writer = os.pipe()
+        self._is_closed = False
+        self._workers: set[subprocess.Popen[bytes]] = set()
         self._idle_workers: list[subprocess.Popen[bytes]] = []
         self._idle_fork_servers: list[subprocess.Popen[bytes]] = []
 
@@ -311,35 +255,57 @@ class WorkerPool:
                 worker = idle.pop()
             except IndexError:
                 worker = self._new_worker(serve_forks if in_new_process else work)
-            outcome = exchange(worker, task)
+            outcome = None if self._is_closed else exchange(worker, task)  # `close` may have missed a new worker
             if outcome is None or (in_new_process and not becomes_ready(worker)):
                 stop(worker)
+                self._workers.remove(worker)
             else:
                 idle.append(worker)
             if outcome is not None:
                 return pickle.loads(outcome)
-            if worker.returncode == 0:  # it was cancelled
+            if self._is_closed:
                 break
-        raise WorkerLostError(f"the process ended with status {worker.returncode}")
+        raise WorkerLostError(f"a task failed on its workers: the process ended with status {worker.returncode}")
 
-    def _new_worker(self, main: Callable[[int], None]) -> subprocess.Popen[bytes]:
-        exit_pipe = self._exit_pipe_reader
-        return subprocess.Popen(
-            interpreter_command("-c", f"from {__name__} import {main.__name__}; {main.__name__}({exit_pipe})"),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            env=environment_with_import_path() | {"TMPDIR": self._temporary.name},
-            pass_fds=[exit_pipe],
-            process_group=0,  # Ctrl-C reaches only this process, which reports the results so far
-        )
+    def _new_worker(self, main: Callable[[], None]) -> subprocess.Popen[bytes]:
+        """Start a worker, and wait until it accepts tasks. Raises WorkerStartError."""
+        # By default, importing numpy starts a thread for each core of the host, which would also prevent forking.
+        environment = {"TMPDIR": self._temporary.name, "OPENBLAS_NUM_THREADS": "1"}
+        try:
+            worker = subprocess.Popen(
+                interpreter_command("-c", f"{STARTUP_CODE}; worker.{main.__name__}()"),
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                env=environment_with_import_path() | environment,
+                **NEW_PROCESS_GROUP,
+            )
+        except OSError as error:
+            raise WorkerStartError.caused_by(error) from error
+        self._workers.add(worker)
+        wait_for_start(worker)
+        return worker
 
     def close(self) -> None:
-        os.close(self._exit_pipe_writer)
-        self._threads.shutdown(cancel_futures=True)
-        os.close(self._exit_pipe_reader)
-        for worker in (*self._idle_workers, *self._idle_fork_servers):
+        self._is_closed = True
+        self._threads.shutdown(wait=False, cancel_futures=True)
+        for worker in list(self._workers):
+            cancel(worker)
+        self._threads.shutdown()
+        for worker in self._workers:
             stop(worker)
         self._temporary.cleanup()
+
+
+def wait_for_start(worker: subprocess.Popen[bytes]) -> None:
+    """Raise WorkerStartError if a new worker fails. A worker that is killed is merely lost, and will be replaced."""
+    assert worker.stdout
+    output = ""
+    for line in worker.stdout:
+        if line.endswith(STARTED):
+            return
+        output += line.decode(errors="replace")
+    if worker.wait() not in KILLED_STATUSES:
+        raise WorkerStartError.caused_by(output.strip() or f"Python ended with status {worker.returncode}")
 
 
 def exchange(worker: subprocess.Popen[bytes], task: bytes) -> bytes | None:
@@ -347,12 +313,10 @@ def exchange(worker: subprocess.Popen[bytes], task: bytes) -> bytes | None:
     assert worker.stdin
     assert worker.stdout
     try:
-        worker.stdin.write(task)
-        worker.stdin.flush()
-        outcome: bytes = pickle.load(worker.stdout)
-    except (BrokenPipeError, EOFError, pickle.UnpicklingError):
+        write_message(worker.stdin, task)
+    except (OSError, ValueError):  # the worker has died, or another thread has cancelled it
         return None
-    return outcome
+    return read_message(worker.stdout)
 
 
 def becomes_ready(fork_server: subprocess.Popen[bytes]) -> bool:
@@ -361,124 +325,19 @@ def becomes_ready(fork_server: subprocess.Popen[bytes]) -> bool:
     return fork_server.stdout.read(1) == READY
 
 
-def stop(worker: subprocess.Popen[bytes]) -> None:
-    """Tell a worker that no task follows, and wait until it has ended."""
+def cancel(worker: subprocess.Popen[bytes]) -> None:
+    """Tell a worker to exit, even if it is executing a task."""
     assert worker.stdin
-    assert worker.stdout
-    with suppress(BrokenPipeError):
+    with suppress(OSError):
         worker.stdin.close()
+
+
+def stop(worker: subprocess.Popen[bytes]) -> None:
+    """Cancel a worker, and wait until it has ended."""
+    assert worker.stdout
+    cancel(worker)
     worker.stdout.close()
     worker.wait()
-
-
-def work(exit_pipe: int) -> None:
-    """Execute the tasks on stdin, and write their outcomes to stdout. Stop when `exit_pipe` is closed."""
-    exit_when_closed(exit_pipe)
-    with task_pipes() as (tasks, outcomes):
-        while tasks.peek(1):
-            answer(pickle.load(tasks), outcomes)
-    exit_worker()
-
-
-def serve_forks(exit_pipe: int) -> None:
-    """Like `work`, but execute each task in a new fork. Where forking is unsafe, execute a single task and exit.
-
-    The server needs no thread for the exit pipe: it waits either for stdin or for a child that watches the exit pipe.
-    """
-    os.environ["OPENBLAS_NUM_THREADS"] = "1"  # otherwise importing numpy starts threads
-    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if the caller ignores this signal, exit statuses are discarded
-    server_exit_pipe, server_exit_pipe_writer = os.pipe()
-    with task_pipes() as (tasks, outcomes):
-        while tasks.peek(1):
-            modules, task = pickle.load(tasks)
-            if can_fork():
-                for module in modules:
-                    preload(module)
-                source_digest()
-            if not can_fork():  # an import may have started a thread
-                answer_and_exit(task, outcomes, exit_pipe)
-            gc.freeze()  # a collection in the child would write to the shared objects, and so copy their pages
-            child = os.fork()
-            if child == 0:
-                os.close(server_exit_pipe_writer)
-                exit_when_closed(server_exit_pipe)
-                answer_and_exit(task, outcomes, exit_pipe)
-            wait_for_answer(child)
-            with suppress(BrokenPipeError):
-                os.write(outcomes.fileno(), READY)
-    exit_worker()
-
-
-def can_fork() -> bool:
-    """Return whether this process can safely fork without executing a new program.
-
-    On macOS, system libraries may crash in the child. On any system, a lock that another thread holds would stay locked
-    in the child. Only /proc also lists the threads of native libraries.
-    """
-    try:
-        return sys.platform == "linux" and len(os.listdir("/proc/self/task")) == 1
-    except OSError:
-        return False
-
-
-@cache
-def preload(module: str) -> None:
-    """Import a module. If it defines `prepare_fork_server`, call that to do the work that all of its tasks share."""
-    prepare = getattr(import_module(module), "prepare_fork_server", None)
-    if prepare:
-        prepare()
-
-
-def wait_for_answer(child: int) -> None:
-    """Wait for a fork. If it was lost or cancelled, exit likewise, because the pipe may contain half an outcome."""
-    _, wait_status = os.waitpid(child, 0)
-    status = os.waitstatus_to_exitcode(wait_status)
-    if status != ANSWERED_STATUS:
-        os._exit(status if status >= 0 else 128 - status)  # a shell reports a signal in the same way
-
-
-@contextmanager
-def task_pipes() -> Iterator[tuple[io.BufferedReader, BinaryIO]]:
-    """Yield the pipes for tasks and outcomes. They move away from stdin and stdout, since a model may read or print."""
-    with open(os.dup(0), "rb") as tasks, open(os.dup(1), "wb") as outcomes:
-        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-        os.dup2(2, 1)
-        yield tasks, outcomes
-
-
-def answer(task: tuple[Any, ...], outcomes: BinaryIO) -> None:
-    # Pickled twice: the caller reads the outcome to its end, even if it then cannot load it.
-    pickle.dump(pickle.dumps(call(*task)), outcomes)
-    outcomes.flush()
-
-
-def answer_and_exit(task: bytes, outcomes: BinaryIO, exit_pipe: int) -> NoReturn:
-    exit_when_closed(exit_pipe)
-    EXITS_AFTER_TASK.set()
-    answer(pickle.loads(task), outcomes)
-    exit_worker(ANSWERED_STATUS)
-
-
-def exit_when_closed(exit_pipe: int) -> None:
-    def watch() -> None:
-        os.read(exit_pipe, 1)
-        exit_worker()
-
-    threading.Thread(target=watch, daemon=True).start()
-
-
-def exit_worker(status: int = 0) -> NoReturn:
-    with EXIT_LOCK:
-        for clean_up in BEFORE_WORKER_EXITS:
-            clean_up()
-        os._exit(status)  # freeing gigabytes of small objects would take long
-
-
-def call_in_folder(folder: Path, *task: Any) -> TaskOutcome:
-    """Execute a task in the caller's current folder, where --rules and relative paths are found."""
-    with suppress(OSError):  # another machine may not have that folder
-        os.chdir(folder)
-    return call(*task)
 
 
 class RayTasks(RemoteTasks):
@@ -489,10 +348,23 @@ class RayTasks(RemoteTasks):
         self._code = code
         self._digest = code()
         self.shares_memory = shares_memory
-        self.width = max(1, int(ray.cluster_resources().get("CPU", 1)))
         self._call_in_any_process = ray.remote(max_retries=MAX_RETRIES, max_calls=0)(call_in_folder)
         self._call_in_new_process = ray.remote(max_retries=MAX_RETRIES, max_calls=1)(call_in_folder)
         self._running: set[Any] = set()
+
+    @property
+    def width(self) -> int:
+        """The number of CPUs that the cluster has now. Nodes may join or leave during a run."""
+        return max(1, int(self._ray.cluster_resources().get("CPU", 1)))
+
+    def _result_of(self, future: Future[TaskOutcome]) -> Any:
+        errors = self._ray.exceptions
+        try:
+            return super()._result_of(future)
+        except (errors.RayTaskError, errors.RuntimeEnvSetupError) as error:  # a task's own exceptions arrive as values
+            raise WorkerStartError.caused_by(error) from error
+        except errors.RayError as error:
+            raise WorkerLostError(f"a task failed on its workers: {str(error).strip().splitlines()[-1]}") from error
 
     def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
         remote_call = self._call_in_new_process if in_new_process else self._call_in_any_process
@@ -513,14 +385,14 @@ class RayTasks(RemoteTasks):
 def tasks_on(
     workers: int | None = None, address: str | None = None, code: Callable[[], str] = source_digest
 ) -> Iterator[Tasks]:
-    """Yield the tasks for the options --workers and --ray. By default, there is a worker for each core.
+    """Yield the tasks for the options --workers and --ray. By default, `default_workers` chooses their number.
 
     The address of Ray is HOST:PORT, "auto", or "local[:WORKERS]" for a new cluster. `code` must return the same hash on
     all its machines. Raises UsageError for invalid options, or if Ray is not installed or does not answer.
     """
     require_valid_workers(workers)
     if address is None:
-        with closing(LocalTasks(workers or available_cores())) as tasks:
+        with closing(LocalTasks(workers or default_workers())) as tasks:
             yield tasks
         return
     if workers:
@@ -528,25 +400,45 @@ def tasks_on(
     options: dict[str, Any] = {"address": address}
     local = re.fullmatch(r"local(?::(?P<workers>[1-9]\d{0,2}))?", address)
     if local:
-        workers = int(local["workers"]) if local["workers"] else None
+        workers = int(local["workers"]) if local["workers"] else default_workers()
         options = {"address": "local", "num_cpus": workers, "include_dashboard": False}
     elif address != "auto":
         require_reachable(address)
     if not find_spec("ray"):
         raise missing_extra("--ray", "distributed")
-    os.environ.setdefault("RAY_USAGE_STATS_ENABLED", "0")
-    ray = import_module("ray")
-    try:
-        with redirect_stdout(sys.stderr):  # Ray reports lost workers there
-            try:
-                # Ray puts the current folder first on the import path of its workers, and has no option against that.
-                with chdir(sysconfig.get_path("stdlib")):
-                    ray.init(**options, logging_level="ERROR")
-            except (OSError, ValueError, RuntimeError, ImportError) as error:
-                raise UsageError(f"cannot use --ray {address}: {error}") from error
-            yield RayTasks(ray, code, shares_memory=bool(local))
-    finally:
-        ray.shutdown()
+    with running_ray(address, options) as ray:
+        yield RayTasks(ray, code, shares_memory=bool(local))
+
+
+@contextmanager
+def running_ray(address: str, options: dict[str, Any]) -> Iterator[Any]:
+    """Yield the module `ray`, connected to a cluster. Restore the global state that Ray itself would leave changed."""
+    with ExitStack() as undo:
+        for name in (*RAY_ENVIRONMENT, "PYTHONBREAKPOINT"):
+            undo.callback(set_variable, name, os.environ.get(name))
+        for name, value in RAY_ENVIRONMENT.items():
+            os.environ.setdefault(name, value)
+        ray = import_module("ray")
+        if threading.current_thread() is threading.main_thread():
+            undo.callback(signal.signal, signal.SIGTERM, signal.getsignal(signal.SIGTERM))
+        undo.callback(random.setstate, random.getstate())
+        undo.callback(ray.shutdown)
+        undo.enter_context(redirect_stdout(sys.stderr))  # Ray reports lost workers there
+        try:
+            # Ray puts the current folder first on the import path of its workers, and has no option against that.
+            with chdir(sysconfig.get_path("stdlib")):
+                ray.init(**options, logging_level="ERROR")
+        except (OSError, ValueError, RuntimeError, ImportError) as error:
+            raise UsageError(f"cannot use --ray {address}: {error}") from error
+        yield ray
+
+
+def set_variable(name: str, value: str | None) -> None:
+    """Set an environment variable, or remove it if the value is None."""
+    if value is None:
+        os.environ.pop(name, None)
+    else:
+        os.environ[name] = value
 
 
 def require_valid_workers(workers: int | None) -> None:

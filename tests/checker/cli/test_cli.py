@@ -1,12 +1,15 @@
 """The command line as a user meets it."""
 
+import io
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
 import time
+from contextlib import redirect_stdout
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -21,6 +24,7 @@ from raftproof.cli.main import main
 from raftproof.common.report.markdown_text import reflow_markdown
 from raftproof.common.version import __version__
 from tests.support.marks import thorough
+from tests.support.systems import needs_linux
 
 SMALL = ["check", "--servers", "2", "--terms", "1", "--writes", "1", "--crashes", "0"]
 BFS = ["check", "--servers", "5", "--terms", "3", "--mode", "bfs"]
@@ -257,7 +261,7 @@ def test_a_counterexample_file_that_is_none(
         ),
         (["check", "--graph", "x.dot"], "--graph applies to a single exploration, not to the suite"),
         ([*BFS[:-1], "reference", "--graph", "x.dot"], "this is reference mode"),
-        ([*BFS, "--graph", "/proc/none/x.dot"], "cannot write /proc/none/x.dot"),
+        pytest.param([*BFS, "--graph", "/proc/none/x.dot"], "cannot write /proc/none/x.dot", marks=needs_linux),
         ([*BFS, "--graph", "/dev/null/x.dot"], "cannot write /dev/null/x.dot"),
         ([*BFS, "--graph", "x.dot", "--graph-max-states", "0"], "invalid --graph-max-states 0: expected at least 1"),
         (["simulate", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
@@ -272,14 +276,14 @@ def test_a_counterexample_file_that_is_none(
         (["simulate", "--mutant", "nonsense"], "unknown mutant 'nonsense'"),
         (["simulate", "--property", "Nonsense"], "unknown property 'Nonsense'"),
         (["simulate", "--max-seconds", "nan"], "max_seconds must be at least 0, not nan"),
-        (["simulate", "--json", "/proc/none/x.json"], "cannot write"),
+        (["simulate", "--json", "/dev/null/x.json"], "cannot write"),
         (["mutants", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
         (["fault-tolerance", "--max-servers", "0"], "invalid --max-servers 0: expected 1 to 5"),
         (["fault-tolerance", "--max-servers", "6"], "invalid --max-servers 6: expected 1 to 5"),
         (["fault-tolerance", "--max-servers", "many"], "--max-servers"),
         (["fault-tolerance", "--mutant", "nonsense"], "unknown mutant 'nonsense'"),
         (["fault-tolerance", "--max-seconds", "nan"], "max_seconds must be at least 0, not nan"),
-        (["fault-tolerance", "--json", "/proc/none/x.json"], "cannot write"),
+        (["fault-tolerance", "--json", "/dev/null/x.json"], "cannot write"),
         (["fault-tolerance", "--servers", "6"], "invalid --servers 6: expected 1 to 5"),
         (["fault-tolerance", "--servers", "2", "--max-servers", "3"], "cannot be combined"),
         (["fault-tolerance", "--workers", "0"], "--workers"),
@@ -288,7 +292,7 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--candidates", "1"], "expected a list such as 1:s0,2:s2"),
         (["check", "--cut", "0:1"], "expected a list such as s0-s1,s0-s2"),
         (["check", "--cut", "0-7"], "invalid server 7"),
-        (["check", "--json", "/proc/none/x.json"], "cannot write"),
+        (["check", "--json", "/dev/null/x.json"], "cannot write"),
         (["check", "--bogus"], "--bogus"),
         (["nonsense"], "nonsense"),
         (["mutants", "nonsense"], "unknown mutant 'nonsense'"),
@@ -605,17 +609,31 @@ def test_failures_without_time_are_inconclusive(capsys: pytest.CaptureFixture[st
     assert "      2           ?       ?       ?        unknown\n" in out
 
 
-@pytest.mark.thorough
-def test_a_terminal_without_the_characters_still_gets_the_verdict() -> None:
-    command = [sys.executable, "-m", "raftproof", *SMALL, "--mode", "reference"]
-    environment = {**os.environ, "PYTHONIOENCODING": "latin-1"}
-    done = subprocess.run(command, capture_output=True, env=environment, check=False)
-    assert (done.returncode, b"\nHOLDS:" in done.stdout) == (0, True)
+def output_in(encoding: str, *arguments: str) -> str:
+    with io.TextIOWrapper(io.BytesIO(), encoding, write_through=True) as stdout, redirect_stdout(stdout):
+        main(arguments)
+        return stdout.buffer.getvalue().decode("ascii")
+
+
+@pytest.mark.parametrize("encoding", ["cp1252", "latin-1", "cp437"])
+def test_the_marks_stay_distinct_in_an_encoding_that_lacks_them(encoding: str) -> None:
+    shown = output_in(encoding, *SMALL, "--mode", "reference")
+    assert "\nHOLDS:" in shown
+    assert " + Election Safety" in shown
+    assert "?" not in shown
+    assert "✓✗?".encode(encoding, "raftproof") == b"+x?"
+
+
+def test_json_on_stdout_keeps_its_values_in_any_encoding(tmp_path: Path) -> None:
+    history = tmp_path / "é ✓ 🙂.log"
+    history.write_text("0 :invoke :write 1\n0 :ok :write 1\n")
+    assert history.name in str(json.loads(output_in("cp1252", "judge", "history", str(history), "--json=-")))
 
 
 @pytest.mark.thorough
+@needs_linux
 def test_a_full_disk_is_one_line() -> None:
-    shell = f"{sys.executable} -m raftproof mutants --list > /dev/full"
+    shell = f"{shlex.quote(sys.executable)} -m raftproof mutants --list > /dev/full"
     done = subprocess.run(["bash", "-c", shell], capture_output=True, text=True, env=os.environ, check=False)
     assert done.returncode == 2
     assert done.stderr.startswith("raftproof: cannot write the output: No space left on device\n")
@@ -630,7 +648,7 @@ def test_a_file_that_cannot_be_opened_is_named(
 
 @pytest.mark.thorough
 def test_a_closed_pipe_is_no_traceback() -> None:
-    shell = f"{sys.executable} -m raftproof mutants --list | head -1"
+    shell = f"{shlex.quote(sys.executable)} -m raftproof mutants --list | head -1"
     done = subprocess.run(["bash", "-c", shell], capture_output=True, text=True, env=os.environ, check=False)
     assert "Traceback" not in done.stderr
 

@@ -129,3 +129,29 @@ def test_ray_changes_only_the_example_of_a_refutation() -> None:
 def test_invalid_options(option: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([*CHECK, option]) == 2
     assert option.partition("=")[0] in capsys.readouterr().err
+
+
+@NEEDS_RAY
+@pytest.mark.thorough
+def test_ray_forwards_plain_lines_and_the_real_error_of_a_worker() -> None:
+    program = """
+import importlib, sys
+from raftproof.common.worker_pool import WorkerStartError, tasks_on
+
+class NeedsMissingModule:
+    def __reduce__(self):
+        return importlib.import_module, ("missing_module",)
+
+with tasks_on(address="local:1") as tasks:
+    list(tasks.map(print, ["from a worker"]))
+    sys.stdin.read()
+    try:
+        list(tasks.completed(id, [NeedsMissingModule()]))
+    except WorkerStartError as error:
+        print(error)
+"""
+    pipe = subprocess.PIPE
+    with subprocess.Popen([sys.executable, "-u", "-c", program], stdin=pipe, stderr=pipe, text=True) as process:
+        assert next(line for line in process.stderr if "from a worker" in line).startswith("(call_in_folder pid=")
+        _, errors = process.communicate()
+    assert "cannot start a worker process: ModuleNotFoundError: No module named 'missing_module'" in errors

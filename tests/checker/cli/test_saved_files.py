@@ -2,6 +2,7 @@
 
 import gzip
 import json
+import shlex
 from pathlib import Path
 
 import pytest
@@ -62,7 +63,7 @@ def test_the_error_names_the_right_command(
     for kind in set(FileKind) - OPENS[command]:
         assert main([*command.split(), str(files[kind])]) == 2
         (error,) = capsys.readouterr().err.splitlines()
-        assert error.endswith(kind.advice.format(file=files[kind]))
+        assert error.endswith(kind.advice.format(file=shlex.quote(str(files[kind]))))
 
 
 @pytest.mark.parametrize("indent", [None, 4])

@@ -3,7 +3,6 @@
 import os
 import signal
 import subprocess
-import sys
 from contextlib import closing
 from functools import partial
 from importlib import import_module
@@ -15,16 +14,18 @@ import pytest
 from raftproof.checking.raft.suite import SUITE, runner
 from raftproof.common.resource_limits import LimitKind, SearchLimits
 from raftproof.common.safe_imports import interpreter_command
-from raftproof.common.worker_pool import ANSWERED_STATUS, LocalTasks
+from raftproof.common.worker_pool import LocalTasks
+from raftproof.common.worker_process import ANSWERED_STATUS
 from raftproof.proving.code.theorems import prove_theorem
+from tests.support.systems import needs_linux
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="workers fork only on Linux")
+pytestmark = needs_linux
 
 # The tasks are source text, because a fork that imported this module would also have to import pytest.
 PRELUDE = """
 import os, pathlib, signal, sys, threading
-from raftproof.common.resource_limits import peak_memory, used_memory
-from raftproof.common.worker_pool import BEFORE_WORKER_EXITS
+from raftproof.common.capacity import peak_memory, used_memory
+from raftproof.common.worker_process import BEFORE_WORKER_EXITS
 """
 
 

@@ -5,15 +5,20 @@ import pickle
 import sys
 import tempfile
 import time
+from concurrent.futures import Future
 from contextlib import closing
+from importlib import import_module
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from raftproof.cli import main
 from raftproof.common.errors import FormatError, ModelError, RaftproofError, UsageError
 from raftproof.common.files import read_file
 from raftproof.common.resource_limits import OUT_OF_MEMORY, MemoryLimitError
-from raftproof.common.worker_pool import ErrorParts, LocalTasks, call, pack_error, tasks_on
+from raftproof.common.worker_pool import LocalTasks, RemoteTasks, tasks_on
+from raftproof.common.worker_process import ErrorParts, TaskOutcome, WorkerStartError, call, pack_error
 
 
 def test_a_worker_refuses_other_code() -> None:
@@ -24,6 +29,60 @@ def test_a_worker_refuses_other_code() -> None:
 def test_a_worker_that_always_dies_has_no_result() -> None:
     with closing(LocalTasks(1)) as tasks:
         assert list(tasks.completed(os._exit, [9], 1)) == [(9, None)]
+
+
+@pytest.mark.parametrize(
+    ("start_up", "error"),
+    [
+        ("import sys; sys.modules['raftspec'] = None", "ModuleNotFoundError: import of raftspec halted"),
+        ("import os; os._exit(7)", "Python ended with status 7"),
+        (None, "FileNotFoundError"),
+    ],
+)
+def test_a_worker_that_cannot_start_reports_its_real_error(
+    start_up: str | None, error: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
+    if start_up:
+        (tmp_path / "sitecustomize.py").write_text(start_up)
+        monkeypatch.syspath_prepend(tmp_path)
+    else:
+        monkeypatch.setattr(sys, "executable", str(tmp_path / "deleted"))
+    assert main(["check"]) == 3
+    [line] = capfd.readouterr().err.splitlines()
+    assert line.startswith(f"raftproof: cannot start a worker process: {error}")
+
+
+class NeedsMissingModule:
+    def __reduce__(self) -> Any:
+        return import_module, ("missing_module",)
+
+
+@pytest.mark.parametrize("in_new_process", [False, True])
+def test_a_task_that_cannot_be_loaded_is_not_mistaken_for_a_lost_worker(in_new_process: bool) -> None:
+    with pytest.raises(WorkerStartError, match="No module named 'missing_module'"):
+        list(LocalTasks(1).completed(id, [NeedsMissingModule()], in_new_process=in_new_process))
+
+
+def test_workers_that_join_get_tasks_before_any_task_ends(monkeypatch: pytest.MonkeyPatch) -> None:
+    submitted: list[Future[TaskOutcome]] = []
+    counts = []
+
+    class GrowingCluster(RemoteTasks):
+        width = 1
+
+        def _submit(self, *_: Any) -> Future[TaskOutcome]:
+            submitted.append(Future())
+            return submitted[-1]
+
+    def grow_then_finish() -> None:
+        counts.append(len(submitted))
+        if GrowingCluster.width == 3:
+            next(future for future in submitted if not future.done()).set_result(TaskOutcome())
+        GrowingCluster.width = 3
+
+    monkeypatch.setattr("raftproof.common.worker_pool.POLL_SECONDS", 0)
+    assert len(list(GrowingCluster().completed(id, range(4), while_waiting=grow_then_finish))) == 4
+    assert counts[:3] == [1, 3, 4]
 
 
 def process_id(_: int) -> int:

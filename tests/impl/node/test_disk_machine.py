@@ -7,7 +7,7 @@ import threading
 from collections.abc import Iterator
 from functools import wraps
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 import pytest
 
@@ -239,11 +239,11 @@ async def test_a_survivor_forces_a_new_cluster(cluster: Cluster) -> None:
 class InMemory:
     """An SQLite connection refuses calls from other threads."""
 
-    made = 0
+    connections: ClassVar[list[sqlite3.Connection]] = []
 
     def __init__(self) -> None:
-        InMemory.made += 1
         self.db = sqlite3.connect(":memory:", isolation_level=None)
+        self.connections.append(self.db)
 
     def apply(self, statement: str) -> Rows:
         return self.db.execute(statement).fetchall()
@@ -257,14 +257,21 @@ class InMemory:
         self.db.deserialize(snapshot)
 
 
+@pytest.fixture(autouse=True)
+def connections_are_closed() -> Iterator[None]:
+    yield
+    while InMemory.connections:
+        InMemory.connections.pop().close()
+
+
 @pytest.mark.costly
 @with_cluster()
 async def test_a_simple_machine_is_made_once_and_restored_in_the_event_loop(cluster: Cluster) -> None:
     a, b = [await cluster.start(name, InMemory) for name in "ab"]
-    assert InMemory.made == 2
+    assert len(InMemory.connections) == 2
     await fill(a, range(30))
     await compact(a, b)
     c = await cluster.start("c", InMemory)
     await fill(c, range(30, 31))
     assert await rows(c) == list(range(31))
-    assert InMemory.made == 4
+    assert len(InMemory.connections) == 4

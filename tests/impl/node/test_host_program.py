@@ -32,6 +32,7 @@ from tests.impl.node.storage.directories import opened
 from tests.impl.node.test_api import Add, Cluster, cluster_in, until, with_cluster
 from tests.impl.node.transport.test_tls import certificates
 from tests.support.marks import thorough
+from tests.support.systems import needs_linux
 
 __all__ = ["certificates"]
 
@@ -137,6 +138,7 @@ def open_files(process: int | str = "self") -> set[str]:
 
 
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
+@needs_linux
 def test_a_forked_worker_has_no_file_and_no_socket_of_a_node(tmp_path: Path, run: Callable[[Any], None]) -> None:
     """So it does not hold the lock, the port or a connection when its parent is killed."""
 

@@ -164,8 +164,8 @@ def test_the_error_for_an_unwritable_trace_contains_its_path(tmp_path: Path, cap
 
 
 def test_the_error_for_an_impossible_directory_contains_its_name(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["cluster", "--data-dir", "/proc/x"]) == 2
-    assert capsys.readouterr().err == "raftproof: --data-dir: cannot write to /proc/x: No such file or directory\n"
+    assert main(["cluster", "--data-dir", "/dev/null/x"]) == 2
+    assert capsys.readouterr().err == "raftproof: --data-dir: cannot write to /dev/null/x: Not a directory\n"
 
 
 def last_message(capfd: pytest.CaptureFixture[str]) -> str:

@@ -1,8 +1,8 @@
 """A case split: cases that are explored separately, and together contain every behaviour.
 
 The model says how it can be divided (`Splittable`). `CaseSplit` explores each case as a task, subdivides any case that
-runs out of memory, and saves finished cases in a `Checkpoint`. `combined` merges their results. See "Case splits" in
-docs/design/exploration.md.
+runs out of memory, and saves finished cases in a `Checkpoint`. `combined` merges their results. See
+docs/guides/large.md.
 """
 
 import hashlib
@@ -20,6 +20,7 @@ import msgspec
 
 from raftproof.checking.engine.result import Counterexample, Narrowing, PropertyResult, Result
 from raftproof.checking.engine.runner import NO_TRANSITION
+from raftproof.common.capacity import WORKER_BYTES
 from raftproof.common.files import MIB
 from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits
 from raftproof.common.wording import counted_states
@@ -37,9 +38,6 @@ Results = dict[Case, Result | None]
 WORKERS_LOST = Limit(LimitKind.MEMORY, "out of memory, or its workers were killed")
 
 CHECKSUM_BYTES = 32
-
-MIN_CASE_BYTES = 400 * MIB
-"""Fewer cases run in parallel if each would get less memory than this. Python and its libraries need half of it."""
 
 
 class Splittable(Protocol):
@@ -65,7 +63,7 @@ class CaseTask(NamedTuple):
 
 
 def prepare_fork_server() -> None:
-    """Import the usual engine once for all cases of a worker; see `raftproof.common.worker_pool.preload`."""
+    """Import the usual engine once for all cases of a worker; see `raftproof.common.worker_process.preload`."""
     import_module("raftproof.checking.engine.abstraction.search")
 
 
@@ -217,9 +215,9 @@ class CaseSplit:
         A case that is too large is replaced by its parts. If it has no parts, it runs again alone, with all the memory.
         """
         cases = list(results)
-        max_width = self._tasks.width
+        max_width = len(cases)
         while cases:
-            width, memory = self._share_memory(min(max_width, len(cases)))
+            width, memory = self._tasks.share_memory(self._limits.max_memory, max_width)
             for case, result in self._run_all(cases, width, memory, max_depth):
                 results[case] = result
                 if result is not None:
@@ -231,7 +229,7 @@ class CaseSplit:
             divisible = [case for case in too_large if self._can_divide(case)]
             if divisible:
                 cases = self._parts_of(divisible)
-                max_width = self._tasks.width
+                max_width = len(cases)
                 results.update(dict.fromkeys(cases))
                 for case in divisible:
                     del results[case]
@@ -241,14 +239,6 @@ class CaseSplit:
             else:
                 return
 
-    def _share_memory(self, max_width: int) -> tuple[int, int | None]:
-        """Return how many cases run at a time, and the memory of each."""
-        memory = self._limits.max_memory
-        if not (memory and self._tasks.shares_memory):
-            return max_width, memory
-        width = max(1, min(max_width, memory // MIN_CASE_BYTES))
-        return width, memory // width
-
     def _parts_of(self, cases: list[Case]) -> list[Case]:
         return [part for case in cases for part in self._problem.parts(case)]
 
@@ -257,7 +247,7 @@ class CaseSplit:
 
         Dividing does not help if Python and its libraries alone would use up the memory limit.
         """
-        return bool(self._problem.parts(case)) and (self._limits.max_memory or math.inf) > MIN_CASE_BYTES / 2
+        return bool(self._problem.parts(case)) and (self._limits.max_memory or math.inf) > WORKER_BYTES / 2
 
     def _run_all(
         self, cases: list[Case], width: int, memory: int | None, max_depth: int | None

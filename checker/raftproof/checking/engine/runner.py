@@ -23,6 +23,7 @@ from raftproof.checking.engine.result import TOO_LARGE, Covered, Result, Unused,
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.tour import Tour, TourSearch
 from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.capacity import peak_memory
 from raftproof.common.errors import UsageError, known_name
 from raftproof.common.resource_limits import (
     INTERRUPTED,
@@ -32,7 +33,6 @@ from raftproof.common.resource_limits import (
     LimitKind,
     SearchLimits,
     SearchProgress,
-    peak_memory,
 )
 from raftproof.model import Network, Property, PropertyKind, System, Value
 from raftproof.model.actions import fairness_text, state_constraint_name, variables_of

@@ -380,7 +380,7 @@ class RowBuilder:
         """Return the results in a fixed order, so that the examples do not depend on which worker is faster."""
         results = {}
         try:
-            for task, result in tasks.completed(search_situations, pending, tasks.width, in_new_process=False):
+            for task, result in tasks.completed(search_situations, pending, in_new_process=False):
                 if result is None:
                     raise UnfinishedError("a worker was lost, perhaps for lack of memory")
                 results[task.failed] = result

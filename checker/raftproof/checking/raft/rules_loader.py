@@ -23,7 +23,7 @@ from raftproof.checking.raft.mutants import MUTANTS, mutant_named
 from raftproof.common.errors import UsageError
 from raftproof.common.safe_imports import allow_user_module, is_module_name
 from raftproof.common.wording import find_name
-from raftproof.common.worker_pool import PACKAGES, digest_of, source_digest
+from raftproof.common.worker_process import PACKAGES, digest_of, source_digest
 
 Variant = str | type[Raft] | None
 """A set of rules, given by name or as a class. Workers need a name. None stands for the standard rules."""

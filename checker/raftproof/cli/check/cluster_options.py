@@ -99,7 +99,9 @@ class BoundOptions(OptionsRecord):
 
     def refuse_for_model(self, allowed: Collection[str]) -> None:
         """Raise UsageError if the user has given an option that does not apply to a user-defined model."""
-        self.refuse(self.declarations().keys() - allowed, "a model file, which has its own bounds")
+        refused = self.declarations().keys() - allowed
+        self.refuse(refused & {"cases", "checkpoint", "ray"}, "a model file, whose search cannot be split")
+        self.refuse(refused, "a model file, which has its own bounds")
 
 
 BOUND_NAMES = tuple(BoundOptions.declarations())

@@ -58,9 +58,10 @@ from raftproof.cli.check.suite_progress import SuitePrinter
 from raftproof.cli.exit_codes import SUCCESS, exit_code
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr, pulsing
+from raftproof.common.capacity import default_memory
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_directory, require_writable, write_file
-from raftproof.common.resource_limits import SearchLimits, default_memory
+from raftproof.common.resource_limits import SearchLimits
 from raftproof.common.wording import counted
 from raftproof.common.worker_pool import Tasks, tasks_on
 from raftproof.model import Property, System

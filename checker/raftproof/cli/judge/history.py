@@ -14,10 +14,11 @@ from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import progress_on_stderr
+from raftproof.common.capacity import default_memory
 from raftproof.common.errors import FormatError, UsageError
 from raftproof.common.files import require_writable, write_file
 from raftproof.common.report.wrapping import wrapped
-from raftproof.common.resource_limits import SearchProgress, default_memory
+from raftproof.common.resource_limits import SearchProgress
 from raftproof.common.worker_pool import Tasks, tasks_on
 from raftproof.judging.history import UNKNOWN, HistoryJudgement
 from raftproof.judging.history.catalogue import FORMATS, MODELS
@@ -172,11 +173,13 @@ def judge_one(file: str, judge: FileJudge, options: HistoryOptions) -> int:
     return code
 
 
-def reports_in_order(files: Sequence[str], judge: FileJudge, tasks: Tasks) -> Iterator[history_files.FileReport]:
-    """Judge the files, and yield their reports in the given order. After Ctrl-C, unfinished files are inconclusive."""
+def reports_in_order(
+    files: Sequence[str], judge: FileJudge, tasks: Tasks, width: int
+) -> Iterator[history_files.FileReport]:
+    """Judge `width` files at a time, and yield the reports in order. After Ctrl-C, the rest are inconclusive."""
     finished: dict[int, history_files.FileReport] = {}
     position = 0
-    results = tasks.completed(partial(report_of_file, judge), enumerate(files), tasks.width, in_new_process=False)
+    results = tasks.completed(partial(report_of_file, judge), enumerate(files), width, in_new_process=False)
     with suppress(KeyboardInterrupt):
         for (number, file), report in results:
             finished[number] = report or history_files.unfinished_file(file, "its worker process died")
@@ -204,12 +207,12 @@ def judge_several(
     files: Sequence[str], judge: FileJudge, memory: int | None, tasks: Tasks, options: HistoryOptions
 ) -> int:
     """Judge the files in parallel, print a summary, and return the exit code. The workers split the memory limit."""
-    if tasks.width == 1 or not all(is_visible_to_workers(file) for file in files):
+    width, share = tasks.share_memory(memory, len(files) if all(map(is_visible_to_workers, files)) else 1)
+    if width == 1:
         tasks = Tasks()
-    width = min(tasks.width, len(files))
-    judge = partial(judge, max_memory=memory and max(1, memory // width), may_redraw=width == 1)
+    judge = partial(judge, max_memory=share, may_redraw=width == 1)
     reports = []
-    for report in reports_in_order(files, judge, tasks):
+    for report in reports_in_order(files, judge, tasks, width):
         reports.append(report)
         if options.verbose:
             print_text(f"{report.text}\n", options.json)

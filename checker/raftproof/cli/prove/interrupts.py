@@ -8,8 +8,8 @@ Three things would lose the signal:
 - ctypes replaces an exception in the conversion of an argument with an ArgumentError.
 """
 
-import os
 import signal
+import socket
 import sys
 import threading
 import time
@@ -48,13 +48,16 @@ class InterruptWatcher:
         else:
             self._report_unraisable(unraisable)
 
-    def watch(self, signal_pipe: int) -> None:
+    def watch(self, signals: socket.socket) -> None:
         """Run in another thread, because Python's handler has to wait until Z3 returns."""
-        while (received := os.read(signal_pipe, 1)) and received[0] != signal.SIGINT:
+        while (received := signals.recv(1)) and received[0] != signal.SIGINT:
             pass
         while received and not self.finished.wait(RETRY_SECONDS):
             if self._raised_at is None:
-                signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
+                if hasattr(signal, "pthread_kill"):
+                    signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
+                else:
+                    signal.raise_signal(signal.SIGINT)
                 self._context.interrupt()
 
 
@@ -89,12 +92,12 @@ def install(watcher: InterruptWatcher, undo: ExitStack) -> None:
     sys.unraisablehook = watcher.handle_unraisable
     undo.callback(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, watcher.handle_signal))
 
-    reader, writer = os.pipe()
-    os.set_blocking(writer, False)
+    reader, writer = socket.socketpair()  # on Windows, a signal cannot wake a pipe
+    writer.setblocking(False)
     thread = threading.Thread(target=watcher.watch, args=(reader,), daemon=True)
     thread.start()
-    undo.callback(os.close, reader)
+    undo.callback(reader.close)
     undo.callback(thread.join)
-    undo.callback(os.close, writer)
-    undo.callback(signal.set_wakeup_fd, signal.set_wakeup_fd(writer))
+    undo.callback(writer.close)
+    undo.callback(signal.set_wakeup_fd, signal.set_wakeup_fd(writer.fileno()))
     undo.callback(watcher.finished.set)

@@ -107,7 +107,8 @@ def judge_adapter(
         fail_fast: Stop at the first violation.
         max_seconds: The time limit. If it is reached before a violation is found, the verdict is inconclusive.
         timeout: How long to wait for each response from the adapter, in seconds.
-        workers: The number of adapters to run in parallel. The default is one per core for a command, and otherwise 1.
+        workers: The number of adapters to run in parallel. For a command, the default is as many as the CPU and memory
+            limits allow. Otherwise it is 1.
         ray: The address of a Ray cluster for the workers.
         progress: Called after each batch of runs, and for each new finding.
 

@@ -17,7 +17,7 @@ from typing import Any
 
 import msgspec
 
-from raftproof.common.errors import UsageError
+from raftproof.common.errors import UsageError, require_unix
 from raftproof.common.line_reader import MAX_LINE_BYTES
 from raftproof.judging.adapter.coverage.recording import CoverageRecording
 from raftproof.judging.adapter.protocol import AdapterError, StoppedError, shown
@@ -65,6 +65,7 @@ class AdapterProcess:
         timeout: float = RESPONSE_TIMEOUT_S,
         recording: CoverageRecording | None = None,
     ) -> None:
+        require_unix("an adapter in a process of its own")
         try:
             self._words = shlex.split(command) if isinstance(command, str) else list(command)
         except ValueError as error:

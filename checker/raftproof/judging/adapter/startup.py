@@ -7,7 +7,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from raftproof.common.errors import UsageError
-from raftproof.common.worker_pool import can_pickle
+from raftproof.common.worker_process import can_pickle
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.coverage.recording import CoverageRecording
 from raftproof.judging.adapter.protocol import Adapter

@@ -63,7 +63,7 @@ def judge_threads(
             (replies are handled several terms late) or "transfers" (leadership transfers).
         fail_fast: Stop after the first batch of runs that finds a violation.
         max_seconds: The time limit. If it expires before a failure is found, the verdict is inconclusive.
-        workers: The number of processes. By default, one for each core.
+        workers: The number of processes. By default, as many as the CPU and memory limits allow.
         progress: Called with a status line while the suite runs.
 
     Returns:

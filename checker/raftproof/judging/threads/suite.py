@@ -250,7 +250,7 @@ class ThreadsSuite:
             work = partial(
                 run_batch, self._program, plan, frozenset(candidate.symptom for candidate in totals.candidates)
             )
-            for seeds, result in tasks.completed(work, batches, tasks.width, in_new_process=False):
+            for seeds, result in tasks.completed(work, batches, in_new_process=False):
                 self._add(result or RunTotals(open_conditions={seeds.start: "its worker was lost"}))
                 if self._done() > 2:  # the runs are far more expensive than expected, as with an endless loop
                     break
@@ -274,7 +274,7 @@ class ThreadsSuite:
         groups = list(self.candidates().values())[:MAX_SHRUNK_SYMPTOMS]
         self._progress(SuiteProgress(f"shrinking {counted(len(groups), 'schedule')}"))
         work = partial(reproduce, self._program, shrink_work(self.plan.effort, len(groups)))
-        for group, found in tasks.completed(work, groups, tasks.width, in_new_process=False):
+        for group, found in tasks.completed(work, groups, in_new_process=False):
             if found:
                 self.reproductions[group[0].symptom] = found
             self._progress(SuiteProgress(f"shrinking: {len(self.reproductions)} of {len(groups)} done"))

@@ -64,9 +64,12 @@ class PrivateDescriptors:
 
 
 PRIVATE = PrivateDescriptors()
-os.register_at_fork(
-    before=PRIVATE.before_fork, after_in_parent=PRIVATE.after_fork_in_parent, after_in_child=PRIVATE.after_fork_in_child
-)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(
+        before=PRIVATE.before_fork,
+        after_in_parent=PRIVATE.after_fork_in_parent,
+        after_in_child=PRIVATE.after_fork_in_child,
+    )
 
 
 def open_private(path: str, flags: int, mode: int = 0o777) -> int:

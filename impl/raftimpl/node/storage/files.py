@@ -9,7 +9,6 @@ Small files contain one human-readable line of JSON, followed by its CRC-32.
 import asyncio
 import contextlib
 import errno
-import fcntl
 import os
 import stat
 import threading
@@ -26,6 +25,12 @@ from raftimpl.common.net.error_logging import RateLimitedWarning
 from raftimpl.common.net.forks import close_private, open_private
 from raftimpl.common.net.threads import ThreadPool
 from raftimpl.node.errors import DamageError, DiskError
+
+IS_UNIX = hasattr(os, "fork")
+"""Windows cannot run a node, but must be able to import this package, because the proofs read the driver's code."""
+
+if IS_UNIX:
+    import fcntl
 
 T = TypeVar("T")
 
@@ -96,8 +101,6 @@ class SystemCalls:
         close_private(descriptor)
 
     open = staticmethod(open_private)
-    pread = staticmethod(os.pread)
-    pwrite = staticmethod(os.pwrite)
     ftruncate = staticmethod(os.ftruncate)
     rename = staticmethod(os.rename)
     unlink = staticmethod(os.unlink)
@@ -131,7 +134,10 @@ class SystemCalls:
         status = os.fstat(descriptor)
         return 0 if status.st_nlink else status.st_size
 
-    flock = staticmethod(fcntl.flock)
+    if IS_UNIX:
+        pread = staticmethod(os.pread)
+        pwrite = staticmethod(os.pwrite)
+        flock = staticmethod(fcntl.flock)
 
 
 SYSTEM_CALLS = SystemCalls()
@@ -248,6 +254,8 @@ class Files:
     """Operations on whole files and directories. All methods raise DiskError."""
 
     def __init__(self, system: SystemCalls = SYSTEM_CALLS) -> None:
+        if not IS_UNIX:
+            raise DiskError("a data directory needs a Unix system: on Windows, use WSL")
         self.system = system
         self._process = os.getpid()
 

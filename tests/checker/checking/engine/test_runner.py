@@ -23,8 +23,9 @@ from raftproof import (
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.json_and_itf import counterexample_document
 from raftproof.checking.report.model_narrator import Narrator
+from raftproof.common.capacity import peak_memory
 from raftproof.common.errors import ModelError, UsageError
-from raftproof.common.resource_limits import SearchProgress, peak_memory
+from raftproof.common.resource_limits import SearchProgress
 
 MODES = ["reference", "abstraction"]
 

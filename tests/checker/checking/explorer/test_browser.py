@@ -200,8 +200,8 @@ def test_an_embedded_report_can_be_stepped_through_without_disturbing_its_parent
 def test_a_loop_is_drawn_and_reopens_in_the_explorer(
     page: Page, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    model = f"{ROOT}/examples/textbook/token_ring.py --set N=4 --set M=2"
-    assert main(["check", *model.split(), "--save", str(tmp_path)]) == 1
+    model = [f"{ROOT}/examples/textbook/token_ring.py", "--set=N=4", "--set=M=2"]
+    assert main(["check", *model, "--save", str(tmp_path)]) == 1
     options = capsys.readouterr().out.partition("To explore it: raftproof explorer ")[2].splitlines()[0]
     with served(options) as live:
         for name, address in (("loop", (tmp_path / "token-ring-stabilizes.html").as_uri()), ("live-loop", live)):

@@ -1,6 +1,7 @@
 """`check`, `simulate` and `explorer` on a model in a file."""
 
 import json
+import shlex
 from pathlib import Path
 
 import networkx as nx
@@ -165,7 +166,7 @@ def test_the_graph_of_a_model_with_messages(tmp_path: Path, capsys: pytest.Captu
     ],
 )
 def test_a_success_fits_the_screen(arguments: str, not_covered: str, capsys: pytest.CaptureFixture[str]) -> None:
-    code, shown = run_on_screen(f"check {ROOT}/examples/{arguments}", capsys)
+    code, shown = run_on_screen(f"check {shlex.quote(str(ROOT))}/examples/{arguments}", capsys)
     assert code == 0
     assert_fits_the_screen(shown)
     assert f"Not covered: {not_covered}" in shown

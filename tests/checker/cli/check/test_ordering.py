@@ -53,7 +53,7 @@ def test_answers_decide_the_order_even_if_only_step_is_overridden() -> None:
 
 
 def test_the_alarm_for_a_rule_that_hangs_ends_only_the_comparisons() -> None:
-    clues = compare_rules(rules_that_fail(lambda: signal.raise_signal(signal.SIGALRM)), [WITH_PRE_VOTE, PLAIN])
+    clues = compare_rules(rules_that_fail(lambda: signal.raise_signal(signal.SIGPROF)), [WITH_PRE_VOTE, PLAIN])
     assert clues[PLAIN.name] == Clues()
 
 

@@ -3,6 +3,7 @@
 import json
 import os
 import pty
+import shlex
 import sys
 import termios
 from collections.abc import Callable
@@ -186,7 +187,7 @@ def test_a_simulation_that_could_check_no_property_is_refused(model: Path, capsy
 
 
 def test_many_accepted_histories_fit_the_screen(capsys: Capture) -> None:
-    files = " ".join([str(ROOT / "tests/data/histories/read-your-write.log")] * 30)
+    files = shlex.join([str(ROOT / "tests/data/histories/read-your-write.log")] * 30)
     code, out = run_on_screen(f"judge history {files} --workers 1", capsys)
     assert (code, out.splitlines()[-1]) == (0, "30 histories: 30 accepted")
     assert "Not covered: " in out

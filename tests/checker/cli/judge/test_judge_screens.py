@@ -186,5 +186,5 @@ def test_control_c_keeps_a_result_that_was_waiting_behind_a_slow_file() -> None:
             yield second, function(second)
             press_control_c()
 
-    reports = history_command.reports_in_order([GOOD, STALE], judge_history, SlowFirstTask())
+    reports = history_command.reports_in_order([GOOD, STALE], judge_history, SlowFirstTask(), 2)
     assert [report.label for report in reports] == ["inconclusive", "reject"]

@@ -175,7 +175,8 @@ def test_mutants_of_the_driver_override_existing_methods() -> None:
     for mutant in DRIVER_MUTANTS.values():
         broken = getattr(mutant, "timers", mutant)
         for name, value in vars(broken).items():
-            assert not callable(value) or any(hasattr(base, name) for base in broken.__mro__[1:]), (broken, name)
+            if callable(value) and name != "__annotate_func__":  # since Python 3.14, it holds the annotations
+                assert any(hasattr(base, name) for base in broken.__mro__[1:]), (broken, name)
 
 
 @pytest.mark.thorough
@@ -212,7 +213,7 @@ def test_a_violation_found_by_the_command_is_reproducible(tmp_path: Path, capsys
         (["--runs", "0"], "invalid --runs 0: expected at least 1"),
         (["--faults", "-1"], "invalid --faults -1: expected at least 0"),
         (["--mutant", "nobody"], "unknown mutant 'nobody': raftproof torture --mutant list"),
-        (["--keep", "/proc/x"], "--keep: cannot write to /proc/x: No such file or directory"),
+        (["--keep", "/dev/null/x"], "--keep: cannot write to /dev/null/x: Not a directory"),
     ],
 )
 def test_bad_requests(options: list[str], what: str, capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,8 +1,7 @@
 """Errors and warnings for unusable TLS files when a server starts."""
 
 import json
-import shutil
-import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -10,26 +9,17 @@ import pytest
 from raftimpl.etcd.server.config.options import ServerConfiguration, configuration_of, options_of
 from raftimpl.node.transport import tls
 from raftproof.cli.main import main
+from tests.support.certificates import DAY_S, Authority
 
 
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Make certificates of two servers, the second one's out of date, and invalid files."""
-    openssl = shutil.which("openssl")
-    if openssl is None:
-        pytest.skip("openssl is not installed")
     directory = tmp_path_factory.mktemp("certificates")
-
-    def make(*arguments: str) -> None:
-        subprocess.run([openssl, *arguments], cwd=directory, check=True, capture_output=True)
-
-    ec = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-    make("req", "-x509", *ec, "-keyout", "ca.key", "-out", "ca.crt", "-days", "2", "-subj", "/CN=ca")
-    for name, days in (("server", "2"), ("old", "-1")):
-        make("req", *ec, "-keyout", f"{name}.key", "-out", f"{name}.csr", "-subj", f"/CN={name}")
-        make("x509", "-req", "-in", f"{name}.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-CAcreateserial",
-             "-days", days, "-out", f"{name}.crt")  # fmt: skip
-    make("ec", "-aes256", "-passout", "pass:secret", "-in", "server.key", "-out", "locked.key")
+    authority = Authority(directory)
+    authority.issue("server")
+    authority.issue("old", not_after=time.time() - DAY_S)
+    authority.openssl("ec", "-aes256", "-passout", "pass:secret", "-in", "server.key", "-out", "locked.key")
     (directory / "empty").touch()
     (directory / "text").write_text("nothing of the kind\n")
     return directory

@@ -21,7 +21,7 @@ from raftproof.checking.engine.bfs.kernels import BfsSuccessors
 from raftproof.checking.engine.tables.growable_arrays import Array
 from raftproof.checking.engine.tables.kernels import SUCCESSOR_COUNT
 from raftproof.checking.engine.tables.miss_kernels import DEFERRED_COUNT
-from raftproof.common.resource_limits import available_cores
+from raftproof.common.capacity import available_cores
 
 T = TypeVar("T")
 R = TypeVar("R")

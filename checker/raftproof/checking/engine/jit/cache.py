@@ -19,7 +19,10 @@ from raftproof.common.files import cache_home
 @cache
 def cache_directory() -> Path | None:
     """Return the cache directory for compiled kernels, None if it is not writable."""
-    directory = cache_home() / f"kernels-{_source_digest()}"
+    home = cache_home()
+    if home is None:
+        return None
+    directory = home / f"kernels-{_source_digest()}"
     try:
         directory.mkdir(parents=True, exist_ok=True)
     except OSError:
@@ -60,6 +63,6 @@ def locked(name: str) -> Iterator[None]:
     if directory is None:
         yield
         return
-    with (directory / f"{name}.lock").open("w") as file:
+    with (directory / f"{name}.lock").open("wb") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield

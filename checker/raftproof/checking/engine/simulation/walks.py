@@ -20,10 +20,11 @@ from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.engine.simulation.scheduler import Faults, Scheduler
 from raftproof.common.argument_checks import checks_arguments, require_type
+from raftproof.common.capacity import peak_memory
 from raftproof.common.errors import UsageError
 from raftproof.common.randomness import seed_of_walk
 from raftproof.common.report import hooks
-from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, SearchLimits, SearchProgress, peak_memory
+from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, SearchLimits, SearchProgress
 from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict
 from raftproof.common.wording import counted
 from raftproof.model import Property, PropertyKind, Step, System, Value

@@ -23,6 +23,7 @@ therefore have only one level and one case, and start at stage 3.
 """
 
 import gc
+import socket
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import asdict, dataclass, field, fields, replace
@@ -61,6 +62,7 @@ from raftproof.checking.raft.stages.levels import smaller_levels
 from raftproof.checking.raft.system import BoundsConstraint, raft_system
 from raftproof.checking.raft.term_by_term import UNCOUNTED, by_terms, narrowing_to, suits_terms, without_counts
 from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.capacity import default_memory
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.resource_limits import (
     INTERRUPTED,
@@ -70,7 +72,6 @@ from raftproof.common.resource_limits import (
     LimitKind,
     SearchLimits,
     SearchProgress,
-    default_memory,
 )
 from raftproof.common.worker_pool import Tasks, WorkerLostError
 from raftproof.model import Network, Property, PropertyKind, System
@@ -143,7 +144,7 @@ class RaftCheck:
     def rules(self) -> type[Raft]:
         """Return the class of the rules. Raises UsageError if their code differs from the hash in `code`."""
         if self.code != code_of(self.variant):
-            raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
+            raise UsageError(f"the code of {self.variant} has changed, or is different on {socket.gethostname()}")
         return variant_named(self.variant)
 
     def system(self, case: Case) -> System:

@@ -8,7 +8,6 @@ Comparisons only decide the order of the work. No verdict depends on what they f
 """
 
 import inspect
-import signal
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
@@ -46,6 +45,7 @@ from raftproof.checking.raft.suite.explorations import Exploration
 from raftproof.checking.raft.suite.sampling import INPUT_WEIGHTS, LazyProcess, SwarmRun
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.randomness import Rng
+from raftproof.common.resource_limits import interrupt_after
 from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 
@@ -62,8 +62,6 @@ MAX_JUDGED = 6
 
 MAX_COMPARISON_S = 5
 """A comparison takes a fraction of a second. After this much CPU time, we assume that a rule never returns."""
-
-MAX_ALARM_S = 10**8
 
 
 class Difference(NamedTuple):
@@ -97,22 +95,14 @@ def compare_rules(
     """
     rules = variant_named(variant)
     clues = {exploration.name: Clues() for exploration in suite}
-    handlers = {alarm: signal.signal(alarm, signal.default_int_handler) for alarm in (signal.SIGALRM, signal.SIGPROF)}
-    if max_seconds is not None:
-        signal.alarm(1 + int(min(max_seconds, MAX_ALARM_S)))
-    try:
-        with suppress(KeyboardInterrupt), without_garbage_collection():
-            for exploration in (part for part in suite if not part.seeds):
-                signal.setitimer(signal.ITIMER_PROF, MAX_COMPARISON_S)
-                with suppress(Exception, SystemExit):  # the check or the proof reports what is wrong with the rules
-                    RuleComparison(exploration, rules, only, clues[exploration.name]).run()
-                if clues[exploration.name].has_violation:
-                    break
-    finally:
-        signal.alarm(0)
-        signal.setitimer(signal.ITIMER_PROF, 0)
-        for alarm, handler in handlers.items():
-            signal.signal(alarm, handler)
+    alarm_s = None if max_seconds is None else max_seconds + 1
+    with suppress(KeyboardInterrupt), interrupt_after(alarm_s), without_garbage_collection():
+        for exploration in (part for part in suite if not part.seeds):
+            # The check or the proof reports what is wrong with the rules.
+            with interrupt_after(MAX_COMPARISON_S, counts_cpu_time=True), suppress(Exception, SystemExit):
+                RuleComparison(exploration, rules, only, clues[exploration.name]).run()
+            if clues[exploration.name].has_violation:
+                break
     return clues
 
 

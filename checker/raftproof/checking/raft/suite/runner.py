@@ -2,7 +2,6 @@
 
 import gc
 import inspect
-import signal
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
@@ -12,7 +11,6 @@ from typing import Any, NamedTuple
 
 from raftimpl.timers import Timers, timers_of
 from raftproof.checking.engine import Mode, Result
-from raftproof.checking.engine.case_split import MIN_CASE_BYTES
 from raftproof.checking.engine.result import Arc
 from raftproof.checking.engine.runner import without_garbage_collection
 from raftproof.checking.raft.bounds import Bounds
@@ -23,10 +21,12 @@ from raftproof.checking.raft.stages.deviations import KnownDeviation, kind_of_de
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.suite.explorations import Exploration
 from raftproof.checking.raft.suite.ordering import likely_explorations
-from raftproof.checking.raft.suite.rule_comparison import MAX_ALARM_S, compare_rules
+from raftproof.checking.raft.suite.rule_comparison import compare_rules
 from raftproof.checking.raft.suite.sampling import SampledCheck
-from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, default_memory
-from raftproof.common.worker_pool import EXITS_AFTER_TASK, Tasks
+from raftproof.common.capacity import default_memory
+from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, interrupt_after
+from raftproof.common.worker_pool import Tasks
+from raftproof.common.worker_process import EXITS_AFTER_TASK
 from raftproof.model.discarded_steps import refuse_discarded_steps
 
 MAX_STATES = 2_000_000
@@ -62,12 +62,10 @@ def prepare_fork_server() -> None:
 
 def run_task(task: SuiteTask) -> Result:
     seconds = task.limits.max_seconds
-    if seconds is not None:  # the search looks at the clock only between steps, and a rule may never return
-        signal.signal(signal.SIGALRM, signal.default_int_handler)
-        signal.setitimer(signal.ITIMER_REAL, min(seconds, MAX_ALARM_S) + GRACE_S)
     if EXITS_AFTER_TASK.is_set():
         gc.disable()  # for good, because exiting frees the tables much faster
-    with without_garbage_collection():
+    # The search looks at the clock only between steps, and a rule may never return.
+    with interrupt_after(None if seconds is None else seconds + GRACE_S), without_garbage_collection():
         result = task.problem.check((), **asdict(task.limits), workers=1)
         if not EXITS_AFTER_TASK.is_set():
             # The tables are all in the youngest generation. A full collection would also scan earlier tasks' caches.
@@ -150,12 +148,9 @@ def plan_waves(suite: Sequence[Exploration], tasks: Tasks, run: "SuiteRun", budg
 
 def share_limits(limits: SearchLimits, tasks: Tasks, explorations: int) -> tuple[int, Budget]:
     """Return how many explorations may run at a time, and a budget with the limits of each."""
-    width = min(tasks.width, explorations)
-    memory = limits.max_memory or default_memory()
-    if tasks.shares_memory and memory:
-        width = max(1, min(width, memory // MIN_CASE_BYTES))
-        limits = replace(limits, max_memory=memory // width)
-    return width, Budget(replace(limits, max_states=limits.max_states or MAX_STATES), None)
+    total = limits.max_memory or (default_memory() if tasks.shares_memory else None)
+    width, memory = tasks.share_memory(total, explorations)
+    return width, Budget(replace(limits, max_memory=memory, max_states=limits.max_states or MAX_STATES), None)
 
 
 def with_given_time_limit(result: Result | None, limits: SearchLimits) -> Result | None:

@@ -9,7 +9,8 @@ from raftproof.checking.engine import Mode
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.suite import Exploration
 from raftproof.common.argument_checks import checks_arguments
-from raftproof.common.resource_limits import SearchLimits, SearchProgress, default_memory
+from raftproof.common.capacity import default_memory
+from raftproof.common.resource_limits import SearchLimits, SearchProgress
 from raftproof.judging.adapter.capabilities import Capabilities, capabilities_of
 from raftproof.judging.adapter.child_process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.model_checking.library_states import TimeLimitError

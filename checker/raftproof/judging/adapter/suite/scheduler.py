@@ -16,7 +16,8 @@ from pathlib import Path
 from typing import Literal, get_args
 
 from raftproof.common.randomness import Rng, seed_of_walk
-from raftproof.common.worker_pool import BEFORE_WORKER_EXITS, Tasks
+from raftproof.common.worker_pool import Tasks
+from raftproof.common.worker_process import BEFORE_WORKER_EXITS
 from raftproof.judging.adapter.baseline.comparison import (
     CheckedEntry,
     check_entries,
@@ -386,9 +387,7 @@ class AdapterSuite:
             def show_oldest() -> None:
                 self._show_busy(next(iter(unfinished.values())))
 
-            for batch, result in tasks.completed(
-                run, batches, tasks.width, in_new_process=False, while_waiting=show_oldest
-            ):
+            for batch, result in tasks.completed(run, batches, in_new_process=False, while_waiting=show_oldest):
                 del unfinished[batch.seed]
                 yield batch, result or BatchResult(batch.part, error="its worker process died")
             return

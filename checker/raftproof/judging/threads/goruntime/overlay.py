@@ -94,7 +94,10 @@ def usable_root(toolchain: Toolchain) -> Path:
     """
     if not toolchain.root.name.startswith("toolchain@"):
         return toolchain.root
-    link = cache_home() / "go" / hashlib.sha256(bytes(toolchain.root)).hexdigest()[:16]
+    home = cache_home()
+    if home is None:
+        raise BuildError("this user has no home directory: set RAFTPROOF_CACHE to a writable directory")
+    link = home / "go" / hashlib.sha256(bytes(toolchain.root)).hexdigest()[:16]
     try:
         link.parent.mkdir(parents=True, exist_ok=True)
         link.symlink_to(toolchain.root)

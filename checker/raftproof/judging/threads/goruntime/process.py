@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from raftproof.common.worker_pool import BEFORE_WORKER_EXITS
+from raftproof.common.worker_process import BEFORE_WORKER_EXITS
 
 SETTINGS = {
     "GOMAXPROCS": "1",

@@ -1,6 +1,5 @@
 """Find the installed Go toolchain, and check that our patches support its release."""
 
-import os
 import re
 import shutil
 import subprocess
@@ -8,7 +7,7 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
-from raftproof.common.errors import RaftproofError
+from raftproof.common.errors import RaftproofError, require_unix
 from raftproof.common.wording import listed
 
 TESTED_RELEASES = ("go1.26.8", "go1.27.3")
@@ -41,8 +40,7 @@ def find_toolchain() -> Toolchain:
 
     Raises ToolchainError if Go is missing or its release is not supported.
     """
-    if os.name != "posix":
-        raise ToolchainError("the deterministic runtime needs Linux or macOS: on Windows, use WSL")
+    require_unix("the deterministic runtime for Go")
     supported = [minor_release(release) for release in TESTED_RELEASES]
     if shutil.which("go") is None:
         raise ToolchainError(f"go is not installed, or not in PATH: expected Go {listed(supported, 'or')}")

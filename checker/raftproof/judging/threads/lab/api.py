@@ -53,7 +53,7 @@ def judge_lab(
         without: The kinds of faults to skip, such as "pauses". For the full list, see `judge_threads`.
         fail_fast: Stop after the first batch of runs that finds a violation.
         max_seconds: The time limit. If time runs out before a bug is found, the verdict is inconclusive.
-        workers: The number of processes. By default, one for each core.
+        workers: The number of processes. By default, as many as the CPU and memory limits allow.
         progress: Called with a status line while the suite runs.
 
     Returns:

@@ -281,7 +281,7 @@ class CourseSuite:
                 seeds = range(seed, min(end, seed - (-MIN_BATCH_RUNS // len(self.names))))
                 seed = seeds.stop
                 cases = [(name, next_seed) for next_seed in seeds for name in self.names]
-                for case, run in tasks.completed(partial(repeated_run, self.program), cases, tasks.width, False):
+                for case, run in tasks.completed(partial(repeated_run, self.program), cases, in_new_process=False):
                     self._add(run or CourseRun(*case, open_condition="its worker was lost"), progress)
                     if self.deadline is not None and time.monotonic() > self.deadline:
                         return "--max-seconds was reached"

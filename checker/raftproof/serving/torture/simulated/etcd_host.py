@@ -283,7 +283,7 @@ def logging_to(path: Path) -> Iterator[None]:
         head = f"{now():8.3f} {fields.pop('server', ''):4} {fields.pop('event')}"
         return "  ".join([head, *(f"{name}={value}" for name, value in fields.items())])
 
-    before = structlog.get_config()
+    before = structlog.get_config() if structlog.is_configured() else None
     with path.open("w", encoding="utf-8") as file:
         structlog.configure(
             processors=[merge_contextvars, render],
@@ -293,4 +293,7 @@ def logging_to(path: Path) -> Iterator[None]:
         try:
             yield
         finally:
-            structlog.configure(**before)
+            if before:
+                structlog.configure(**before)
+            else:  # nodes use `logging` only while structlog is not configured
+                structlog.reset_defaults()

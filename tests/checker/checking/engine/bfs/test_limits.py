@@ -11,7 +11,8 @@ from raftproof.checking.engine.bfs.search import BfsSearch
 from raftproof.checking.engine.bfs.shards import Shard
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.tables.transitions import Tables
-from raftproof.common.resource_limits import Budget, Limit, LimitKind, MemoryLimitError, SearchLimits, peak_memory
+from raftproof.common.capacity import peak_memory
+from raftproof.common.resource_limits import Budget, Limit, LimitKind, MemoryLimitError, SearchLimits
 from tests.support.models.monoraft import monoraft
 
 STATES = 33_422

@@ -1,5 +1,6 @@
 """An adapter that breaks the protocol of the request "run" gets a clear error, never a verdict."""
 
+import shlex
 import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -78,7 +79,7 @@ for line in sys.stdin:
 def misbehaving(misdeed: str, directory: Path) -> str:
     program = directory / "adapter.py"
     program.write_text(PROGRAM.format(misdeed=misdeed))
-    return f"{sys.executable} {program}"
+    return shlex.join([sys.executable, str(program)])
 
 
 @pytest.mark.costly

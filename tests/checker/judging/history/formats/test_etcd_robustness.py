@@ -119,7 +119,7 @@ def test_watches_are_evidence(events: list[Any], verdict: str, tmp_path: Path) -
     ],
 )
 def test_an_invalid_report_names_its_file_and_line(operation: Recorded, words: str, tmp_path: Path) -> None:
-    with pytest.raises(FormatError, match=rf"client-1/operations\.json, line 2: .*{words}"):
+    with pytest.raises(FormatError, match=rf"client-1.operations\.json, line 2: .*{words}"):
         judge_history(report(tmp_path, [WRITES[0], operation], indent=None))
 
 

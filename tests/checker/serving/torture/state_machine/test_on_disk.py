@@ -2,6 +2,7 @@
 
 import json
 import sqlite3
+import weakref
 from collections.abc import Iterator
 from pathlib import Path
 from random import Random
@@ -135,7 +136,8 @@ def test_files_that_cannot_be_read_are_no_pass() -> None:
 
 class ForgetfulInMemory:
     def __init__(self) -> None:
-        self.db = sqlite3.connect(":memory:")
+        self.db = sqlite3.connect(":memory:", check_same_thread=False)
+        weakref.finalize(self, self.db.close)
 
     def apply(self, name: str) -> None:
         self.db.execute(f"create table if not exists {name} (n)")
