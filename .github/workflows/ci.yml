@@ -14,7 +14,7 @@ concurrency:
 
 jobs:
   everything:
-    name: Lint, tests, documents and other programs, on the oldest Python
+    name: Lint, tests, documents and other programs
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
@@ -23,7 +23,9 @@ jobs:
           fetch-depth: 0  # the tests of upgrades run servers of earlier commits
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.11"
+          python-version: |
+            3.15
+            3.11
       - uses: actions/setup-go@v5
         with:
           go-version: stable
@@ -33,17 +35,6 @@ jobs:
         with:
           name: site
           path: site
-
-  newest:
-    name: Tests on the newest Python
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
-        with:
-          python-version: "3.15"
-      - run: make test-ci
 
   release:
     name: The release files on Python ${{ matrix.python }}
