@@ -8,6 +8,7 @@ can only mean one thing, such as 1e6 for an integer or a set for a list, is conv
 import inspect
 import os
 import reprlib
+import sys
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence, Set, ValuesView
 from enum import Enum
 from functools import wraps
@@ -175,7 +176,7 @@ def is_instance(value: object, expected: Any) -> bool:
 
 def accepts_arguments(function: Callable[..., Any], count: int) -> bool:
     try:
-        inspect.signature(function).bind(*range(count))
+        signature_of(function).bind(*range(count))
     except TypeError:
         return False
     except ValueError:  # some built-in functions have no signature
@@ -257,3 +258,12 @@ def shown(value: object) -> str:
     if type(value).__module__ == "builtins":
         return reprlib.repr(value)
     return f"({class_in_words(type(value))})"
+
+
+def signature_of(function: Callable[..., object]) -> inspect.Signature:
+    """Return the signature of a user's function, whose annotations may name types that only a type checker imports."""
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        return inspect.signature(function, annotation_format=Format.FORWARDREF)
+    return inspect.signature(function)

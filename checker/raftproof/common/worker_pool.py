@@ -276,6 +276,7 @@ class WorkerPool:
                 interpreter_command("-c", f"{STARTUP_CODE}; worker.{main.__name__}()"),
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
+                stderr=None if sys.__stderr__ else subprocess.DEVNULL,  # or else a pipe would get its descriptor
                 env=environment_with_import_path() | environment,
                 **NEW_PROCESS_GROUP,
             )

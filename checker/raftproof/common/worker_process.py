@@ -275,7 +275,11 @@ def answer(task: bytes, outcomes: IO[bytes], watched_pipes: Iterable[int] = ()) 
         outcome = TaskOutcome(error=WorkerStartError.caused_by(error))
     else:
         outcome = call(*arguments)
-    write_message(outcomes, pickle.dumps(outcome))
+    try:
+        pickled = pickle.dumps(outcome)
+    except (pickle.PicklingError, AttributeError, TypeError, RecursionError) as error:
+        pickled = pickle.dumps(TaskOutcome(error=ChildProcessError(f"a worker cannot send its result: {error}")))
+    write_message(outcomes, pickled)
 
 
 def answer_and_exit(task: bytes, outcomes: IO[bytes], watched_pipes: Iterable[int]) -> NoReturn:

@@ -1,14 +1,13 @@
 """A system: processes, a network between them, and an action constraint that limits them."""
 
 import enum
-import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, fields
 from typing import Any, Final, NamedTuple, NoReturn, Protocol
 
-from raftproof.common.argument_checks import require_type
+from raftproof.common.argument_checks import require_type, signature_of
 from raftproof.common.errors import ModelError
 from raftproof.model.clock import Clock
 from raftproof.model.discarded_steps import refuse_discarded_steps
@@ -324,6 +323,6 @@ def require_method(owner: str, value: object, name: str, parameters: Sequence[st
         raise ModelError(f"{owner} ({type(value).__name__}) has no method {name}")
     try:
         with suppress(ValueError):  # a built-in function has no signature
-            inspect.signature(getattr(value, name)).bind(*parameters)
+            signature_of(getattr(value, name)).bind(*parameters)
     except TypeError:
         raise ModelError(f"invalid method of {owner}: expected {name}(self, {', '.join(parameters)})") from None

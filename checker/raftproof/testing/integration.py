@@ -14,6 +14,8 @@ from hypothesis import Phase, currently_in_test_context, settings
 from hypothesis.control import current_build_context
 from hypothesis.strategies import SearchStrategy
 
+from raftproof.common.argument_checks import signature_of
+
 T = TypeVar("T")
 
 CHECKS = frozenset({"assert_allowed", "assert_follows_raft"})
@@ -76,7 +78,7 @@ def example_arguments(source: str, replaced: type) -> str:
     if test is None or not names:
         return source
     function = inspect.unwrap(test.hypothesis.inner_test)
-    if names == list(inspect.signature(function).parameters)[-1:]:
+    if names == list(signature_of(function).parameters)[-1:]:
         return source
     drawn = next((frame.f_locals for frame, _ in walk_stack(None) if frame.f_code is function.__code__), {})
     values = {name: drawn.get(name) for name in names}

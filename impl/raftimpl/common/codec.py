@@ -23,6 +23,7 @@ ARRAY_16 = 0xDC
 ARRAY_32 = 0xDD
 MAP_16 = 0xDE
 MAP_32 = 0xDF
+OTHER_BYTES = bytes(set(range(256)) - {*FIXMAP, *FIXARRAY, ARRAY_16, ARRAY_32, MAP_16, MAP_32})
 
 split_array = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
@@ -42,6 +43,8 @@ def decoder(kind: type[T], error_text: str) -> Callable[[bytes | bytearray], T]:
 
 def require_shallow(encoded: bytes) -> None:
     """Raise RecursionError if valid MessagePack has containers that are nested more than MAX_DEPTH deep."""
+    if len(encoded.translate(None, delete=OTHER_BYTES)) <= MAX_DEPTH:  # too few bytes could begin a container
+        return
     values = [msgspec.Raw(encoded)]
     for levels_left in range(MAX_DEPTH, -1, -1):
         # Each level takes at least one byte, so short values need not be opened.

@@ -2,6 +2,7 @@
 
 import inspect
 import reprlib
+import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from copy import deepcopy
@@ -219,8 +220,13 @@ def result_of_read(function: Callable[[Any], T], machine: object) -> T:
 
 def takes(function: Callable[..., object], arguments: int) -> bool:
     """Return whether a function can be called with the given number of positional arguments."""
+    options: dict[str, Any] = {}
+    if sys.version_info >= (3, 14):  # the annotations may name types that only a type checker imports
+        import annotationlib
+
+        options["annotation_format"] = annotationlib.Format.STRING
     try:
-        inspect.signature(function).bind(*range(arguments))
+        inspect.signature(function, **options).bind(*range(arguments))
     except TypeError:
         return False
     except ValueError:  # a built-in class has no signature

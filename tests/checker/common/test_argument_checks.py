@@ -1,14 +1,17 @@
 """A wrong argument to the public API raises a UsageError that says what was expected."""
 
 import inspect
+import sys
 from typing import Any
 
 import numpy as np
 import pytest
 
 import raftproof
+from raftimpl.node.machine import takes
 from raftproof import AdapterJudgement, Bounds, Deployment, UsageError, always, check, raft_system
 from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.kit import Cluster
 from raftproof.serving.torture.state_machine import torture_machine
 
 SMALL = Bounds(servers=1, terms=1, writes=0)
@@ -121,3 +124,12 @@ def test_a_value_with_only_one_meaning_is_converted() -> None:
     assert loosely.check(SYSTEM, [], mode="Reference", max_states=1e6).mode == "reference"
     for properties in ({FIRST_TERM}, iter([FIRST_TERM]), {"first": FIRST_TERM}.values()):
         assert loosely.simulate(SYSTEM, properties, seed=np.int64(1)).verdict == "violated"
+
+
+def test_an_annotation_may_name_a_type_that_only_a_type_checker_imports() -> None:
+    annotation = "Missing" if sys.version_info >= (3, 14) else "'Missing'"
+    names: dict[str, Any] = {}
+    exec(f"def factory(host: {annotation}): ...", names)
+    assert Cluster("library", names["factory"]).name == "library"
+    assert takes(names["factory"], 1)
+    assert not takes(names["factory"], 2)

@@ -2,6 +2,7 @@
 
 import os
 import pickle
+import subprocess
 import sys
 import tempfile
 import time
@@ -19,6 +20,7 @@ from raftproof.common.files import read_file
 from raftproof.common.resource_limits import OUT_OF_MEMORY, MemoryLimitError
 from raftproof.common.worker_pool import LocalTasks, RemoteTasks, tasks_on
 from raftproof.common.worker_process import ErrorParts, TaskOutcome, WorkerStartError, call, pack_error
+from tests.support.systems import needs_unix
 
 
 def test_a_worker_refuses_other_code() -> None:
@@ -61,6 +63,18 @@ class NeedsMissingModule:
 def test_a_task_that_cannot_be_loaded_is_not_mistaken_for_a_lost_worker(in_new_process: bool) -> None:
     with pytest.raises(WorkerStartError, match="No module named 'missing_module'"):
         list(LocalTasks(1).completed(id, [NeedsMissingModule()], in_new_process=in_new_process))
+
+
+def test_a_result_that_cannot_be_sent_is_not_mistaken_for_a_lost_worker() -> None:
+    with pytest.raises(ChildProcessError, match=r"cannot send its result: .*pickle"):
+        list(LocalTasks(1).completed(eval, ["lambda: 1"]))
+
+
+@needs_unix
+def test_a_task_may_print_although_stderr_is_closed() -> None:
+    program = "from raftproof.common.worker_pool import *; print(*LocalTasks(2).map(print, ['Candidate'] * 2))"
+    command = ["sh", "-c", '"$0" -c "$1" 2>&-', sys.executable, program]
+    assert subprocess.check_output(command, env=os.environ | {"PYTHONUNBUFFERED": "1"}) == b"None None\n"
 
 
 def test_workers_that_join_get_tasks_before_any_task_ends(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -13,3 +13,8 @@ def test_a_source_location_stays_on_one_line(place: str) -> None:
         assert any(place in line for line in lines)
         assert all(len(line) <= 40 or line == place for line in lines)
         assert " ".join(lines) == text.strip()
+
+
+def test_prose_between_a_key_and_a_location_is_wrapped() -> None:
+    text = "the key /registry/pods was written by a client that no longer had the lock, see model.py:12"
+    assert max(map(len, wrapped(text, columns=40))) <= 40

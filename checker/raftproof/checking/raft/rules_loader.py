@@ -54,7 +54,7 @@ def variant_name(mutant: str | None, rules: str | None) -> str | None:
         has_same_methods = all(getattr(own, rule) is method for rule, method in getmembers(Raft, isfunction))
         if has_same_methods and timers_of(own) is Timers:
             print(f"raftproof: warning: {rules} overrides no method of Raft", file=sys.stderr)
-        if "+" in rules and not rules.startswith((".", "/")):
+        if "+" in rules and not (rules.startswith(".") or Path(rules).anchor):
             rules = f"./{rules}"  # otherwise the start of the path would be read as a mutant
     mutant = mutant and (find_name(mutant, MUTANTS) or mutant)  # `torture` has further mutants
     return "+".join(filter(None, (mutant, rules))) or None

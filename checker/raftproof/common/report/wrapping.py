@@ -23,7 +23,10 @@ MAX_COLUMNS = 100
 """Longer lines of prose are hard to read, however wide the window is."""
 
 
-SOURCE_LOCATION = re.compile(r"(?<!\S)\(?(?:/|[A-Za-z]:\\)[^\s:][^:]{0,1000}?\.\w{1,5}:\d+\S*")
+PATH_PART = r"[/\\][^\s:/\\]+(?: [^\s:/\\]+){0,4}"
+"""A folder or file name of up to five words. A longer one is probably prose after a key, such as /registry/pods."""
+
+SOURCE_LOCATION = re.compile(rf"(?<!\S)\(?(?:[A-Za-z]:)?(?:{PATH_PART})+:\d+\S*")
 """FILE:LINE with an absolute path, which may contain spaces, and the punctuation around it."""
 
 

@@ -36,6 +36,9 @@ class Cluster:
         error: The last exception that a server has raised. The protocol reports only its text and its traceback.
     """
 
+    _uses_random = True
+    """Whether the servers may use the `random` module. Exchanging its state takes as long as a simple step."""
+
     def __init__(self, name: str, new_server: Callable[[Host], Server]) -> None:
         self.name = name
         self.new_server = new_server
@@ -43,6 +46,7 @@ class Cluster:
         self.error: BaseException | None = None
         self._may_have_event_loop = True  # a factory reveals the class of its servers only when it is called
         self._random_state = random.Random(0).getstate()
+        self._has_own_random_state = False
 
     def __getstate__(self) -> dict[str, Any]:
         """Pickle the cluster without its servers and messages.
@@ -59,23 +63,33 @@ class Cluster:
         """Execute one request of the adapter protocol, and return the response."""
         if request["do"] == "begin" and self._may_have_event_loop:
             CLOCK_VARIABLES.search_new_modules()
-        with self._simulating():
+        with self._own_random_state(), self._own_clocks():
             return self._execute(request)
 
     @contextmanager
-    def _simulating(self) -> Iterator[None]:
-        """Give the servers their own random numbers and clocks during a block. The caller's are restored afterwards."""
+    def _own_random_state(self) -> Iterator[None]:
+        """Let the servers use and seed the `random` module during a block, and then restore the caller's state."""
+        if self._has_own_random_state or not self._uses_random:
+            yield
+            return
         callers_state = random.getstate()
         random.setstate(self._random_state)
+        self._has_own_random_state = True
         try:
-            if self._may_have_event_loop:
-                with CLOCK_VARIABLES.simulated(), UnreadExceptions.observing_collector():
-                    yield
-            else:
-                yield
+            yield
         finally:
+            self._has_own_random_state = False
             self._random_state = random.getstate()
             random.setstate(callers_state)
+
+    @contextmanager
+    def _own_clocks(self) -> Iterator[None]:
+        """Make servers on an event loop independent of real time, and of the moments when garbage is collected."""
+        if self._may_have_event_loop:
+            with CLOCK_VARIABLES.simulated(), UnreadExceptions.observing_collector():
+                yield
+        else:
+            yield
 
     def _execute(self, request: Mapping[str, Any]) -> Json:
         if request["do"] == "begin":
@@ -93,7 +107,7 @@ class Cluster:
 
     def close(self) -> None:
         """Shut down all servers."""
-        with self._simulating():
+        with self._own_random_state(), self._own_clocks():
             self._discard_members()
 
     def _discard_members(self) -> None:
@@ -136,7 +150,8 @@ class Cluster:
 
     def _seed(self) -> None:
         """Seed Python's global random generator, so that runs are reproducible even if the library uses it."""
-        random.seed(self._begun.get("seed", 0))
+        if self._uses_random:
+            random.seed(self._begun.get("seed", 0))
 
     def _member(self, name: str, messages: Messages) -> ObservedServer:
         server = self.new_server(Host(name, self._begun))
@@ -201,7 +216,7 @@ class Cluster:
 def serve(cluster: Cluster) -> None:
     """Answer requests from stdin until end of file. Anything that the library prints is redirected to stderr."""
     output = sys.stdout
-    with redirect_stdout(sys.stderr):
+    with redirect_stdout(sys.stderr), cluster._own_random_state():
         for line in sys.stdin.buffer:
             output.buffer.write(msgspec.json.encode(cluster.ask(msgspec.json.decode(line))) + b"\n")
             output.buffer.flush()

@@ -7,7 +7,6 @@ requires them after the step.
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from inspect import signature
 from itertools import product
 from random import Random
 from types import CodeType, FunctionType, ModuleType
@@ -15,6 +14,7 @@ from typing import Any, get_args
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftproof.common.argument_checks import signature_of
 from raftproof.proving.flexible_quorums import trial_rules
 
 MESSAGES: tuple[type, ...] = get_args(core.Message)
@@ -54,7 +54,7 @@ def custom_classes(variant: type[Raft]) -> CustomClasses:
 def trial_options(variant: type[Raft]) -> list[dict[str, Any]]:
     """Return constructor arguments to try: the defaults, and each bool option flipped, all with and without PreVote."""
     constructors = [vars(cls).get("__init__") for cls in variant.__mro__]
-    signatures = [signature(constructor) for constructor in constructors if isinstance(constructor, FunctionType)]
+    signatures = [signature_of(constructor) for constructor in constructors if isinstance(constructor, FunctionType)]
     parameters = [parameter for declared in signatures for parameter in declared.parameters.values()]
     switches = [
         parameter for parameter in parameters if isinstance(parameter.default, bool) and parameter.name != "pre_vote"

@@ -2,11 +2,12 @@
 
 import ast
 from collections.abc import Collection
-from inspect import Parameter, signature
+from inspect import Parameter
 from types import FunctionType, SimpleNamespace
 from typing import Any, NamedTuple, get_args, get_type_hints
 
 from raftimpl.core.raft import Raft
+from raftproof.common.argument_checks import signature_of
 from raftproof.proving.interpreter.calls import Interpreter
 from raftproof.proving.interpreter.conversion import (
     arbitrary_named,
@@ -93,13 +94,13 @@ class Construction(Interpreter):
 
     def _unset(self, function: FunctionType, arguments: Any, keywords: dict[str, Value]) -> list[Parameter]:
         try:
-            given = signature(function).bind_partial(None, *arguments, **keywords).arguments
+            given = signature_of(function).bind_partial(None, *arguments, **keywords).arguments
         except TypeError:
             path.raises("TypeError")
         self._positional |= given
         known = {*given, *(self._standard if function is Raft.__init__ else ())}
         starred = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
-        parameters = signature(function).parameters.values()
+        parameters = signature_of(function).parameters.values()
         return [parameter for parameter in parameters if parameter.name not in known and parameter.kind not in starred]
 
     def _any_value(self, function: FunctionType, parameter: Parameter) -> Value:

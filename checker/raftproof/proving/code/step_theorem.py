@@ -25,6 +25,7 @@ from raftimpl.core import types as core
 from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft, persisted
 from raftimpl.core.types import Role
+from raftproof.common.argument_checks import signature_of
 from raftproof.proving.code.assumptions import any_disk, any_input, any_raft, any_state, assume_lemmas, with_leadership
 from raftproof.proving.code.contract import SymbolicCall, require_contract
 from raftproof.proving.code.custom_classes import MESSAGES, custom_classes
@@ -122,7 +123,7 @@ def interpreter_for(variant: type[Raft], summaries: Mapping[object, Summary] | N
         for caller in named:  # grows meanwhile
             found = [getattr(variant, name, caller.__globals__.get(name)) for name in caller.__code__.co_names]
             named += [other for other in found if isinstance(other, FunctionType) and other not in named]
-        return any(reached.__annotations__.get("return") is core.Log for reached in named)
+        return any(signature_of(reached).return_annotation is core.Log for reached in named)
 
     return Interpreter(forks, {**SUMMARIES, **(summaries or {})})
 

@@ -176,6 +176,8 @@ class LeaseFreeServer(ReferenceServer):
 class ReferenceAdapter(Cluster):
     """An in-process adapter for our own Raft implementation, or for a `variant` of it, such as one with a bug."""
 
+    _uses_random = False  # the core is pure
+
     def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
         super().__init__(name, partial(LeaseFreeServer, variant))
 
