@@ -100,13 +100,13 @@ SUBJECTS = (
     ),
     Part(
         "libraries-rust",
-        "raft-rs, openraft, noraft, little_raft, simple-raft",
-        libraries("raft_rs", "raft_rs_bugs", "openraft", "noraft", "little_raft", "simple_raft"),
+        "raft-rs, openraft",
+        libraries("raft_rs", "raft_rs_bugs", "openraft"),
     ),
     Part(
         "libraries-other",
         "the libraries in Java, JavaScript and Python",
-        libraries("jgroups_raft", "microraft", "sofa_jraft", "gaggle", "liferaft", "pysyncobj", "raftos"),
+        libraries("jgroups_raft", "microraft", "sofa_jraft", "liferaft", "pysyncobj", "raftos"),
     ),
     Part("kafka", "Kafka's Raft: its bugs, and no false alarm with three seeds", libraries("kafka")),
     Part("baselines", "the case studies are green with their baselines and new seeds", libraries("baselines")),

@@ -21,11 +21,8 @@ DRIVEN = [name for name in library_names() if describe(name).mode == "adapter"]
 NO_OP_TRAVELS_ALONG = "acknowledges no old entry unless it also gets one of the new term"
 
 FIGURE_8 = {
-    "gaggle": ("reject", "State Machine Safety"),
     "jgroups_raft": ("reject", "Leader Completeness"),
     "liferaft": ("reject", "Leader Completeness"),
-    "little_raft": ("inconclusive", "does not support crash"),
-    "noraft": ("inconclusive", NO_OP_TRAVELS_ALONG),
     "pysyncobj": ("inconclusive", NO_OP_TRAVELS_ALONG),
     "raftos": ("reject", "One Vote per Term"),
 }

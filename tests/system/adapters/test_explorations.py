@@ -16,16 +16,11 @@ from tests.system.adapters.support import (
 )
 
 
-@pytest.mark.parametrize("name", ["dragonboat", "microraft", "noraft", "raft_rs"])
+@pytest.mark.parametrize("name", ["dragonboat", "microraft", "raft_rs"])
 def test_an_election_and_a_crash(name: str) -> None:
     result = check_adapter(adapter(name), Bounds(terms=1, writes=0, crashes=1))
     assert result.verdict in ("holds", "deviates"), str(result)
     assert [each.ending for each in result.explorations] == ["complete"]
-
-
-def test_little_raft_elects_two_leaders() -> None:
-    result = check_adapter(adapter("little_raft"), Bounds(terms=2, writes=0, crashes=0), network="fifo")
-    assert "Election Safety" in violated(result), str(result)
 
 
 def test_a_removed_leader_of_raft_rs_answers_a_stale_read() -> None:

@@ -19,7 +19,7 @@ SCRIPT = CASE_STUDIES / "reproduce.sh"
 ONE_FOR_EACH_TOOLCHAIN = [
     ("dragonboat", "a-majority-elects-no-leader-if-an-observer-missed-its-promotion", ["-observers"]),
     ("etcd_raft", "a-repeated-read-confirms-a-stale-read", ["-step-down-on-removal", "-check-quorum"]),
-    ("little_raft", "half-of-the-servers-elect-a-leader", []),
+    ("raft_rs", "a-removed-leader-panics-when-it-commits", []),
     ("microraft", "a-removed-candidate-counts-its-own-vote", []),
     ("liferaft", "a-candidate-without-a-committed-entry-is-elected", []),
     ("raftos", "a-restart-erases-the-vote", []),
