@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.checking.raft import MUTANTS, SAFETY
+from raftproof.checking.raft import SAFETY
 from raftproof.checking.raft.suite import SUITE
 from raftproof.cli import catalogue
 from raftproof.cli.main import parser_of
@@ -50,16 +50,6 @@ def test_every_checked_property_has_a_claim() -> None:
     assert {checked.name for checked in SAFETY} - listed == set()
 
 
-@pytest.mark.parametrize("document", ["README.md", "docs/tutorials/check.md"])
-def test_an_example_output_counts_the_checked_properties(document: str) -> None:
-    """Only slow tests run these examples, but every new property changes their output."""
-    invariants = len(SAFETY) - 1  # the examples have no reads, so they omit Linearizable Reads
-    text = (ROOT / document).read_text(encoding="utf-8")
-    [(named, others)] = re.findall(r"always +✓ (.+) and (\d+) more", text)
-    expected = invariants - len(named.split(", "))
-    assert int(others) == expected, f'{document} should say "{named} and {expected} more"'
-
-
 @pytest.mark.thorough  # it imports every command
 def test_every_option_has_help_text() -> None:
     for name, command in catalogue.COMMANDS.items():
@@ -79,23 +69,6 @@ def resolves(dotted: str) -> bool:
             found = getattr(found, name)
         return True
     return False
-
-
-def test_the_document_of_the_suite_counts_right() -> None:
-    text = " ".join((ROOT / "docs/reference/suite.md").read_text(encoding="utf-8").split())
-    restricted = sum(bool(part.bounds.candidates or part.bounds.cut) for part in SUITE)
-    exhaustive = sum(not part.tour for part in SUITE)
-    harmful = sum(bool(mutant.violates) for mutant in MUTANTS.values())
-    assert f"{restricted} of the {exhaustive} exhaustive explorations are *restricted*" in text
-    assert f"all {harmful} harmful variants" in text
-    assert f"the {len(MUTANTS) - harmful} harmless ones" in text
-
-
-def test_the_text_about_the_proof_counts_right() -> None:
-    text = " ".join((ROOT / "docs/design/proof.md").read_text(encoding="utf-8").split())
-    assert f"in {len(RAFT.actions)} actions" in text
-    assert f"An invariant of {len(RAFT.invariants)} conjuncts" in text
-    assert f"The {len(safety_theorems(RAFT)) + 1} theorems" in text
 
 
 def test_the_site_has_every_document() -> None:

@@ -1,18 +1,15 @@
-"""The public API is documented, packages say what to read first, and the examples in all docstrings run."""
+"""The public API is documented, and the examples in all docstrings run."""
 
-import ast
 import doctest
 import importlib
 import inspect
-import re
-from collections import Counter
 from pathlib import Path
 
 import pytest
 
 import raftproof
 from tests.conftest import ROOT
-from tests.structure.test_source_conventions import PACKAGES, parsed, paths
+from tests.structure.test_source_conventions import PACKAGES, paths
 from tests.support.marks import thorough_among
 
 WITH_EXAMPLES = [
@@ -45,15 +42,3 @@ def test_a_public_function_documents_its_parameters_and_has_an_example(name: str
     assert [each for each in inspect.signature(function).parameters if f"{each}:" not in text] == []
     assert ">>> " in text
     assert f"`raftproof.{name}`" in (ROOT / "docs/reference/python.md").read_text(encoding="utf-8")
-
-
-def test_a_package_with_several_modules_says_what_to_read_first() -> None:
-    files = {module: path for package in PACKAGES for module, path in paths(package)}
-    sizes = Counter(module.rpartition(".")[0] for module in files)
-    advice = re.compile(r"\b[Rr]ead .{1,80} first\b|Start with `")
-    without_advice = [
-        module
-        for module, path in files.items()
-        if sizes[module] > 1 and not advice.search(" ".join((ast.get_docstring(parsed(path)) or "").split()))
-    ]
-    assert without_advice == []

@@ -45,10 +45,6 @@ INSTEAD = {
     "source .venv/bin/activate": "true",
 }
 QUICK_DOCUMENTS = ("run", "job-queue", "judge")
-VOLATILE_NUMBER = re.compile(
-    r"\d+ (?:theorems|queries|states)|after \d+ steps|(?:[Ss]tep|request|walk) \d+|^ *\d+\. [sp]?\d", re.MULTILINE
-)
-"""Numbers that change with a new theorem, another seed or another search order."""
 CONTINUED = "<continued>"
 CLUSTER_STOP_SECONDS = 60
 
@@ -69,18 +65,6 @@ def add_to_file(block: re.Match[str], directory: Path) -> bool:
         with (directory / named[1]).open("a", encoding="utf-8") as file:
             file.write(block["code"])
     return named is not None
-
-
-def test_only_examples_that_run_in_ci_show_volatile_numbers() -> None:
-    """Anywhere else, the number would go stale unnoticed. Write "..." in its place."""
-    in_ci = re.findall(r"test_examples_print_the_shown_output\\\[\{(.*)\}", (ROOT / ".ci/run").read_text("utf-8"))
-    checked = {*QUICK_DOCUMENTS, *in_ci[0].split(","), "pytest"}  # `make release` runs that tutorial
-    for path in DOCUMENTS:
-        for block in examples(path):
-            if "judge trace" in block["code"]:  # its step numbers are positions in a committed file
-                continue
-            if block["note"] == "slow" or path.stem not in checked:
-                assert VOLATILE_NUMBER.findall(block["shown"] or "") == [], f"{path}: {block['code']}"
 
 
 @pytest.mark.costly

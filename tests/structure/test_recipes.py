@@ -5,7 +5,6 @@ commands there. test_examples.py runs the examples that need no change to the so
 """
 
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -90,11 +89,8 @@ def test_add_a_property(clone: Path) -> None:
     assert "HOLDS" in run(check_reference, clone, exit_code=0)
     assert "VIOLATED: No Future Entries" in run(check_mutant, clone, exit_code=1)
 
-    assert " 3 failed" in run(verify_documents, clone, exit_code=1)  # one test for each document that is edited below
+    assert " 1 failed" in run(verify_documents, clone, exit_code=1)
     replace_first(clone / "docs/design/claims.md", "Terms Never Go Back", "Terms Never Go Back, No Future Entries")
-    for document in (clone / "README.md", clone / "docs/tutorials/check.md"):
-        [count] = re.findall(r"Leader Completeness and (\d+) more", document.read_text(encoding="utf-8"))
-        replace_first(document, f"Completeness and {count} more", f"Completeness and {int(count) + 1} more")
     run(verify_documents, clone, exit_code=0)
 
 

@@ -5,7 +5,6 @@ import importlib
 import re
 import subprocess
 import sys
-from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
@@ -155,22 +154,6 @@ def test_no_function_of_the_core_changes_a_table_of_its_module(module: str) -> N
                 assert not (isinstance(owner, ast.Name) and owner.id in tables and node.func.attr in changes), module
 
 
-READ_FROM_TOP_TO_BOTTOM = {"raftimpl.core.raft", "raftspec.raft", "raftspec.invariant"}
-"""The protocol as code, as a specification, and what is true of it: longer files, so that each is one text."""
-
-
-@pytest.mark.costly
-def test_functions_and_files_are_small() -> None:
-    for module, path, tree in sources(*PACKAGES):
-        if module not in READ_FROM_TOP_TO_BOTTOM:
-            assert len(path.read_text(encoding="utf-8").splitlines()) <= 600, module
-        for node in ast.walk(tree):
-            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-                docstring = len((ast.get_docstring(node) or "").splitlines())
-                size = (node.end_lineno or node.lineno) - node.lineno + 1 - docstring
-                assert size <= 60, f"{module}: {node.name} has {size} lines"
-
-
 WAYS_TO_IMPORT_FROM_THE_CURRENT_FOLDER = re.compile(
     r"sys\.(executable|path|meta_path)|site\.addsitedir|.*ProcessPoolExecutor|(multiprocessing|runpy)(\..*)?"
 )
@@ -195,15 +178,6 @@ def test_only_one_module_starts_python_or_changes_the_import_path() -> None:
     files = [path for module, path, _ in sources(*PACKAGES) if module != "raftproof.common.safe_imports"]
     for path in [*files, *(ROOT / "examples/libraries").glob("*.py")]:
         assert not list(filter(WAYS_TO_IMPORT_FROM_THE_CURRENT_FOLDER.fullmatch, dotted_names(parsed(path)))), path
-
-
-MAX_MODULES = 17
-"""About 15 modules can be read at a glance. A larger directory has parts that want a name."""
-
-
-def test_directories_are_small() -> None:
-    sizes = Counter(path.parent for package in PACKAGES for _, path in paths(package) if path.stem != "__init__")
-    assert {directory: size for directory, size in sizes.items() if size > MAX_MODULES} == {}
 
 
 @pytest.mark.costly

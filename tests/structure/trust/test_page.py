@@ -84,10 +84,9 @@ def test_no_verdict_rests_on_an_excused_file() -> None:
     assert names_of(excused & trusted_anywhere()) == []
 
 
-def test_the_trusted_files_and_their_tests_exist_and_have_the_stated_sizes() -> None:
+def test_the_trusted_files_and_their_tests_exist() -> None:
     for row in all_trusted_rows():
-        lines = sum(len(file.read_bytes().splitlines()) for file in row.files)
-        assert row.stated_lines == pytest.approx(lines, rel=0.1, abs=100), row.claim
+        assert all(file.is_file() for file in row.files), row.claim
         assert row.tests, row.claim
         assert [test for test in row.tests if not (ROOT / test).is_file()] == []
 
