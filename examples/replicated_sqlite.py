@@ -64,10 +64,14 @@ class Database:
     def connect(self) -> None:
         # A cached statement keeps its count of steps, which would differ at a node that has restarted.
         self.db = sqlite3.connect(self.path, isolation_level=None, cached_statements=0)
-        # A commit needs no fsync: after a power failure, the node repeats the commands that were lost.
-        self.db.executescript("pragma journal_mode = wal; pragma synchronous = normal")
-        self.db.execute(f"pragma journal_size_limit = {MAX_BYTES}")
-        self.db.execute("create table if not exists applied as select 0 as last_index")
+        try:
+            # A commit needs no fsync: after a power failure, the node repeats the commands that were lost.
+            self.db.executescript("pragma journal_mode = wal; pragma synchronous = normal")
+            self.db.execute(f"pragma journal_size_limit = {MAX_BYTES}")
+            self.db.execute("create table if not exists applied as select 0 as last_index")
+        except sqlite3.Error:  # for example, the file is damaged
+            self.db.close()
+            raise
         self.guard = Guard(self.db)
         self.file = os.open(self.path, os.O_RDONLY)  # it stays open, because closing it would release SQLite's locks
 

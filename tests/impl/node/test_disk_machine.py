@@ -214,13 +214,15 @@ class WithoutIndex(Database):
 
 @with_cluster("a")
 async def test_a_wrong_machine_is_explained(cluster: Cluster) -> None:
+    opened = Database(cluster.directory)
     for machine, text in (
         (WithoutIndex, "WithoutIndex.apply: expected a command and an index"),
         (lambda _: {}, "dict is no disk machine: expected a method applied_index"),
-        (lambda: Database(cluster.directory), "Database is a disk machine: expected a class or a function that takes"),
+        (lambda: opened, "Database is a disk machine: expected a class or a function that takes"),
     ):
         with pytest.raises(ConfigurationError, match=text):
             await cluster.start("a", machine)
+    opened.close()
     (cluster.directory / "a/machine/database").write_bytes(b"garbage" * 1000)
     with pytest.raises(StateMachineError, match=r"failed to open .*delete that directory"):
         await cluster.start("a", Database)
