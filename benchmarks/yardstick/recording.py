@@ -152,10 +152,10 @@ class RecordingAdapter:
         if request["do"] == "begin":
             self.finish_run()
         response = self._adapter.ask(request)
-        if "can" in response:  # the steps of a played tape could not be recorded
-            response["can"] = [name for name in response["can"] if name != "play"]
         self._requests.append(request)
-        self._responses.append(response)
+        self._responses.append(response)  # unchanged, because it is compared with the adapter's later responses
+        if "can" in response:  # the steps of a played tape could not be recorded
+            return response | {"can": [name for name in response["can"] if name != "play"]}
         return response
 
     def finish_run(self) -> None:
