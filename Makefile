@@ -1,11 +1,9 @@
 # make run    install, then check a small cluster, prove the specification, and judge a faulty Raft
 # make test   install what the tests need, and run the quick tests
-# make test-ci   also run the costly tests, as .ci/run does; together they find each kind of bug once
-# make thorough   run all tests with all their cases, for hours; PART=NAME runs one part, of at most 15 minutes
-#                 PART=core runs what a change to the core needs; PART=oldest, the part that passed longest ago
-# make thorough-list   describe the parts, and show when each last passed
-# make kubernetes   build kube-apiserver, and run it on raftproof and on etcd; needs Go
-# make coverage   make test-ci, and write to build/coverage which lines ran
+# make test-external   run the tests that download or build a third-party Raft or Kubernetes
+# make soak   run all tests in their large size, which takes hours; TESTS=PATH chooses a folder or a file
+# make kubernetes   run kube-apiserver on raftproof and on etcd; builds them with Go unless they are in PATH
+# make coverage   make test, and write to build/coverage which lines ran
 # make lint   ruff, mypy --strict, and the rules for imports
 # make lint-pages   check the types of the scripts for the browser; needs Node.js
 # make bench  measure the explorers, also against Stateright if Rust is installed
@@ -28,7 +26,7 @@ unexport PYTHONDONTWRITEBYTECODE
 WORKERS = $$($(BIN)/python -c 'from raftproof.common.capacity import default_workers; print(default_workers())')
 compile = $(BIN)/python -m compileall -qq -j $(WORKERS) -x /tests/ $(1) || true
 
-.PHONY: run install test test-ci thorough thorough-list coverage kubernetes lint lint-pages bench docs release lock proto clean
+.PHONY: run install test test-external soak coverage kubernetes lint lint-pages bench docs release lock proto clean
 
 run: install
 	@$(BIN)/raftproof demo
@@ -37,19 +35,17 @@ install: $(VENV)/installed
 	@$(call compile,spec/raftspec impl/raftimpl checker/raftproof)
 
 test: $(VENV)/installed-dev
-	$(PYTEST) -m "not costly"
+	$(PYTEST) -m "not slow and not external" $(TESTS)
 
-test-ci: $(VENV)/installed-dev
-	$(PYTEST)
+test-external: $(VENV)/installed-dev
+	$(PYTEST) --cpu-times -m external $(TESTS)
 
-thorough: $(VENV)/installed-thorough
-	$(BIN)/python -m tests.thorough $(PART)
-
-thorough-list:
-	@$(PYTHON) -m tests.thorough --list
+# The shell's process id gives Hypothesis a new seed in each run.
+soak: $(VENV)/installed-all
+	SOAK=1 $(PYTEST) --cpu-times --hypothesis-seed=$$$$ $(TESTS)
 
 coverage: $(VENV)/installed-dev
-	$(PYTEST) --cov --cov-report=term --cov-report=html
+	$(PYTEST) -m "not slow and not external" --cov --cov-report=term --cov-report=html
 
 kubernetes: $(VENV)/installed-dev
 	$(BIN)/python -m tests.system.kubernetes
@@ -83,11 +79,11 @@ release: $(VENV)/installed-dev
 	$(BIN)/python tests/system/release_files.py
 	$(BIN)/python -m venv --without-pip build/release
 	$(RELEASE_INSTALL) dist/raftspec-*.whl dist/raftimpl-*.whl
-	LIBRARY_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet tests/system/library -m "not thorough"
+	LIBRARY_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet tests/system/library -k "not web_servers"
 	$(RELEASE_INSTALL) dist/*.whl
 	build/release/bin/python -I tests/system/bare_wheel.py
 	$(RELEASE_INSTALL) pytest hypothesis
-	EXAMPLES_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet \
+	SOAK=1 EXAMPLES_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet \
 		'tests/structure/test_examples.py::test_examples_print_the_shown_output[pytest]'
 
 lock: | $(VENV)/python-is-new-enough
@@ -113,9 +109,9 @@ $(VENV)/installed-dev: pyproject.toml constraints.txt | $(VENV)/python-is-new-en
 	$(PIP) --editable '.[test,dev]'
 	@touch $(VENV)/installed $@
 
-$(VENV)/installed-thorough: $(VENV)/installed-dev
+$(VENV)/installed-all: $(VENV)/installed-dev
 	$(PIP) --editable '.[distributed,docs]'
-	@touch $@
+	@touch $(VENV)/installed-docs $@
 
 $(VENV)/installed-docs: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
 	$(PIP) --editable '.[server,explorer,testing,docs]'

@@ -1,6 +1,7 @@
 import gc
 import os
 import re
+import shlex
 import sys
 from collections.abc import Generator, Iterator
 from pathlib import Path
@@ -10,29 +11,24 @@ from hypothesis import HealthCheck, given, settings, strategies
 
 from raftproof.common.capacity import available_cores, default_memory, workers_within
 from raftproof.common.verdict import HasVerdict
+from tests.support import cpu_times
+from tests.support.seeds import SEED_OFFSET
+from tests.support.sizes import IS_SOAK, SOAK_ONLY, sized
 from tests.support.systems import IS_UNIX, LACKS_UNIX
 from tests.support.truth import guarded_bool
-
-THOROUGH = bool(os.environ.get("THOROUGH"))
-"""Whether all tests run, with all their cases (make thorough)."""
 
 settings.register_profile(
     "default",
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
-    derandomize=not THOROUGH,
-    max_examples=100 if THOROUGH else 20,
+    derandomize=not IS_SOAK,
+    max_examples=sized(20, 100),
 )
-settings.register_profile("thorough", parent=settings.get_profile("default"), max_examples=2000)
-settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "default"))
-
-collect_ignore = [] if THOROUGH else ["system/abuse", "system/differential", "system/kubernetes", "system/adapters"]
-"""Tests of many servers, real etcd and other implementations. `pytest tests/system/adapters` runs them all the same."""
+settings.load_profile("default")
 
 ALLOWED_SKIPS = os.environ.get("ALLOWED_SKIPS")
 """If set, a regular expression: a test that is skipped for any other reason fails. CI must not lose tests unnoticed."""
 
-PATHS_GIVEN = "RAFTPROOF_TEST_PATHS_GIVEN"
 
 MAX_PROCESSES = 8
 """Each process collects all tests, so further processes save little time."""
@@ -46,16 +42,8 @@ ROOT = Path(__file__).parent.parent
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 
-def cases(many: int, part: int = 10) -> int:
-    """Return how many cases a slow test has: all of them in `make thorough`, otherwise one in `part`."""
-    return many if THOROUGH else max(many // part, 1)
-
-
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "costly: `make test` skips it, but `make test-ci` and .ci/run do not")
-    config.addinivalue_line("markers", "thorough: so slow that only `make thorough` runs it")
-    if config.args_source is pytest.Config.ArgsSource.ARGS:
-        os.environ.setdefault(PATHS_GIVEN, "1")  # the environment tells xdist's workers
+    config.pluginmanager.register(cpu_times)
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -110,14 +98,21 @@ def logging_is_reset() -> Iterator[None]:
         structlog.reset_defaults()
 
 
-def waits_for_thorough(item: pytest.Item) -> bool:
-    return item.get_closest_marker("thorough") is not None
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if not IS_SOAK and cpu_times.function_of(item.nodeid) in SOAK_ONLY:
+        item.add_marker(pytest.mark.skip("only `make soak` has time for this: see tests/soak_only.toml"))
 
 
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if not THOROUGH and PATHS_GIVEN not in os.environ:
-        config.hook.pytest_deselected(items=[item for item in items if waits_for_thorough(item)])
-        items[:] = [item for item in items if not waits_for_thorough(item)]
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    """After `make soak`, print the command that repeats each failure with the same size and seeds."""
+    failures = [*terminalreporter.getreports("failed"), *terminalreporter.getreports("error")]
+    if IS_SOAK and failures:
+        command = ["SOAK=1", f"SEED_OFFSET={SEED_OFFSET}", sys.executable, "-m", "pytest"]
+        if seed := config.getoption("--hypothesis-seed", None):
+            command.append(f"--hypothesis-seed={seed}")
+        terminalreporter.section("to repeat a failure")
+        for report in failures:
+            terminalreporter.line(shlex.join([*command, report.nodeid]))
 
 
 def apply_skip_rules(report: pytest.TestReport | pytest.CollectReport) -> pytest.TestReport | pytest.CollectReport:
@@ -144,6 +139,9 @@ def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, object
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rewrite", action="store_true", help="write the outputs of the scenario files anew")
+    parser.addoption(
+        "--cpu-times", action="store_true", help="list the CPU time of directories and of costly functions"
+    )
 
 
 @pytest.fixture(scope="session")

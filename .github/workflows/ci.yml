@@ -16,7 +16,7 @@ jobs:
   everything:
     name: Lint, tests, documents and other programs
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
         with:
@@ -62,7 +62,7 @@ jobs:
           python-version: "3.11"
       - run: make .venv/installed-dev
       - run: python -m venv --without-pip build/library && pip --python build/library/bin/python install ./impl
-      - run: LIBRARY_PYTHON="$PWD/build/library/bin/python" .venv/bin/python -m pytest tests/system/library -m "not thorough"
+      - run: LIBRARY_PYTHON="$PWD/build/library/bin/python" .venv/bin/python -m pytest tests/system/library -k "not web_servers"
       - run: >-
           .venv/bin/python -m pytest tests/checker/serving/torture/state_machine
-          tests/impl/node/test_{api,blocking,disk_machine,operations}.py -m "not thorough"
+          tests/impl/node/test_{api,blocking,disk_machine,operations}.py

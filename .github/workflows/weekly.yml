@@ -9,28 +9,10 @@ permissions:
   contents: read
 
 jobs:
-  parts:
-    name: List the parts of make thorough
+  soak:
+    name: All tests in their large size
     runs-on: ubuntu-24.04
-    timeout-minutes: 5
-    outputs:
-      names: ${{ steps.list.outputs.names }}
-    steps:
-      - uses: actions/checkout@v4
-      - id: list
-        run: |
-          names=$(python3 -m tests.thorough --json)
-          echo "names=$names" >> "$GITHUB_OUTPUT"
-
-  thorough:
-    name: ${{ matrix.part }}
-    needs: parts
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    strategy:
-      fail-fast: false
-      matrix:
-        part: ${{ fromJSON(needs.parts.outputs.names) }}
+    timeout-minutes: 360
     env:
       ALLOWED_SKIPS: shared/data|only root|may not mount|of .make release
       TLA2TOOLS: ${{ github.workspace }}/build/tla2tools.jar
@@ -54,15 +36,10 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
       - run: .ci/install-tools
-      - run: PATH="$PWD/build/tools:$PATH" make thorough PART=${{ matrix.part }}
-      - uses: actions/upload-artifact@v4
-        if: always()
-        with:
-          name: thorough-${{ matrix.part }}
-          path: build/thorough
+      - run: PATH="$PWD/build/tools:$PATH" make soak
 
   coverage:
-    name: Coverage of the default tests
+    name: Coverage of the quick tests
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:

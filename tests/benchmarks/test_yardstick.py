@@ -88,7 +88,7 @@ func Compute(count uint16) int {
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_library_in_its_own_old_module_loses_only_the_mutants_that_do_not_compile(tmp_path: Path) -> None:
     files = {
         "library/go.mod": "module example.com/library\ngo 1.13\n",
@@ -148,7 +148,7 @@ def template(tmp_path_factory: pytest.TempPathFactory) -> tuple[Schemata, Record
     return schemata, record(schemata, schemata.mutants, effort=0.002, seed=1)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("code", "kind", "behaviour"),
     [
@@ -167,7 +167,7 @@ def test_replays_tell_what_a_mutant_does(
     assert (outcome.finding and outcome.finding.kind, outcome.behaviour) == (kind, behaviour)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_judge_blames_only_mutants_that_are_harmful_alone(template: tuple[Schemata, Recording]) -> None:
     codes = ("firstGuard = true", "secondGuard = true", "r.Commit = index", "spins++")
     group = [outcome_for(template[0], code) for code in codes]
@@ -177,7 +177,7 @@ def test_the_judge_blames_only_mutants_that_are_harmful_alone(template: tuple[Sc
     assert all(outcome.acted for outcome in group)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_bug_of_the_library_itself_finds_no_mutant(tmp_path: Path) -> None:
     schemata = build_variant(tmp_path, "r.Commit = index\n", "r.Commit = 0\n")
     harmless = outcome_for(schemata, "r.batch > 0", "make the condition false")
@@ -189,7 +189,7 @@ def test_a_bug_of_the_library_itself_finds_no_mutant(tmp_path: Path) -> None:
     assert harmless.finding is None
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_measurement_is_resumed_and_keeps_classifications(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     if shutil.which("go") is None:
         missing("go is not installed")

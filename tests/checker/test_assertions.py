@@ -179,7 +179,7 @@ REPORTS: list[tuple[Callable[[], HasVerdict], str, str]] = [
 """Calls of the public API, how the first line of each report starts, and what the rest of the report contains."""
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("call", "headline", "evidence"), REPORTS, ids=[row[1] for row in REPORTS])
 def test_a_report_has_the_verdict_and_its_evidence(
     call: Callable[[], HasVerdict], headline: str, evidence: str

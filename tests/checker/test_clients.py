@@ -24,7 +24,7 @@ from raftproof.clients import (
 from raftproof.common.errors import ModelError
 from raftproof.judging.history import ClientEvent, Model, judge_history
 from raftproof.judging.history.catalogue import MODELS
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 events = st.tuples(
     st.integers(0, 2), st.sampled_from(["read", "write"]), st.sampled_from([None, 1, 2]), st.sampled_from("aab")
@@ -41,8 +41,8 @@ def is_legal(order: tuple[dict[str, Any], ...]) -> bool:
     return all(earlier["start"] < later["end"] for earlier, later in combinations(order, 2))
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(2_000))
+@pytest.mark.slow
+@settings(max_examples=sized(200, 2_000))
 @given(st.lists(events, min_size=4, max_size=9))
 def test_the_verdict_is_that_of_trying_every_order(history: list[tuple[int, str, Any, str]]) -> None:
     recorded = ()
@@ -154,8 +154,8 @@ def test_every_model_of_histories_accepts_a_right_store_and_rejects_a_wrong_one(
     assert verdict_of_session(name, broken) == "violated"
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(2_000))
+@pytest.mark.slow
+@settings(max_examples=sized(200, 2_000))
 @given(st.sampled_from(list(MODELS)), st.data())
 def test_the_verdict_is_that_of_the_oracle(name: str, data: st.DataObject) -> None:
     """The operations of a session are made in any order, and overlap."""

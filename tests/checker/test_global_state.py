@@ -10,7 +10,7 @@ from tests.support.systems import needs_unix
 
 
 @needs_unix
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_public_call_of_each_kind_restores_the_global_state(tmp_path: Path) -> None:
     """The calls run in a new process, because earlier tests would already have made any one-time change here."""
     command = interpreter_command(str(Path(__file__).with_name("global_state.py")))

@@ -37,7 +37,7 @@ def test_a_rejected_adapter_fails_the_test(judge: Judge) -> None:
         judge.adapter(buggy, only=["scripts"], servers=4, fail_fast=True, workers=1)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_fixture_accepts_correct_go_programs(judge: Judge) -> None:
     supported_go()
     assert judge.threads(ROOT / "checker/raftproof/kit/templates/go_threads", runs=3, workers=1).checked == 3
@@ -50,7 +50,7 @@ def test_check_has_no_internal_parameters() -> None:
     assert internal.isdisjoint(inspect.signature(raftproof.check).parameters)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_reference_is_public() -> None:
     assert raftproof.Raft is raftimpl.Raft is raftimpl.core.Raft
     assert (raftproof.majority(6), raftproof.fault_tolerance(6)) == (raftspec.majority(6), raftspec.fault_tolerance(6))

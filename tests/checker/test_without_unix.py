@@ -45,7 +45,7 @@ def output_without_unix(code: str, cache: Path) -> list[str]:
     return done.stdout.split()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_check_and_judge_history(tmp_path: Path) -> None:
     code = """
 from pathlib import Path
@@ -83,7 +83,7 @@ with patch("builtins.open", side_effect=FileNotFoundError):  # no /proc
     assert output_without_unix(code, tmp_path) == ["refused"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_commands_give_their_verdicts_or_recommend_wsl(tmp_path: Path) -> None:
     code = """
 from contextlib import redirect_stderr, redirect_stdout

@@ -36,7 +36,7 @@ def test_a_library_is_listed_and_documented(name: str, capsys: pytest.CaptureFix
     assert f"]({name})" in (CASE_STUDIES / "README.md").read_text(encoding="utf-8")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_new_directory_is_built_and_judged(mine: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["mine", *QUICK]) == 0
     printed = capsys.readouterr()
@@ -44,7 +44,7 @@ def test_a_new_directory_is_built_and_judged(mine: Path, capsys: pytest.CaptureF
     assert "raftproof judge adapter " in printed.err
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_an_injected_fault_is_rejected_and_prevents_explorations(
     mine: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -53,7 +53,7 @@ def test_an_injected_fault_is_rejected_and_prevents_explorations(
     assert 'expected "run"' in capsys.readouterr().err
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_adapter_options_replace_those_of_the_description(mine: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (mine / "adapter.toml").write_text('name = "x"\ntoolchain = "c"\narguments = ["a"]\noptions = ["b"]')
     for options, expected in (([], "a b"), (["--", "--c"], "a --c"), (["--"], "a")):
@@ -61,7 +61,7 @@ def test_adapter_options_replace_those_of_the_description(mine: Path, capsys: py
         assert capsys.readouterr().out.endswith(f"mine {expected}\n")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("file", "content", "error"),
     [("adapter.c", "not C", "cannot compile mine: `cc "), ("adapter.toml", "colour = 1", "unknown field `colour`")],

@@ -29,7 +29,7 @@ def recovered(adapter: Adapter) -> AdapterJudgement:
     return reported(replayed(adapter, Schedule(ClusterSetup().resized(2), (), down=())))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_saved_schedules(tmp_path: Path) -> None:
     file = tmp_path / "found.json"
 
@@ -82,7 +82,7 @@ def test_answers_of_adapters() -> None:
     fuzz(lambda data: recovered(Repeater(data)), [b"\n".join(recorder.lines)], (AdapterError,))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_first_start_that_is_rejected_ends_the_run() -> None:
     """The other servers have no state then. The scheduler once looked for a leader among them."""
     recorder = Recorder()

@@ -28,7 +28,7 @@ from raftproof.judging.adapter import replay_schedule
 from tests.conftest import ROOT
 from tests.fuzz.test_adapters import Recorder
 from tests.fuzz.test_traces import raftproof_trace
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 DATA = ROOT / "tests" / "data"
 
@@ -100,7 +100,7 @@ def counterexample(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
     return {name: saved[name] for name in ("schema", "kind", "model", "property", "mutant", "bounds", "events")}
 
 
-@pytest.mark.parametrize("mutant", [thorough("half-rounded-down"), thorough("my_rules:Rules"), None])
+@pytest.mark.parametrize("mutant", sized([None], plus=["half-rounded-down", "my_rules:Rules"]))
 def test_counterexamples(mutant: str | None, counterexample: dict[str, Any], run: Run, tmp_path: Path) -> None:
     """A follower has no heartbeat timer, and the INCONCLUSIVE line quotes such an impossible event."""
     events = counterexample["events"]
@@ -110,22 +110,22 @@ def test_counterexamples(mutant: str | None, counterexample: dict[str, Any], run
     run_on_hostile_copies(run, json.dumps(saved), tmp_path / "shown.json", "explorer", "--html", tmp_path / "page.html")
 
 
-@pytest.mark.parametrize("options", [[], thorough(["--verbose"]), thorough(["--json", "-"])])
-@pytest.mark.parametrize("name", ["00-base", thorough("02-vote-forgotten-after-2nd-crash"), thorough("raftproof")])
+@pytest.mark.parametrize("options", sized([[]], plus=[["--verbose"], ["--json", "-"]]))
+@pytest.mark.parametrize("name", sized(["00-base"], plus=["02-vote-forgotten-after-2nd-crash", "raftproof"]))
 def test_traces(name: str, options: list[str], run: Run, tmp_path: Path) -> None:
     text = raftproof_trace(3).decode() if name == "raftproof" else (DATA / f"traces/cases/{name}.ndjson").read_text()
     run_on_hostile_copies(run, text, tmp_path / "trace", "judge", "trace", *options)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("others", [[], [DATA / "histories" / "stale-read.log"]])
-@pytest.mark.parametrize("name", ["etcd-two-creations", thorough("etcd-transaction-seen-in-half")])
+@pytest.mark.parametrize("name", sized(["etcd-two-creations"], plus=["etcd-transaction-seen-in-half"]))
 def test_histories(name: str, others: list[Path], run: Run, tmp_path: Path) -> None:
     text = (DATA / "histories" / f"{name}.jsonl").read_text()
     run_on_hostile_copies(run, text, tmp_path / "history", "judge", "history", "--workers=1", "--verbose", *others)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("option", [[], ["--verbose"], ["--survive", "zone"], ["--to", "5"], ["--down", "x"]])
 def test_inventories(option: list[str], run: Run, tmp_path: Path) -> None:
     files = sorted((ROOT / "examples" / "inventory").glob("*.json"))
@@ -139,14 +139,14 @@ def adapter(monkeypatch: pytest.MonkeyPatch) -> str:
     return shlex.join([sys.executable, "-m", "raftproof.judging.adapter.reference", "--mutant", "half-rounded-down"])
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", ["two-leaders", "stall-with-loop"])
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["two-leaders"], plus=["stall-with-loop"]))
 def test_schedules(name: str, adapter: str, run: Run, tmp_path: Path) -> None:
     text = (DATA / "schedules" / f"{name}.json").read_text()
     run_on_hostile_copies(run, text, tmp_path / "schedule.json", "judge", "adapter", adapter, "--verbose", "--replay")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("field", ["guard", "role", "input", "reason", HOSTILE])
 def test_baselines(field: str, adapter: str, run: Run, tmp_path: Path) -> None:
     entry = {"guard": "BecomeLeader", field: HOSTILE}
@@ -164,7 +164,7 @@ for _, answer in zip(sys.stdin, open(sys.argv[1], encoding="utf-8")):
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.usefixtures("adapter")
 def test_the_output_of_adapters(run: Run, tmp_path: Path) -> None:
     schedule = DATA / "schedules" / "two-leaders.json"

@@ -29,7 +29,7 @@ REQUESTS = (
 )
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_json_messages() -> None:
     for kind, text in MESSAGES.items():
 

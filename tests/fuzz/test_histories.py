@@ -13,7 +13,7 @@ HISTORIES = ROOT / "tests" / "data" / "histories"
 ENDINGS = {"jepsen": ".log", "porcupine": ".txt", "edn": ".edn", "json": ".jsonl"}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ENDINGS)
 def test_histories(form: str, tmp_path: Path) -> None:
     file = tmp_path / "history"

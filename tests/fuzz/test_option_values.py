@@ -30,7 +30,7 @@ OPTIONS: dict[str, tuple[Callable[[str], object], tuple[bytes, ...]]] = {
 }
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", OPTIONS)
 def test_option_values(name: str) -> None:
     read, samples = OPTIONS[name]

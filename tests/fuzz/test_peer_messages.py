@@ -36,13 +36,13 @@ from raftimpl.node.storage.data_dir import Members
 from raftimpl.node.transport.dialer import Dialer
 from raftimpl.node.transport.protocol import VERSION, ClockedMessage, Handshake, IncarnationProof, decode_message
 from raftimpl.node.transport.tcp import TcpTransport
-from tests.conftest import cases
 from tests.impl.node.driver.cluster import Nodes, in_virtual_time, nodes
 from tests.impl.node.replicas import encode_batch, new_replica
 from tests.impl.node.storage.directories import membership_view_of
 from tests.impl.node.transport.test_tcp import snapshot_of
 from tests.support.extreme_numbers import EXTREMES, with_extreme_numbers
 from tests.support.fuzzing import FUZZ_SECONDS, fuzz
+from tests.support.sizes import sized
 
 T = TypeVar("T")
 
@@ -233,9 +233,9 @@ STOLEN = encode_batch(Batch(1, 2**31, 1, (Put(b"a"),)))
 """A batch in the name of server 1."""
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @example([(0, RequestVote(1, 0, 0)), (1, AppendEntries(1, 3, 1, (Entry(1, STOLEN),)))])
-@settings(max_examples=int(FUZZ_SECONDS * 5) or cases(100), report_multiple_bugs=False)
+@settings(max_examples=int(FUZZ_SECONDS * 5) or sized(10, 100), report_multiple_bugs=False)
 @given(st.lists(st.tuples(st.integers(0, 1), lies()), max_size=20))
 def test_a_member_that_lies(messages: list[tuple[int, Message]]) -> None:
     """No server stops, all can restart, and the cluster works again without the faulty member."""

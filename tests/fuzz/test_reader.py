@@ -18,7 +18,7 @@ def test_other_exceptions_fail() -> None:
         fuzzing.fuzz(json.loads, SAMPLES, (KeyError,))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_endless_reader_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fuzzing, "MAX_CPU_S", 0.05)
 
@@ -30,7 +30,7 @@ def test_an_endless_reader_fails(monkeypatch: pytest.MonkeyPatch) -> None:
         fuzzing.fuzz(read, SAMPLES, ())
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_reader_that_keeps_everything_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fuzzing, "MAX_GROWTH_BYTES", 2**20)
     kept = []

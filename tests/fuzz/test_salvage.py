@@ -11,7 +11,7 @@ from raftimpl.node.storage.inspection import inspected
 from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem
 from tests.impl.node.storage.directories import opened
 from tests.impl.node.storage.histories import COPY, PATH, Life, commands_in, contents
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 def random_life(random: Random) -> Life:
@@ -99,7 +99,7 @@ def check(seed: int) -> str:
     return "complete" if found.is_complete else "partial" if found.knows_last_term else "snapshot"
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("seeds", [60, thorough(10_000)])
+@pytest.mark.slow
+@pytest.mark.parametrize("seeds", sized([60], plus=[10_000]))
 def test_any_damage(seeds: int) -> None:
     assert {check(seed) for seed in range(seeds)} == {"nothing", "complete", "partial", "snapshot"}

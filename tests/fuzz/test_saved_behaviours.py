@@ -10,7 +10,7 @@ from raftproof.common.errors import RaftproofError
 from tests.support.fuzzing import fuzz
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_saved_behaviours(tmp_path: Path) -> None:
     bounds = ["--terms", "1", "--writes", "0", "--property", "Election Safety"]
     assert main(["check", "--mutant", "half-rounded-down", *bounds, "--save", str(tmp_path)]) == 1

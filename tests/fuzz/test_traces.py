@@ -14,16 +14,16 @@ from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.trace.api import judge_trace
 from raftproof.judging.trace.formats import FormatName
 from tests.checker.judging.adapter.adapters import random_run
-from tests.conftest import ROOT, THOROUGH
+from tests.conftest import ROOT
 from tests.support.extreme_numbers import changed_values
 from tests.support.fuzzing import fuzz
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 CASES = ROOT / "tests" / "data" / "traces" / "cases"
 ETCD = ("00-base", "02-vote-forgotten-after-2nd-crash", "03b-restart-keeps-votes", "06d-term1-without-election")
 
 
-EVERY = 1 if THOROUGH else 8
+EVERY = sized(8, 1)
 """Of so many changed numbers one is tried."""
 
 
@@ -39,7 +39,7 @@ def samples(form: FormatName) -> list[bytes]:
     return [raftproof_trace(servers) for servers in (1, 3)]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["raftproof", "etcd"])
 def test_traces(form: FormatName, tmp_path: Path) -> None:
     file = tmp_path / "trace"
@@ -51,7 +51,7 @@ def test_traces(form: FormatName, tmp_path: Path) -> None:
     fuzz(judge, samples(form), (FormatError,))
 
 
-@pytest.mark.parametrize("form", [thorough("raftproof"), "etcd"])
+@pytest.mark.parametrize("form", sized(["etcd"], plus=["raftproof"]))
 def test_extreme_numbers_in_traces(form: FormatName, tmp_path: Path) -> None:
     """Each number in a trace is replaced by extreme ones, in the first line of each kind."""
     lines = samples(form)[-1].splitlines()

@@ -26,8 +26,7 @@ from tests.checker.proving.safety.controls.enabled import Enabled
 from tests.checker.proving.safety.controls.mutants import MUTANTS, Mutant, mutant_named
 from tests.checker.proving.safety.controls.scripts import SCRIPTS, Script, figure_8, voters
 from tests.checker.proving.safety.controls.walks import Walker, is_taken
-from tests.conftest import cases
-from tests.support.marks import thorough, thorough_except
+from tests.support.sizes import sized
 
 PROPOSITIONS = safety_properties(RAFT) + state_propositions(RAFT)
 
@@ -181,7 +180,7 @@ def test_scripts_are_of_mutants() -> None:
 
 
 @pytest.mark.parametrize(
-    "name", thorough_except(COUNTEREXAMPLES, "vote-twice", "half-a-quorum", "skip-conflicts", "never-truncate")
+    "name", sized(["vote-twice", "half-a-quorum", "skip-conflicts", "never-truncate"], COUNTEREXAMPLES)
 )
 def test_counterexamples(name: str) -> None:
     """The mutated action breaks the invariants, first of all, and eventually the property; the real one does not."""
@@ -269,8 +268,8 @@ def broken_in_walks(walker: Walker, walks: int, length: int) -> list[str]:
     return []
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize(("servers", "walks"), [thorough(1, 2), thorough(2, 4), (3, 4), thorough(4, 2), thorough(5, 2)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("servers", "walks"), sized([(3, 4)], plus=[(1, 2), (2, 4), (4, 2), (5, 2)]))
 @pytest.mark.parametrize("guided", [0.0, 0.9])
 def test_random_executions_keep_the_invariants(servers: int, walks: int, guided: float) -> None:
     assert broken_in_walks(walker(RAFT, servers, guided), walks, length=60) == []
@@ -279,19 +278,19 @@ def test_random_executions_keep_the_invariants(servers: int, walks: int, guided:
 CHANGES = (*voters((0, 1, 2), (0, 1), (1, 2), (2,)), VoterSets(frozenset({2}), frozenset({0, 1, 2})))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("when_appended", [False, True])
 def test_random_membership_changes_keep_the_invariants(when_appended: bool) -> None:
     universe = cluster(3, terms=5, indexes=4, messages=10, configurations=CHANGES, when_appended=when_appended)
-    assert broken_in_walks(Walker(FormulaEvaluator(RAFT, universe), guided=0.95), cases(20, part=20), length=80) == []
+    assert broken_in_walks(Walker(FormulaEvaluator(RAFT, universe), guided=0.95), sized(1, 20), length=80) == []
 
 
 WALKER = walker(RAFT, servers=3, guided=0.95)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(seed=st.integers(0, 10**6), length=st.integers(0, 60), data=st.data())
-@settings(max_examples=cases(20, part=2))
+@settings(max_examples=sized(10, 20))
 def test_any_step_after_a_random_execution_keeps_the_invariants(seed: int, length: int, data: st.DataObject) -> None:
     run = SpecExecution(WALKER.evaluator, WALKER.evaluator.initial())
     for walked in WALKER.walk(Random(seed), length):
@@ -307,8 +306,8 @@ RATES = {1: 0.95, 2: 0.85, 3: 0.9, 4: 0.85, 5: 0.85}
 """How many of the guided executions commit an entry, at least."""
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("servers", thorough_except(RATES, 3))
+@pytest.mark.slow
+@pytest.mark.parametrize("servers", sized([3], RATES))
 def test_guided_executions_commit(servers: int) -> None:
     universe = cluster(servers, terms=6, indexes=3, messages=12, values=2)
     guided = Walker(FormulaEvaluator(RAFT, universe), guided=1.0)
@@ -319,7 +318,7 @@ def test_guided_executions_commit(servers: int) -> None:
     assert commits / walks >= RATES[servers]
 
 
-@pytest.mark.parametrize("seed", range(cases(4, part=2)))
+@pytest.mark.parametrize("seed", range(sized(2, 4)))
 def test_enabled_steps_are_those_that_no_guard_refuses(seed: int) -> None:
     """Against trying all arguments; of the messages that were not sent, one stands for all."""
     evaluator = FormulaEvaluator(RAFT, cluster(3, terms=3, indexes=2, messages=3))
@@ -382,15 +381,15 @@ CAUGHT = {
 """Mutants of which one of a few guided walks breaks something."""
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", sorted(CAUGHT))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(sorted(CAUGHT)[:8], sorted(CAUGHT)))
 def test_random_executions_of_mutants_break_something(name: str) -> None:
     mutant = mutant_named(name)
     walks = walker(mutant.specification, 3, 0.9, mutant.configurations)
     assert broken_in_walks(walks, walks=30, length=50) != []
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", [m for m in MUTANTS if not m.breaks], ids=name_of)
 def test_random_executions_of_harmless_mutants_break_nothing(mutant: Mutant) -> None:
-    assert broken_in_walks(walker(mutant.specification, 3, 0.9), walks=3, length=50) == []
+    assert broken_in_walks(walker(mutant.specification, 3, 0.9), walks=sized(1, 3), length=50) == []

@@ -26,7 +26,7 @@ THEOREMS = {theorem.name for theorem in QUORUM_THEOREMS} | {theorem.name for the
 THEOREMS |= CODE_THEOREMS.keys() | LIVENESS_THEOREMS.keys()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row[0].strip()[:60])
 def test_every_reference_of_a_claim_exists(row: list[str]) -> None:
     _, implemented, checked, proved, tested = (cell.strip() for cell in row)
@@ -50,7 +50,7 @@ def test_every_checked_property_has_a_claim() -> None:
     assert {checked.name for checked in SAFETY} - listed == set()
 
 
-@pytest.mark.thorough  # it imports every command
+@pytest.mark.slow  # it imports every command
 def test_every_option_has_help_text() -> None:
     for name, command in catalogue.COMMANDS.items():
         for option in parser_of(command).params:
@@ -90,7 +90,7 @@ DOCUMENTS = sorted(
 )
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
 def test_links_between_documents_lead_somewhere(path: Path) -> None:
     for target in re.findall(r"\]\((?!https?:)([^)#]+)", path.read_text(encoding="utf-8")):

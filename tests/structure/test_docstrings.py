@@ -10,7 +10,7 @@ import pytest
 import raftproof
 from tests.conftest import ROOT
 from tests.structure.test_source_conventions import PACKAGES, paths
-from tests.support.marks import thorough_among
+from tests.support.sizes import sized
 
 WITH_EXAMPLES = [
     module for package in PACKAGES for module, path in paths(package) if ">>> " in path.read_text(encoding="utf-8")
@@ -19,14 +19,21 @@ WITH_EXAMPLES = [
 FUNCTIONS = [name for name in raftproof.__all__ if inspect.isfunction(getattr(raftproof, name))]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "module",
-    thorough_among(
+    sized(
+        [
+            case
+            for case in WITH_EXAMPLES
+            if case
+            not in (
+                "raftproof.judging.adapter.api",
+                "raftproof.proving.code.theorems",
+                "raftproof.proving.liveness.theorems",
+            )
+        ],
         WITH_EXAMPLES,
-        "raftproof.judging.adapter.api",
-        "raftproof.proving.code.theorems",
-        "raftproof.proving.liveness.theorems",
     ),
 )
 def test_examples_print_the_shown_output(module: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,8 +1,8 @@
 """Commands and programs in the documents run, and print what is shown. `pytest --rewrite` updates the outputs.
 
 The output of a block is the next block of text below the same heading. A line "..." in it stands for any lines. A
-comment before a block may say that it is slow (executed when THOROUGH is set) or why it is not run. By default, only
-the quickest tutorials run, and `.ci/run` adds the README. A block marked "continues" runs after the last one.
+comment before a block may say that it is slow (executed only by `make soak`) or why it is not run.
+A block marked "continues" runs after the last one.
 A block marked "file: NAME" is added to that file.
 """
 
@@ -25,11 +25,11 @@ from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.narration.records import Narration
 from raftproof.narration.svg import svg
 from raftproof.serving.torture.processes.ports import free_ports
-from tests.conftest import ROOT, THOROUGH
+from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
-from tests.support.marks import thorough_except
 from tests.support.screens import COLUMNS
-from tests.support.toolchains import etcdctl, missing
+from tests.support.sizes import IS_SOAK
+from tests.support.toolchains import missing
 
 DOCUMENTS = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 PICTURES = ROOT / "docs" / "images"
@@ -44,7 +44,8 @@ INSTEAD = {
     "make test": "true",  # this is one of its tests
     "source .venv/bin/activate": "true",
 }
-QUICK_DOCUMENTS = ("run", "job-queue", "judge")
+MAIN_DOCUMENTS = ("README", "adapter", "behaviours", "check", "job-queue", "judge", "protocols", "run")
+"""These run in the small size. `make release` adds the tutorial on pytest."""
 CONTINUED = "<continued>"
 CLUSTER_STOP_SECONDS = 60
 
@@ -67,10 +68,10 @@ def add_to_file(block: re.Match[str], directory: Path) -> bool:
     return named is not None
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "path",
-    thorough_except([path for path in DOCUMENTS if examples(path)], *QUICK_DOCUMENTS, key=lambda path: path.stem),
+    [path for path in DOCUMENTS if examples(path) and (IS_SOAK or path.stem in MAIN_DOCUMENTS)],
     ids=lambda path: path.stem,
 )
 def test_examples_print_the_shown_output(
@@ -88,10 +89,11 @@ def test_examples_print_the_shown_output(
         ports: dict[str, str] = {}
         exports = program = ""
         for block in examples(path):
-            if add_to_file(block, tmp_path) or (block["note"] == "slow" and not THOROUGH):
+            if add_to_file(block, tmp_path) or (block["note"] == "slow" and not IS_SOAK):
                 continue
             if block["note"] == "cluster":
-                require_etcdctl(monkeypatch)
+                if shutil.which("etcdctl") is None:
+                    missing("etcdctl is not installed")
                 ports = cluster.enter_context(running_cluster(tmp_path))
                 continue
             code = replace_all(block["code"], ports)
@@ -111,20 +113,6 @@ def test_examples_print_the_shown_output(
     if renewed != text:
         path.write_text(renewed, encoding="utf-8")
     compare_drawn(path.stem, tmp_path, request.config.getoption("--rewrite"))
-
-
-def require_etcdctl(monkeypatch: pytest.MonkeyPatch, may_build: bool = THOROUGH) -> None:
-    """Ensure that etcdctl is in PATH, or skip the test. Downloading and compiling etcdctl takes minutes."""
-    if shutil.which("etcdctl") is None:
-        if not may_build:
-            missing("etcdctl is not installed: install it, or set THOROUGH=1 to build it with Go")
-        monkeypatch.setenv("PATH", str(etcdctl().parent), prepend=os.pathsep)
-
-
-def test_a_quick_run_does_not_build_etcdctl(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("PATH", "")
-    with pytest.raises(pytest.skip.Exception, match="etcdctl is not installed"):
-        require_etcdctl(monkeypatch, may_build=False)
 
 
 def compare_drawn(document: str, directory: Path, rewrite: bool) -> None:

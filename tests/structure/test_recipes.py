@@ -17,7 +17,7 @@ from tests.conftest import ROOT
 from tests.structure.test_examples import BLOCK
 from tests.support import toolchains
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 NOTE = "tested in tests/structure/test_recipes.py"
 SOURCE_FOLDERS = ("spec", "impl", "checker")

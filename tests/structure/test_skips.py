@@ -7,7 +7,7 @@ from tests.conftest import ROOT
 pytest_plugins = ["pytester"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("allowed", "skipped", "failed"), [(None, 4, 0), ("TLC", 1, 3)])
 def test_only_allowed_skips_remain(
     pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, allowed: str | None, skipped: int, failed: int

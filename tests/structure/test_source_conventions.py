@@ -107,7 +107,7 @@ def test_the_specification_depends_on_nothing() -> None:
             )
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("package", ["model", "checking.engine"])
 def test_the_engines_do_not_know_raft(package: str) -> None:
     for module, path, _ in sources(*PACKAGES):
@@ -172,7 +172,7 @@ def dotted_names(tree: ast.Module) -> Iterator[str]:
                 yield f"{owner}.{attribute}"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_only_one_module_starts_python_or_changes_the_import_path() -> None:
     """Use `raftproof.common.safe_imports`, which keeps the files of the current folder from being executed."""
     files = [path for module, path, _ in sources(*PACKAGES) if module != "raftproof.common.safe_imports"]
@@ -180,7 +180,7 @@ def test_only_one_module_starts_python_or_changes_the_import_path() -> None:
         assert not list(filter(WAYS_TO_IMPORT_FROM_THE_CURRENT_FOLDER.fullmatch, dotted_names(parsed(path)))), path
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
     """It would cost every server of a cluster memory, and the time that others wait for it when it comes back."""
     code = (
@@ -191,7 +191,7 @@ def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
     assert done.stdout.split() == []
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "unused"),
     [
@@ -264,7 +264,7 @@ def test_all_distributions_have_one_version() -> None:
     assert len({importlib.import_module(module).__version__ for module in modules}) == 1
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_kit_does_not_need_the_implementation() -> None:
     """examples/libraries/reproduce.sh runs a Python adapter with nothing but checker/, spec/ and msgspec."""
     code = "import sys, raftproof.kit; print(*sorted({'raftimpl'} & sys.modules.keys()))"

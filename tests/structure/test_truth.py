@@ -35,7 +35,7 @@ def test_a_test_fails_if_our_code_takes_the_truth_of_a_result(expression: str) -
         eval(compile(expression, ROOT / "checker" / "raftproof" / "careless.py", "eval"), names)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_no_source_file_takes_the_truth_of_a_result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The planted mistakes show that the search still understands mypy's types."""
     planted = tmp_path / "planted.py"

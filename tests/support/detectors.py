@@ -1,10 +1,14 @@
 """Which tools detect each harmful mutant of the core.
 
-Slow tests take their cases from this table, so a new mutant joins only the tests that are declared for it. Every mutant
-must also be found within its own bounds. The random walks and `torture` try a selection, which their tests list.
+`.ci/run` finds every mutant once, within its own bounds, and gives a few to each other tool. `make soak` takes its
+cases from this table: the suite, the provers and the adapter judge get all mutants that are declared for them, and the
+other searches one for each property. The random walks and `torture` try a selection, which their tests list.
 """
 
+from collections.abc import Iterable
 from typing import NamedTuple
+
+from raftproof.checking.raft import MUTANTS
 
 TERMS = frozenset({"terms"})
 """The term-by-term search, without hints. It does not cover reads or liveness, and cannot afford seven servers."""
@@ -130,3 +134,11 @@ DETECTORS = {
 
 def mutants_detected_by(search: frozenset[str]) -> list[str]:
     return [name for name, detectors in DETECTORS.items() if search <= detectors.searches]
+
+
+def one_per_property(names: Iterable[str]) -> list[str]:
+    """Return the first of the named mutants for each property that they violate."""
+    chosen: dict[str | None, str] = {}
+    for name in names:
+        chosen.setdefault(MUTANTS[name].violates, name)
+    return list(chosen.values())

@@ -15,7 +15,7 @@ from pathlib import Path
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 FUZZ_SECONDS = float(os.environ.get("FUZZ_SECONDS", "0"))
 
@@ -85,7 +85,7 @@ def fuzz(read: Callable[[bytes], object], samples: Sequence[bytes], refusals: tu
             chosen = settings(max_examples=2000, database=None, report_multiple_bugs=False)
             seed(number)(chosen(given(damaged(samples))(check)))()
     else:
-        settings(max_examples=cases(1000, part=20), report_multiple_bugs=False)(given(damaged(samples))(check))()
+        settings(max_examples=sized(50, 1000), report_multiple_bugs=False)(given(damaged(samples))(check))()
     assert peak_bytes() - before < MAX_GROWTH_BYTES
 
 

@@ -2,10 +2,13 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
 import cvc5
+
+from tests.support.sizes import sized
 
 Options = Mapping[str, str]
 
@@ -52,7 +55,7 @@ class Session:
         return str(self._solver.checkSat()).split()[0]
 
 
-def answer_queries(file: Path, attempts: Sequence[Options]) -> Iterator[Answer]:
+def answer_queries(file: Path, attempts: Sequence[Options], every: int) -> Iterator[Answer]:
     """Yield cvc5's answer for each query.
 
     The first attempt runs the file incrementally, as it is written. After an "unknown", each further attempt gives that
@@ -63,12 +66,18 @@ def answer_queries(file: Path, attempts: Sequence[Options]) -> Iterator[Answer]:
     pending: list[str] = []
     stack: list[list[str]] = [[]]
     title = expected = ""
+    queries = count()
     for number, line in enumerate(file.read_text(encoding="utf-8").splitlines(), 1):
         if line.startswith("; "):
             title = line.removeprefix("; ")
         elif line.startswith(STATUS):
             expected = line.removeprefix(STATUS).removesuffix(")")
+        elif line == "(check-sat)" and next(queries) % every:
+            title = expected = ""
         elif line == "(check-sat)":
+            if every > 1:  # replaying the skipped queries would cost as much as answering them
+                session = Session({"incremental": "true", **first})
+                pending = [command for level in stack for command in level]
             answer = session.check(pending)
             for options in retries:
                 if answer == "unknown":
@@ -79,24 +88,39 @@ def answer_queries(file: Path, attempts: Sequence[Options]) -> Iterator[Answer]:
             title = expected = ""
         else:
             pending.append(line)
-            if line == "(push 1)":
-                stack.append([])
-            elif line.startswith("(pop "):
-                del stack[-int(line.removeprefix("(pop ").removesuffix(")")) :]
-            else:
-                stack[-1].append(line)
+            update_stack(stack, line)
 
 
-def second_opinion(files: Iterable[Path], attempts: Sequence[Options]) -> Counter[str]:
+def update_stack(stack: list[list[str]], command: str) -> None:
+    """Keep track of the commands that are in force at each level of the assertion stack."""
+    if command == "(push 1)":
+        stack.append([])
+    elif command.startswith("(pop "):
+        del stack[-int(command.removeprefix("(pop ").removesuffix(")")) :]
+    else:
+        stack[-1].append(command)
+
+
+def second_opinion(files: Iterable[Path], attempts: Sequence[Options], every: int = 1) -> Counter[str]:
     """Count the "confirmed" and the "unknown" queries. Fail if cvc5 contradicts the expected status of any query.
 
     Simplifications are counted separately: they are so many and so easy that they would hide the other queries.
+    With `every=100`, cvc5 answers only the first of each hundred queries in a file.
     """
     counts: Counter[str] = Counter()
     for file in files:
-        for line, title, expected, answer in answer_queries(file, attempts):
+        for line, title, expected, answer in answer_queries(file, attempts, every):
             assert expected in ("sat", "unsat"), f"{file}:{line}: the query lacks a status"
             assert answer in (expected, "unknown"), f"{file}:{line}: cvc5 contradicts {expected} with {answer}"
             result = "confirmed" if answer == expected else "unknown"
             counts[f"{result} simplifications" if title == "simplification" else result] += 1
     return counts
+
+
+def assert_mostly_confirmed(files: Iterable[Path], attempts: Sequence[Options]) -> None:
+    """Give cvc5 some queries of each theorem, or all of them in the large size. `pytest -rP` shows the counts."""
+    by_file = {file.stem: second_opinion([file], attempts, every=sized(200, 1)) for file in files}
+    total = sum(by_file.values(), Counter())
+    print(by_file, total)
+    for counts in sized([total], plus=by_file.values()):  # the sample of a single theorem is too small for a majority
+        assert counts["confirmed"] > counts["unknown"]

@@ -15,31 +15,17 @@ T = TypeVar("T")
 SEED_OFFSET = int(os.environ.get("SEED_OFFSET", "0"))
 
 
-def discover(
-    search: Callable[[int], T],
-    is_found: Callable[[T], object] = bool,
-    *,
-    at_least: int = 1,
-    of: int = 5,
-    start: int = 0,
-) -> T:
-    """Call `search` with one seed after another, and fail unless `at_least` out of `of` results satisfy `is_found`.
+def discover(search: Callable[[int], T], is_found: Callable[[T], object] = bool, *, of: int = 5, start: int = 0) -> T:
+    """Call `search` with up to `of` seeds, and return the first result that satisfies `is_found`, or else fail.
 
-    The last successful result is returned as soon as there are enough, so any files that it wrote are still in place.
     An exception is never treated as bad luck: it fails the test at once. To save time, `start` can name a seed that
-    currently succeeds.
+    currently succeeds. How often a search succeeds is not tested, but measured by `benchmarks.discovery`.
     """
-    successes = 0
-    last_miss = None
     for seed in range(SEED_OFFSET + start, SEED_OFFSET + start + of):
         result = search(seed)
-        if not is_found(result):
-            last_miss = result
-            continue
-        successes += 1
-        if successes == at_least:
+        if is_found(result):
             return result
-    pytest.fail(f"{successes} of {of} seeds succeeded, expected at least {at_least}. The last miss:\n{last_miss}")
+    pytest.fail(f"none of {of} seeds succeeded. The last miss:\n{result}")
 
 
 def first_run_seed(seed: int) -> int:

@@ -3,8 +3,11 @@
 A test fails if a program does not compile. `missing` decides what happens without a toolchain or a download.
 """
 
+import shutil
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 from typing import NoReturn
 
@@ -13,6 +16,8 @@ import pytest
 from examples.libraries import catalogue, toolchains
 from raftproof.judging.threads.goruntime.toolchain import Toolchain, ToolchainError, find_toolchain
 from tests.conftest import ROOT
+
+ETCD_MODULE = ROOT / "tests/system/differential/etcd"
 
 
 def missing(reason: str) -> NoReturn:
@@ -53,9 +58,20 @@ def java_command(directory: Path, main_class: str) -> tuple[str, ...]:
         return toolchains.java_command(directory, main_class)
 
 
+@cache
+def installed_etcd_program(name: str, version_argument: str) -> Path | None:
+    """Return etcd or etcdctl from the PATH if it has version 3.5, whose exact answers the tests expect."""
+    path = shutil.which(name)
+    if path is None:
+        return None
+    output = subprocess.run([path, version_argument], capture_output=True, text=True, check=False).stdout
+    return Path(path) if f"{name} version: 3.5." in output.lower() else None
+
+
 def etcd() -> Path:
-    return go_program(ROOT / "tests/system/differential/etcd", "etcd", "go.etcd.io/etcd/server/v3")
+    return installed_etcd_program("etcd", "--version") or go_program(ETCD_MODULE, "etcd", "go.etcd.io/etcd/server/v3")
 
 
 def etcdctl() -> Path:
-    return go_program(ROOT / "tests/system/differential/etcd", "etcdctl", "go.etcd.io/etcd/etcdctl/v3")
+    installed = installed_etcd_program("etcdctl", "version")
+    return installed or go_program(ETCD_MODULE, "etcdctl", "go.etcd.io/etcd/etcdctl/v3")

@@ -10,9 +10,10 @@ import pytest
 from playwright.sync_api import Page, sync_playwright
 
 from tests.conftest import ROOT
+from tests.support.sizes import sized
 
 pytestmark = [
-    pytest.mark.thorough,
+    pytest.mark.slow,
     pytest.mark.skipif(shutil.which("chromium") is None, reason="chromium is not installed"),
 ]
 
@@ -42,7 +43,7 @@ def test_the_search_works_without_a_server_and_without_the_internet(home: Page) 
     home.locator(".md-search-result__link[href*='glossary']").first.wait_for()
 
 
-@pytest.mark.parametrize("width", [390, 1280])
+@pytest.mark.parametrize("width", sized([390], plus=[1280]))
 def test_the_home_page_shows_the_three_uses_and_a_counterexample_to_step_through(home: Page, width: int) -> None:
     home.set_viewport_size({"width": width, "height": 800})
     outputs = home.locator(".use .language-text").all_inner_texts()

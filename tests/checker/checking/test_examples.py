@@ -15,7 +15,7 @@ import raftproof
 from examples import paxos, paxos_ballots, paxos_plain
 from raftproof.cli.main import main
 from tests.conftest import ROOT
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 EXAMPLES = {
     "two_phase_commit": (288, None),
@@ -31,7 +31,7 @@ EXAMPLES = {
 
 ABSTRACT_STATES = {"paxos_ballots": 617, "paxos_plain": 6_715}
 
-MODES = pytest.mark.parametrize("mode", ["bfs", thorough("reference")])
+MODES = pytest.mark.parametrize("mode", sized(["bfs"], plus=["reference"]))
 
 
 @pytest.fixture
@@ -45,7 +45,7 @@ def run(mode: Any, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixtur
     return output_of
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @MODES
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_an_example_holds(name: str, run: Callable[..., str]) -> None:
@@ -54,14 +54,14 @@ def test_an_example_holds(name: str, run: Callable[..., str]) -> None:
     assert f" {EXAMPLES[name][0]:,} states" in output.replace("abstract ", "")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @MODES
 @pytest.mark.parametrize("name", [name for name, (_, steps) in EXAMPLES.items() if steps])
 def test_its_wrong_variant_is_refuted(name: str, run: Callable[..., str]) -> None:
     assert f"is violated after {EXAMPLES[name][1]} steps" in run(name, "--wrong")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_paxos_with_three_clients_has_the_states_of_stateright() -> None:
     result = raftproof.check(paxos.paxos(3), paxos.PROPERTIES)
     assert (result.verdict, result.states) == ("holds", 1_194_428)
@@ -87,15 +87,15 @@ def textbook_report(name: str, *options: str) -> dict[str, Any]:
     return report
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("name", [thorough(name) if states > 2_000 else name for name, states in TEXTBOOK.items()])
-@pytest.mark.parametrize("mode", ["variables", thorough("reference")])
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized([name for name, states in TEXTBOOK.items() if states <= 2_000], TEXTBOOK))
+@pytest.mark.parametrize("mode", sized(["variables"], plus=["reference"]))
 def test_a_textbook_algorithm_holds_with_the_published_number_of_states(name: str, mode: str) -> None:
     report = textbook_report(name, "--mode", mode)
     assert (report["verdict"], report["states"]) == ("holds", TEXTBOOK[name])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "settings", "verdict"),
     [
@@ -110,13 +110,13 @@ def test_parameters_change_the_verdict(name: str, settings: list[str], verdict: 
     assert verdict == "holds" or report["counterexample"]["initial"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_paxos_holds_for_five_servers_ballot_by_ballot() -> None:
     result = raftproof.check(paxos_ballots.SYSTEM, paxos_ballots.PROPERTIES)
     assert (result.verdict, result.by_epochs, result.states) == ("holds", True, ABSTRACT_STATES["paxos_ballots"])
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_paxos_without_a_key_holds_with_few_states() -> None:
     result = raftproof.check(paxos_plain.SYSTEM, paxos_plain.PROPERTIES, max_states=100_000)
     assert (result.verdict, result.states) == ("holds", ABSTRACT_STATES["paxos_plain"])

@@ -29,7 +29,7 @@ def test_a_server_that_abstains_still_loses_a_committed_entry() -> None:
     assert not any("flow" in change for change in narration.steps[-1].changes)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "violated"), [("NAIVE", "Election Safety"), ("ABSTAINS", "Leader Completeness")])
 def test_the_checker_finds_the_counterexample(
     name: str, violated: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -40,7 +40,7 @@ def test_the_checker_finds_the_counterexample(
     assert "loses its disk" in page.read_text(encoding="utf-8")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_control_holds_and_its_survivors_still_commit() -> None:
     def commits_in_second_term(lost, survivor):
         server = survivor.server
@@ -50,7 +50,7 @@ def test_the_control_holds_and_its_survivors_still_commit() -> None:
     assert check(lost_disks.STAYS_AWAY, [*lost_disks.PROPERTIES, progress], workers=1).verdict == "holds"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_server_stops_abstaining_when_it_has_caught_up() -> None:
     def keeps_abstaining(before, input, step):
         return step.state.server.is_recovering or not before.server.is_recovering

@@ -23,7 +23,7 @@ from raftproof.checking.raft import Bounds
 from raftproof.cli.main import main
 from raftproof.common.report.markdown_text import reflow_markdown
 from raftproof.common.version import __version__
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 from tests.support.systems import needs_linux
 
 SMALL = ["check", "--servers", "2", "--terms", "1", "--writes", "1", "--crashes", "0"]
@@ -230,7 +230,7 @@ def test_a_counterexample_file_that_is_none(
     assert err.count("\n") == 1
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "text"),
     [
@@ -312,8 +312,8 @@ def test_a_bad_request_gets_one_clear_line_and_exit_code_2(
     assert err.count("\n") == 1
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("ending", ["graphml", "dot", thorough("GV")])
+@pytest.mark.slow
+@pytest.mark.parametrize("ending", sized(["graphml", "dot"], plus=["GV"]))
 def test_a_state_graph_in_a_file(ending: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "deep" / f"states.{ending}"
     code, out, _ = run([*SMALL, "--mode", "bfs", "--graph", str(file)], capsys)
@@ -331,7 +331,7 @@ def test_a_state_graph_in_a_file(ending: str, tmp_path: Path, capsys: pytest.Cap
         assert '0 -> 1 [label="s0 has an election timeout"];' in written
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_state_graph_without_symmetry_and_json_alone_on_stdout(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -357,7 +357,7 @@ def test_the_state_graph_continues_where_a_violation_ends_the_exploration(
     assert len(violating) < len(states)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_state_graph_that_is_too_large_is_refused_before_a_long_run(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -375,7 +375,7 @@ def test_a_state_graph_that_is_too_large_is_refused_before_a_long_run(
     assert run([*small, "--graph-max-states", "19"], capsys)[0] == 0
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_mutants_lists_and_runs(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["mutants", "--list"], capsys)
     assert code == 0
@@ -416,7 +416,7 @@ def test_mutants_fails_when_a_row_is_wrong(monkeypatch: pytest.MonkeyPatch, caps
     assert "VIOLATED: vote-only-once did not behave as expected" in out
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{"action": "HandleVote"}, {"action": None, "invisible": "nobody sees it"}])
 def test_mutants_fails_when_another_action_is_refused(
     changes: dict[str, Any], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
@@ -433,7 +433,7 @@ def test_mutants_fails_when_another_action_is_refused(
     assert "VIOLATED: half-rounded-down did not behave as expected" in out
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_mutants_names_the_bugs_that_the_specification_cannot_see(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["mutants", "count-old-refusals"], capsys)
     assert code == 0
@@ -463,17 +463,19 @@ sys.exit(main())
 """
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "statistic"),
-    [
-        (
-            ["check", "--servers", "5", "--terms", "3", "--writes", "3", "--workers", "1"],
-            r"([\d,]+) abstract states \(sets",
-        ),
-        thorough(["simulate", "--servers", "7", "--walks", "100000"], r" ([\d,]+) steps in all"),
-    ],
-    ids=["check", "simulate"],
+    sized(
+        [
+            (
+                ["check", "--servers", "5", "--terms", "3", "--writes", "3", "--workers", "1"],
+                r"([\d,]+) abstract states \(sets",
+            )
+        ],
+        plus=[(["simulate", "--servers", "7", "--walks", "100000"], r" ([\d,]+) steps in all")],
+    ),
+    ids=sized(["check"], plus=["simulate"]),
 )
 def test_ctrl_c_gives_the_partial_statistics_and_exit_code_3(
     arguments: list[str], statistic: str, tmp_path: Path
@@ -506,7 +508,7 @@ def test_ctrl_c_gives_the_partial_statistics_and_exit_code_3(
     assert "Traceback" not in err
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_simulation_without_a_seed_tells_which_it_took(capsys: pytest.CaptureFixture[str]) -> None:
     short = ["simulate", "--steps", "200", "--walks", "3", "--json", "-"]
     once = json.loads(run(short, capsys)[1])
@@ -518,7 +520,7 @@ def test_a_simulation_without_a_seed_tells_which_it_took(capsys: pytest.CaptureF
     assert {k: v for k, v in again.items() if k not in measured} == {k: v for k, v in once.items() if k not in measured}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_progress_of_a_simulation(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr("raftproof.cli.progress.PLAIN_INTERVAL_SECONDS", 0.0)
     monkeypatch.setattr(sys.modules["raftproof.common.resource_limits"], "PROGRESS_SECONDS", 0.0)
@@ -534,7 +536,7 @@ def test_a_simulation_without_time_is_inconclusive(capsys: pytest.CaptureFixture
     assert "\nINCONCLUSIVE: the simulation was cut short; no violation found in 1 walk," in out
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_simulated_violation_says_how_to_see_it_again(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["simulate", "--mutant", "half-rounded-down", "--property", "Election Safety", "--seed", "1"]
     code, out, _ = run([*arguments, "--save", str(tmp_path)], capsys)
@@ -545,7 +547,7 @@ def test_a_simulated_violation_says_how_to_see_it_again(tmp_path: Path, capsys: 
     assert "Add --save DIR" in run(arguments, capsys)[1]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_ctrl_c_in_mutants_blames_no_mutant(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -559,7 +561,7 @@ def test_ctrl_c_in_mutants_blames_no_mutant(
     assert "✗" not in out
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_failures_as_json_is_alone_on_stdout(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = run(["fault-tolerance", "--max-servers", "2", "--pre-vote", "--json", "-"], capsys)
     document = json.loads(out)
@@ -582,15 +584,17 @@ WITHOUT_MAJORITY = "1 of 2 servers down, the cluster can commit a write without 
 
 @pytest.mark.parametrize(
     ("mutant", "cell", "shown"),
-    [
-        ("half-rounded-up", WITHOUT_MAJORITY, "s1 is asked by a client to write new"),
-        thorough("half-rounded-down", WITHOUT_MAJORITY, "s1 is asked by a client to write new"),
-        thorough(
-            "count-old-votes",
-            "0 of 2 servers down, the cluster may be unable to commit a write",
-            "No behaviour of these servers commits a new write.",
-        ),
-    ],
+    sized(
+        [("half-rounded-up", WITHOUT_MAJORITY, "s1 is asked by a client to write new")],
+        plus=[
+            ("half-rounded-down", WITHOUT_MAJORITY, "s1 is asked by a client to write new"),
+            (
+                "count-old-votes",
+                "0 of 2 servers down, the cluster may be unable to commit a write",
+                "No behaviour of these servers commits a new write.",
+            ),
+        ],
+    ),
 )
 def test_failures_of_a_mutant_say_where_the_table_differs(
     mutant: str, cell: str, shown: str, capsys: pytest.CaptureFixture[str]
@@ -630,7 +634,7 @@ def test_json_on_stdout_keeps_its_values_in_any_encoding(tmp_path: Path) -> None
     assert history.name in str(json.loads(output_in("cp1252", "judge", "history", str(history), "--json=-")))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @needs_linux
 def test_a_full_disk_is_one_line() -> None:
     shell = f"{shlex.quote(sys.executable)} -m raftproof mutants --list > /dev/full"
@@ -646,7 +650,7 @@ def test_a_file_that_cannot_be_opened_is_named(
     assert run(SMALL, capsys) == (2, "", "raftproof: /nowhere/x: No such file or directory\n")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_closed_pipe_is_no_traceback() -> None:
     shell = f"{shlex.quote(sys.executable)} -m raftproof mutants --list | head -1"
     done = subprocess.run(["bash", "-c", shell], capture_output=True, text=True, env=os.environ, check=False)
@@ -669,7 +673,7 @@ def test_every_number_is_the_bound_of_its_name(command: list[str], capsys: pytes
     assert {name: bounds[name] for name in NUMBERS} == NUMBERS
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_report_names_the_optional_bounds(capsys: pytest.CaptureFixture[str]) -> None:
     more = ["--compactions", "1", "--transfers", "2", "--quorum-timeouts", "1"]
     _, out, _ = run([*SMALL, *more, "--servers", "1"], capsys)

@@ -14,6 +14,7 @@ from raftproof.checking.raft.rules_loader import import_rules
 from raftproof.model.model_loader import load_model
 from raftproof.serving.launcher import launch
 from tests.conftest import ROOT
+from tests.support.sizes import sized
 
 WriteModule = Callable[[str, str], None]
 
@@ -60,15 +61,17 @@ RAY = pytest.mark.skipif(not find_spec("ray"), reason="the extra distributed is 
 SMALL = "--servers 2 --terms 1 --writes 0 --crashes 0"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
-    [
-        f"simulate --rules my_rules:Rules --workers 2 --walks 4 {SMALL}",
-        pytest.param(f"simulate --rules my_rules:Rules --ray local:1 --walks 4 {SMALL}", marks=RAY),
-        "judge adapter --rules my_rules:Rules --only scripts --workers 2",
-        "torture --rules my_rules:Rules --seconds 2",
-    ],
+    sized(
+        [f"simulate --rules my_rules:Rules --workers 2 --walks 4 {SMALL}"],
+        plus=[
+            pytest.param(f"simulate --rules my_rules:Rules --ray local:1 --walks 4 {SMALL}", marks=RAY),
+            "judge adapter --rules my_rules:Rules --only scripts --workers 2",
+            "torture --rules my_rules:Rules --seconds 2",
+        ],
+    ),
 )
 @pytest.mark.usefixtures("trapped_folder")
 def test_commands_that_start_processes(command: str) -> None:

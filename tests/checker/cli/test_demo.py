@@ -28,7 +28,7 @@ def test_a_broken_core_gets_no_check_mark(monkeypatch: pytest.MonkeyPatch) -> No
     assert "✓" not in "".join(lines)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_faulty_raft_is_rejected_with_cause_and_effect() -> None:
     (verdict, *lines), exit_code = demo.judge_faulty_raft()
     cause, _, effect = " ".join(lines).partition(" effect ")
@@ -37,7 +37,7 @@ def test_the_faulty_raft_is_rejected_with_cause_and_effect() -> None:
     assert "Leader Completeness" in effect
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_whole_demo_fits_the_screen(capsys: pytest.CaptureFixture[str]) -> None:
     code, out = run_on_screen("demo", capsys)
     assert code == 0
@@ -45,7 +45,7 @@ def test_the_whole_demo_fits_the_screen(capsys: pytest.CaptureFixture[str]) -> N
     assert "  ✓ 2k+1 servers survive k failures and 2k servers survive k-1 failures\n" in out
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_oracle_that_rejects_nothing_fails_the_demo(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(demo, "FAULTY_RAFT", "learner-never-campaigns")  # Figure 8 has no learner
     assert demo.judge_faulty_raft() == (["  ACCEPT: the oracle has not found the bug"], 1)

@@ -14,6 +14,7 @@ import pytest
 
 from raftproof.cli import main
 from tests.conftest import ROOT
+from tests.support.sizes import sized
 
 PROGRAM = [sys.executable, "-m", "raftproof"]
 CHECK = ["check", "--servers=2", "--writes=1", "--crashes=1"]
@@ -43,7 +44,7 @@ def result(*arguments: str, directory: Path | None = None) -> Any:
     return json.loads(output, object_hook=without_measurements)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("option", ["--cases=2", pytest.param("--ray=local:2", marks=NEEDS_RAY)])
 def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) -> None:
     (tmp_path / "dying.py").write_text(DYING)
@@ -55,7 +56,7 @@ def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) ->
     assert (divided["cases"], divided["local_vectors"]) == (2, whole["local_vectors"])
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
     (tmp_path / "inner").mkdir()
     (tmp_path / "own.py").write_text("from inner.chosen import Rules")
@@ -65,7 +66,7 @@ def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
         assert result(*CHECK, "--rules=own:Rules", "--checkpoint=cases", directory=tmp_path)["verdict"] == verdict
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_check_that_is_killed_five_times_ends_with_the_same_result(tmp_path: Path) -> None:
     check = [*CHECK, "--crashes=2", "--candidates=1:0", "--cases=18"]  # with a hint, crashes divide the cases too
     random = Random()
@@ -91,14 +92,14 @@ COMMANDS = {
 }
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", COMMANDS)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["counterexample"], COMMANDS))
 def test_two_workers_change_no_result(name: str) -> None:
     command = COMMANDS[name].split()
     assert result(*command, "--workers=2") == result(*command, "--workers=1")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_two_workers_judge_histories_as_one_does() -> None:
     files = [str(ROOT / "tests/data/histories" / name) for name in ("stale-read.log", "read-your-write.log", "none")]
     judged = result("judge", "history", *files, "--workers=2")
@@ -107,14 +108,16 @@ def test_two_workers_judge_histories_as_one_does() -> None:
 
 
 @NEEDS_RAY
-@pytest.mark.thorough
-@pytest.mark.parametrize("command", COMMANDS.values(), ids=COMMANDS)
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "command", sized(list(COMMANDS.values())[:1], COMMANDS.values()), ids=sized(list(COMMANDS)[:1], COMMANDS)
+)
 def test_ray_changes_no_result(command: str) -> None:
     assert result(*command.split(), "--ray=local:2") == result(*command.split(), "--workers=1")
 
 
 @NEEDS_RAY
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_ray_changes_only_the_example_of_a_refutation() -> None:
     """Which of many examples Z3 finds depends on the terms that its process has made before."""
     proofs = [result("prove", "code", "--mutant=forget-snapshot", each) for each in ("--ray=local:2", "--workers=2")]
@@ -132,7 +135,7 @@ def test_invalid_options(option: str, capsys: pytest.CaptureFixture[str]) -> Non
 
 
 @NEEDS_RAY
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_ray_forwards_plain_lines_and_the_real_error_of_a_worker() -> None:
     program = """
 import importlib, sys

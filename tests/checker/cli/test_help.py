@@ -17,7 +17,7 @@ def headings(text: str) -> list[str]:
     return [line for line in text.splitlines() if line.endswith(":") and not line.startswith(" ")]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["", *GROUPS, *COMMANDS])
 @pytest.mark.parametrize("columns", [60, 80, 100])
 def test_every_help_follows_the_width_of_the_terminal(name: str, columns: int, capsys: Capture) -> None:
@@ -95,7 +95,7 @@ def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None
     assert {word for word in shlex.split(examples.replace("\\\n", "")) if word.startswith("--")} <= known
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "error"),
     [
@@ -132,7 +132,7 @@ def test_a_typo_gets_a_suggestion(command: str, error: str, capsys: Capture) -> 
     assert run(shlex.split(command), capsys) == (2, "", f"raftproof: {error}\n")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["election safety", "election-safety", "ELECTION_SAFETY"])
 def test_a_property_may_have_any_case_and_hyphens(name: str, capsys: Capture) -> None:
     assert main([*BROKEN, "--mode", "reference", "--property", name]) == 1

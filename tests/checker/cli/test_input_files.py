@@ -13,7 +13,7 @@ from raftproof.cli.main import main
 READERS = (["serve", "--config-file"], ["replay"], ["prove", "raft", "--certificate"])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("command", READERS, ids=lambda command: command[0])
 @pytest.mark.parametrize("name", ["/dev/zero", "fifo", "directory", "missing", "lone\udc80surrogate", "with\0nul"])
 def test_a_file_that_is_none_is_named(

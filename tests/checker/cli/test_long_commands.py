@@ -67,7 +67,7 @@ def test_the_list_of_mutants_follows_the_width(capsys: Capture) -> None:
     assert [paragraph.split()[0] for paragraph in out.split("\n\n")] == list(MUTANTS)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_only_a_verbose_report_shows_the_counterexample(capsys: Capture) -> None:
     _, short = run_on_screen("mutants half-rounded-down", capsys)
     _, full = run_on_screen("mutants half-rounded-down --verbose", capsys)

@@ -15,7 +15,7 @@ def test_the_value_of_a_register_does_not_read_as_a_count(capsys: pytest.Capture
     assert "Just before this operation, the value must have been 2." in capsys.readouterr().out
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_wrong_value_says_which_one_is_right(capsys: pytest.CaptureFixture[str]) -> None:
     main(["mutants", "never-persist-vote", "--verbose", "--workers", "1"])
     assert ". After Restart, the term should be 1, but it is 0." in " ".join(capsys.readouterr().out.split())
@@ -30,7 +30,7 @@ class VotesTwice(Raft):
         return True
 
 
-@pytest.mark.thorough  # Z3 takes several seconds
+@pytest.mark.slow  # Z3 takes several seconds
 def test_the_example_of_a_refutation_is_a_plain_follower() -> None:
     refutation = prove_code(VotesTwice).refutation
     assert refutation is not None

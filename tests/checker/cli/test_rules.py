@@ -9,7 +9,7 @@ import pytest
 
 from raftproof.checking.raft.rules_loader import code_of
 from tests.checker.cli.test_cli import run
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 Capture = pytest.CaptureFixture[str]
 
@@ -35,17 +35,18 @@ def own_module(write_module: Callable[[str, str], None]) -> None:
     write_module("mine", MODULE)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
-    [
-        f"check {SMALL}",
-        "simulate --seed 1 --walks 1 --steps 100",
-        thorough("fault-tolerance --max-servers 2"),
-        thorough("judge adapter --only random --effort 0.001 --fail-fast --workers 1"),
-        thorough("mutants vote-only-once"),
-        thorough("torture --simulated --seed 1 --runs 1 --keep kept"),
-    ],
+    sized(
+        [f"check {SMALL}", "simulate --seed 1 --walks 1 --steps 100"],
+        plus=[
+            "fault-tolerance --max-servers 2",
+            "judge adapter --only random --effort 0.001 --fail-fast --workers 1",
+            "mutants vote-only-once",
+            "torture --simulated --seed 1 --runs 1 --keep kept",
+        ],
+    ),
 )
 def test_the_rules_decide_the_verdict(command: str, capsys: Capture) -> None:
     is_vacuous_without_effect = command.split()[0] in ("check", "fault-tolerance")
@@ -63,7 +64,7 @@ def test_a_rule_that_exits_is_not_a_pass(command: str, capsys: Capture) -> None:
     assert "mine.py:13" in err
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", ["--rules mine:Alone", "--rules mine:Same --mutant half-rounded-down"])
 def test_a_saved_counterexample_runs_own_code_only_on_request(variant: str, capsys: Capture) -> None:
     _, out, _ = run(f"check {SMALL} {variant} --save found".split(), capsys)

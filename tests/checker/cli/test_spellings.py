@@ -24,7 +24,7 @@ from raftproof.proving.code import theorems as code
 from raftproof.proving.plan import SUBJECTS, plan_property, provable_names
 from raftproof.proving.stages import RulesStage
 from tests.conftest import ROOT
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 Capture = pytest.CaptureFixture[str]
 
@@ -34,7 +34,7 @@ def spellings(name: str) -> list[str]:
     return [name, "".join(map(str.title, words)), "-".join(words), "_".join(words), " ".join(words).upper()]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_every_catalogue_takes_every_spelling() -> None:
     for name in MUTANTS:
         assert {mutant_named(spelling).name for spelling in spellings(name)} == {name}
@@ -108,9 +108,8 @@ def test_a_step_of_an_induction_stands_for_its_proof() -> None:
     assert resolve_name("Restart preserves the invariant") == resolve_name("the-invariant-holds-initially") == "raft"
 
 
-@pytest.mark.parametrize(
-    "name", [thorough("term-has-no-winner"), thorough("no-common-entries"), thorough("terms-grow")]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["term-has-no-winner"], plus=["no-common-entries", "terms-grow"]))
 def test_a_lemma_is_really_proved(name: str, capsys: Capture) -> None:
     assert main(["prove", name, "--workers", "1", "--json", "-"]) == 0
     assert slug_of(json.loads(capsys.readouterr().out)["property"]["name"]) == name

@@ -107,7 +107,7 @@ MISTAKES = {
 }
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("call", MISTAKES)
 def test_a_mistake_is_explained(call: str) -> None:
     names: dict[str, Any] = {name: getattr(raftproof, name) for name in raftproof.__all__}

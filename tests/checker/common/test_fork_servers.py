@@ -46,7 +46,7 @@ def test_tasks_share_a_parent_but_no_variables() -> None:
     assert not is_changed
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_only_our_own_modules_are_imported_before_the_fork(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "forked_rules.py").write_text(
         "import os, sys\n"
@@ -81,7 +81,7 @@ def test_the_memory_of_a_task_does_not_count_for_the_next() -> None:
     assert 0 < min(small) <= max(small) < size < min(large)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_fork_obeys_the_memory_limit() -> None:
     with closing(LocalTasks(1)) as tasks:
         ((_, result),) = runner.run_suite(SUITE[:1], tasks, limits=SearchLimits(max_memory=2**20))
@@ -89,7 +89,7 @@ def test_a_fork_obeys_the_memory_limit() -> None:
     assert result.has_reached(LimitKind.MEMORY)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_z3_does_not_prevent_forking() -> None:
     program = "(__import__('os').getppid(), 'z3' in __import__('sys').modules)"
     ((parent, has_z3),) = LocalTasks(1).map(partial(eval, program), [{"prove": prove_theorem}], in_new_process=True)
@@ -104,7 +104,7 @@ def test_a_fork_cleans_up_before_its_result_arrives(tmp_path: Path) -> None:
         assert [marker.exists() for _ in tasks.completed(eval, [task(program)], 1)] == [True]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("victim", ["os.getpid()", "os.getppid()"])
 def test_a_task_is_repeated_if_its_fork_or_its_server_is_killed(victim: str, tmp_path: Path) -> None:
     program = f"""
@@ -118,13 +118,13 @@ result = marker.exists()
     assert run_isolated(program, "result = 'next'") == [True, "next"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("status", [0, ANSWERED_STATUS])
 def test_a_fork_that_exits_without_an_answer_is_lost(status: int) -> None:
     assert run_isolated(f"os._exit({status})", "result = 'next'") == [None, "next"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("signal_number", [signal.SIGINT, signal.SIGKILL])
 def test_forks_and_servers_end_with_the_main_process(signal_number: int, tmp_path: Path) -> None:
     endless = task(
@@ -149,7 +149,7 @@ with contextlib.suppress(KeyboardInterrupt), tasks_on(2) as tasks:
         assert main.stderr.read() == b"cleaned up"  # the pipe ends only when all processes have closed it
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "start_up",
     [

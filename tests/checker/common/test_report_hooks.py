@@ -16,7 +16,7 @@ sys.stdout.buffer.write(str(result).encode())
 """
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_unpickled_result_loads_its_report_only_when_it_is_printed() -> None:
     result = check_quorum_rule("n // 2 + 1")
     printed = subprocess.check_output([sys.executable, "-c", PRINT_PICKLED], input=pickle.dumps(result))

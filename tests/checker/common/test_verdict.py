@@ -222,7 +222,7 @@ def declared_names(node: ast.ClassDef) -> set[str]:
     return fields | {member.name for member in node.body if isinstance(member, ast.FunctionDef)}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_every_result_type_has_an_example() -> None:
     """The source is searched, so that a new type is found even if no test imports its module."""
     classes = [
@@ -271,7 +271,7 @@ def test_only_a_counterexample_outweighs_an_open_condition(outcome: Verdict) -> 
     assert exit_code(conclusion.with_open("a condition")) == (1 if outcome in NEGATIVE else 3)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_result_cannot_have_a_verdict_of_its_own() -> None:
     with pytest.raises(TypeError, match="defines a verdict"):
         type("Optimist", (Judgement,), {"verdict": "accept"})

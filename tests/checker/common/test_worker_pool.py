@@ -27,7 +27,7 @@ def test_a_worker_refuses_other_code() -> None:
     assert "another version" in str(call(lambda: "old", "new", abs, 1).error)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_worker_that_always_dies_has_no_result() -> None:
     with closing(LocalTasks(1)) as tasks:
         assert list(tasks.completed(os._exit, [9], 1)) == [(9, None)]
@@ -103,7 +103,7 @@ def process_id(_: int) -> int:
     return os.getpid()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_workers_are_reused_unless_a_task_needs_a_new_process() -> None:
     reused = set(LocalTasks(2).map(process_id, range(10)))
     assert len(reused) <= 2
@@ -123,7 +123,7 @@ def die_once(marker: Path) -> str:
     return marker.name
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_task_of_a_dead_worker_is_repeated(tmp_path: Path) -> None:
     assert list(LocalTasks(2).map(die_once, [tmp_path / "a", tmp_path / "b"])) == ["a", "b"]
 
@@ -134,7 +134,7 @@ def leave_a_directory(seconds: float) -> str:
     return directory
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_cancelled_workers_leave_no_temporary_files() -> None:
     tasks = LocalTasks(2)
     results = tasks.map(leave_a_directory, [0, 3600])
@@ -148,7 +148,7 @@ def give_up(status: int) -> None:
     sys.exit(status)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("status", [0, 3])
 def test_system_exit_in_a_task_is_an_error_with_its_line(status: int) -> None:
     line = give_up.__code__.co_firstlineno + 1
@@ -156,7 +156,7 @@ def test_system_exit_in_a_task_is_an_error_with_its_line(status: int) -> None:
         list(LocalTasks(1).completed(give_up, [status], 1))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 def test_the_number_of_workers_does_not_change_the_exception_type(workers: int, tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="cannot read"), tasks_on(workers) as tasks:

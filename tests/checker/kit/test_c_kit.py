@@ -15,6 +15,7 @@ import pytest
 from examples.libraries import toolchains
 from raftproof.kit.projects import TEMPLATES
 from tests.conftest import ROOT
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter, building
 
 Json = dict[str, Any]
@@ -89,7 +90,7 @@ def lines_of(*requests: Json) -> str:
 # Failures
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("value", "error"),
     [
@@ -147,14 +148,14 @@ def test_leaks_of_a_library_are_bounded(stub_path: Path) -> None:
     assert "hash" in responses[0]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_an_adapter_in_cpp(tmp_path: Path) -> None:
     with running(build_stub(tmp_path, "stub.cpp", "-std=c++17")) as program:
         assert "thrown" in program.run(proposal("throw"))[0]["error"]
         assert program.step("propose", server="1", value="a")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_kit_is_valid_cpp(tmp_path: Path) -> None:
     with building():
         toolchains.require_tools(tmp_path, "c++")
@@ -210,7 +211,7 @@ def test_a_server_that_has_shut_down_takes_no_steps(stub: Program) -> None:
 # The template
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_template_has_most_capabilities_in_under_250_lines(template: Program) -> None:
     lines = (TEMPLATES / "c/adapter.c").read_text(encoding="utf-8").splitlines()
     assert len(lines) < 250
@@ -315,7 +316,7 @@ class RandomCluster:
         return False
 
 
-@pytest.mark.parametrize("runs", [20, pytest.param(1000, marks=pytest.mark.thorough)])
+@pytest.mark.parametrize("runs", sized([20], plus=[1000]))
 def test_a_connected_majority_of_the_template_recovers(template: Program, runs: int) -> None:
     for seed in range(runs):
         cluster = RandomCluster(template, seed)

@@ -94,7 +94,7 @@ class Stub(AdapterProcess):
 
 @pytest.fixture(
     scope="module",
-    params=[pytest.param(name, marks=[pytest.mark.thorough] if name in SLOW_TO_BUILD else []) for name in LANGUAGES],
+    params=[pytest.param(name, marks=[pytest.mark.slow] if name in SLOW_TO_BUILD else []) for name in LANGUAGES],
 )
 def language(request: pytest.FixtureRequest) -> str:
     return request.param
@@ -124,7 +124,7 @@ def test_the_reference_page_lists_every_capability() -> None:
     assert set(re.findall(r"`(\w+)`", first_cells)) >= set(get_args(Capability))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_kit_declares_everything(stub: Stub, language: str) -> None:
     response = stub.begin(spares=["3"])
     assert (response.implementation, response.kit) == ("stub", f"{language} {__version__}")

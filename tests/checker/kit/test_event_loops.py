@@ -23,6 +23,7 @@ from raftproof.kit.projects import STYLES
 from tests.checker.judging.adapter.adapters import replayed
 from tests.checker.kit.test_exceptions import build_programs
 from tests.support import toolchains
+from tests.support.sizes import sized
 
 LIBRARY_FILES = {"python": "raft.py", "javascript": "raft.js", "java": "Raft.java"}
 
@@ -39,10 +40,7 @@ FAILS_AT_A_TIMEOUT = {
 }
 
 
-@pytest.fixture(
-    scope="module",
-    params=[pytest.param(name, marks=[pytest.mark.thorough] * (name == "java")) for name in STYLES["event-loop"]],
-)
+@pytest.fixture(scope="module", params=sized(["python", "javascript"], STYLES["event-loop"]))
 def language(request: pytest.FixtureRequest) -> str:
     return request.param
 
@@ -69,7 +67,7 @@ def variant(language: str, change: tuple[str, str], directory: Path) -> Sequence
         return catalogue.build_program(copy, catalogue.describe(name))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_timers_are_measured(cluster: ScriptedCluster) -> None:
     """The heartbeat is 50 ms, and an election timeout is 150 to 300 ms. The shortest timeout is always six ticks."""
     clock = cluster.declared_clock
@@ -125,7 +123,7 @@ def test_a_follower_runs_its_other_timers_but_never_campaigns_at_a_heartbeat(clu
     assert (cluster.states["2"].term, cluster.applied["2"]) == (1, 1)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_no_time_passes_after_a_heartbeat_has_sent_something(language: str) -> None:
     """Two timers send the time during the heartbeat, and a third timer does so at once afterwards."""
     with toolchains.building(), closing(AdapterProcess(build_programs(language))) as adapter:
@@ -137,7 +135,7 @@ def test_no_time_passes_after_a_heartbeat_has_sent_something(language: str) -> N
     assert first == second == afterwards
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_narration_names_the_call_that_was_counted_as_a_vote(language: str, tmp_path: Path) -> None:
     events = (
         ClusterEvent(1, "timeout", "1"),
@@ -153,7 +151,7 @@ def test_the_narration_names_the_call_that_was_counted_as_a_vote(language: str, 
     assert shown.sentences[3] == "server 2 becomes leader of term 1 when its RequestVote call to server 1 times out"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_exception_in_a_timer_is_traced_to_the_library(language: str, tmp_path: Path) -> None:
     schedule = Schedule(ClusterSetup(), (ClusterEvent(1, "timeout", "1"),))
     with closing(AdapterProcess(variant(language, FAILS_AT_A_TIMEOUT[language], tmp_path))) as adapter:
@@ -162,16 +160,19 @@ def test_an_exception_in_a_timer_is_traced_to_the_library(language: str, tmp_pat
     assert "missing" in next(tmp_path.rglob(LIBRARY_FILES[language])).read_text().splitlines()[int(line) - 1]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(sized(1, 3)))
+@pytest.mark.parametrize("language", sized(["python"], STYLES["event-loop"]), scope="module")
 def test_the_template_is_accepted(language: str, seed: int) -> None:
-    judgement = judge_adapter(toolchains.adapter(f"templates/{language}_event_loop"), effort=0.1, seed=seed, workers=1)
+    judgement = judge_adapter(
+        toolchains.adapter(f"templates/{language}_event_loop"), effort=sized(0.01, 0.1), seed=seed, workers=1
+    )
     assert judgement.is_accepted, str(judgement)
     assert judgement.sent_inputs["unreachable"] > 100
     assert judgement.sent_inputs["tick"] > 100
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_failed_call_that_counts_as_a_vote_is_rejected(language: str, tmp_path: Path) -> None:
     command = variant(language, COUNTS_A_FAILED_CALL[language], tmp_path)
     judgement = judge_adapter(command, effort=0.1, fail_fast=True, workers=1)

@@ -14,6 +14,7 @@ import pytest
 from examples.libraries import toolchains
 from raftproof.judging.adapter.child_process import AdapterProcess
 from tests.conftest import ROOT
+from tests.support.sizes import sized
 from tests.support.toolchains import building
 
 PROGRAMS = ROOT / "tests/data/kits/exceptions"
@@ -38,10 +39,8 @@ def reported_by_kit(adapter: AdapterProcess, program: str) -> list[str]:
     return reported
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize(
-    "language", ["python", *(pytest.param(name, marks=pytest.mark.thorough) for name in ("javascript", "java"))]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("language", sized(["python"], plus=["javascript", "java"]))
 def test_a_kit_reports_what_its_runtime_reports(language: str) -> None:
     with building():
         command = build_programs(language)

@@ -16,6 +16,7 @@ from raftproof.judging.adapter.baseline.file_format import HEADING
 from raftproof.kit.projects import LANGUAGES, STYLES, render_project
 from tests.conftest import ROOT
 from tests.support import toolchains
+from tests.support.sizes import sized
 
 PROJECTS = [(language, style) for style, languages in STYLES.items() for language in languages]
 
@@ -90,8 +91,8 @@ def test_nothing_is_overwritten(target: str, tmp_path: Path, capsys: pytest.Capt
     assert [path.read_text() for path in tmp_path.iterdir()] == ["mine"]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(("language", "style"), PROJECTS)
+@pytest.mark.slow
+@pytest.mark.parametrize(("language", "style"), sized(list(PROJECTS)[:1], PROJECTS))
 def test_the_ci_job_builds_and_accepts_a_project(language: str, style: str, tmp_path: Path) -> None:
     toolchains.adapter(f"templates/{language}")  # skips the test without the toolchain
     new_project(language, tmp_path, style)
@@ -103,7 +104,7 @@ def test_the_ci_job_builds_and_accepts_a_project(language: str, style: str, tmp_
     assert ("not measured" not in report) == bool(LANGUAGES[language].coverage)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_wheel_writes_the_same_projects_as_the_clone(tmp_path: Path) -> None:
     pytest.importorskip("hatchling")
     subprocess.run([sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path], cwd=ROOT, check=True)

@@ -11,12 +11,13 @@ import pytest
 from raftproof.judging.adapter.protocol import AdapterError
 from tests.checker.kit.test_conformance import SLOW_TO_BUILD, Stub, appended, build_stub
 from tests.conftest import ROOT
+from tests.support.sizes import sized
 from tests.support.toolchains import building
 
 SOURCES = {"c": "stub.c", "go": "stub.go", "java": "Stub.java", "javascript": "stub.js", "rust": "src/main.rs"}
 
 pytestmark = pytest.mark.parametrize(
-    "language", [pytest.param(name, marks=[pytest.mark.thorough] * (name in SLOW_TO_BUILD)) for name in SOURCES]
+    "language", sized([name for name in SOURCES if name not in SLOW_TO_BUILD], SOURCES)
 )
 
 BEGIN = {"do": "begin", "servers": ["1", "2"], "seed": 1, "ticks": True}
@@ -50,7 +51,7 @@ def stub_without(methods: Sequence[str], language: str, directory: Path) -> Stub
         return Stub(build_stub(language, copy))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_server_with_only_the_tick_owns_its_timers(language: str, tmp_path: Path) -> None:
     with closing(stub_without(TIMERS, language, tmp_path)) as stub:
         assert {"tick", "own_timers"} <= set(stub.ask(BEGIN)["can"])
@@ -59,7 +60,7 @@ def test_a_server_with_only_the_tick_owns_its_timers(language: str, tmp_path: Pa
         assert stub.step("tick").log == appended(0, "tick")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("missing", [("timeout",), (*TIMERS, "tick")], ids="-".join)
 def test_missing_timers_are_a_clear_error(language: str, missing: Sequence[str], tmp_path: Path) -> None:
     with closing(stub_without(missing, language, tmp_path)) as stub:

@@ -18,9 +18,10 @@ from raftproof.judging.adapter.tapes.kit_player import KitPlayer
 from raftproof.judging.adapter.tapes.operations import Tape
 from tests.checker.judging.adapter.tapes.support import tapes
 from tests.checker.kit.test_templates import built_without
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 ETCD = "-step-down-on-removal -check-quorum -async-writes -hold-vote-requests -refuse-early-reads -drop-repeated-reads"
 
@@ -35,7 +36,7 @@ def compare_events(command: Sequence[str], seen: set[str]) -> None:
     with closing(AdapterProcess(command)) as process:
         capabilities = capabilities_of(process)
 
-        @settings(max_examples=500)
+        @settings(max_examples=sized(150, 500))
         @given(tapes(capabilities.can, capabilities.options))
         def compare(tape: Tape) -> None:
             [played] = KitPlayer(process).play([tape], with_events=True)
@@ -50,6 +51,7 @@ def compare_events(command: Sequence[str], seen: set[str]) -> None:
 
 
 @pytest.mark.parametrize("language", ADAPTERS)
+@pytest.mark.external
 def test_a_tape_gives_the_same_events_as_in_python(language: str) -> None:
     seen: set[str] = set()
     for name, *options in ADAPTERS[language]:

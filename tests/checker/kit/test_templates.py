@@ -14,13 +14,14 @@ from raftproof.judging.adapter.duties.catalogue import COMMON_DUTIES
 from raftproof.judging.adapter.protocol import ask_adapter
 from raftproof.kit.projects import LANGUAGES, TEMPLATES
 from tests.support import toolchains
+from tests.support.sizes import sized
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize("language", sized(["go"], LANGUAGES))
 def test_a_template_is_accepted(language: str) -> None:
-    judgement = judge_adapter(toolchains.adapter(f"templates/{language}"), effort=0.03, workers=1)
+    judgement = judge_adapter(toolchains.adapter(f"templates/{language}"), effort=sized(0.005, 0.03), workers=1)
     assert judgement.is_accepted, str(judgement)
     assert "script figure-8" in [part.name for part in judgement.sampled]
     assert not [reason for reason in map(str, judgement.skipped) if "figure-8" in reason]
@@ -28,7 +29,7 @@ def test_a_template_is_accepted(language: str) -> None:
     assert answers["unsynced"] == "yes"
 
 
-@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize("language", sized(["go"], LANGUAGES))
 def test_a_kit_can_be_explored(language: str) -> None:
     bounds = Bounds(terms=1, writes=0, crashes=1, crash_points=True)
     result = check_adapter(toolchains.adapter(f"templates/{language}"), bounds)
@@ -36,7 +37,7 @@ def test_a_kit_can_be_explored(language: str) -> None:
     assert [(each.ending, each.deviations) for each in result.explorations] == [("complete", ())]
 
 
-@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize("language", sized(["go", "rust", "c"], LANGUAGES))
 def test_a_template_promises_to_append_or_refuse_writes(language: str) -> None:
     write = {"do": "propose", "server": "1", "value": "a"}
     with closing(AdapterProcess(toolchains.adapter(f"templates/{language}"))) as process:

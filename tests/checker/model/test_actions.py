@@ -41,7 +41,7 @@ def follow(edges: dict[int, int], state: int) -> int | None:
     return edges.get(state)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(
     graph=st.dictionaries(st.sampled_from("abc"), st.dictionaries(STATES, STATES)),
     starts=st.sets(STATES, min_size=1, max_size=3),

@@ -134,7 +134,7 @@ def test_caches_and_layout_are_not_contents() -> None:
     assert is_identical(FrozenMap((1, 2), (3, 4)), FrozenMap((3, 4), (1, 2)))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @every_engine
 @every_pair
 def test_equal_states_are_refused(pair: tuple[Any, Any], engine: str) -> None:
@@ -168,7 +168,7 @@ def test_equal_messages_inputs_and_ghosts_are_refused(pair: tuple[Any, Any], eng
     assert_refused("ghosts", engine, System([CHOOSER], constraint=constraint))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @every_engine
 @every_pair
 def test_equal_views_are_told_apart(pair: tuple[Any, Any], engine: str) -> None:

@@ -29,7 +29,7 @@ from raftproof import (
 from raftproof.checking.engine import MODES
 from raftproof.checking.explorer.goal_search import find
 from raftproof.checking.explorer.system_explorer import Explorer
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 ANYTHING = [always("Anything", lambda state: True)]
 STATES = st.integers(0, 5)
@@ -48,9 +48,9 @@ def text_of(result: Any) -> str:
     return " ".join(describe(result).split())
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["variables", "reference"])
-@settings(max_examples=cases(2_000, part=50))
+@settings(max_examples=sized(40, 2_000))
 @given(
     graph=st.dictionaries(st.sampled_from("abc"), st.dictionaries(STATES, STATES), min_size=2),
     starts=st.sets(STATES, min_size=1, max_size=3),

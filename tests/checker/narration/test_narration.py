@@ -80,7 +80,7 @@ def test_a_property_that_cannot_judge_a_state_does_not_hide_the_violation() -> N
     assert narration.title == "Step 8 breaks Leader Completeness"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [

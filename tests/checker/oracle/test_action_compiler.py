@@ -17,7 +17,7 @@ from raftspec import raft
 from raftspec.logic import Action, SpecificationError
 from raftspec.logic.evaluator import FormulaEvaluator, Universe
 from raftspec.universe import Entry
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 SERVERS = ["a", "b", "c"]
 FIRST, *OTHERS = (TraceConfiguration(frozenset(voters)) for voters in ("ab", "abc", "a", "bc"))
@@ -168,7 +168,7 @@ def random_fact(action: Action, given: dict[str, Any], server: SpecServer, rando
     return Fact(name, tuple(arguments))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("when_appended", [False, True])
 @pytest.mark.parametrize("name", [name for name in ACTIONS if name not in READ_ACTIONS])
 def test_a_compiled_action_agrees_with_its_formulas(name: str, when_appended: bool) -> None:
@@ -176,7 +176,7 @@ def test_a_compiled_action_agrees_with_its_formulas(name: str, when_appended: bo
     cluster = ActionEvaluator(when_appended=when_appended)
     cluster.servers = SERVERS
     random = Random(name)
-    enabled = [compare_once(ACTIONS[name], evaluator, cluster, random) for _ in range(cases(400, part=2))]
+    enabled = [compare_once(ACTIONS[name], evaluator, cluster, random) for _ in range(sized(200, 400))]
     assert any(enabled)
     assert not all(enabled)
 

@@ -31,8 +31,8 @@ from raftspec import quorum
 from raftspec.logic import TRUE, Proposition
 from raftspec.proof import RAFT
 from tests.conftest import ROOT
-from tests.support.marks import thorough
-from tests.support.second_solver import ARITHMETIC, BY_PATTERNS, QUICK, THOROUGH, second_opinion
+from tests.support.second_solver import ARITHMETIC, QUICK, THOROUGH, second_opinion
+from tests.support.sizes import sized
 
 x = z3.Int("x")
 
@@ -62,8 +62,8 @@ def run_prove(arguments: str, directory: Path) -> tuple[dict[str, Any], list[Pat
 # The proofs
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("executed_servers", [3, thorough(quorums.MAX_EXECUTED_SERVERS)])
+@pytest.mark.slow
+@pytest.mark.parametrize("executed_servers", sized([3], plus=[quorums.MAX_EXECUTED_SERVERS]))
 def test_every_quorum_theorem_is_confirmed(
     executed_servers: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -75,25 +75,29 @@ def test_every_quorum_theorem_is_confirmed(
     assert counts.keys() == {"confirmed"}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "verdict"),
-    [
-        ("--rule '2*n//3 + 1'", "proved"),
-        ("--rule '(n+1)//2'", "refuted"),
-        ("--smallest --survive zone --max-zones 3", "proved"),
-        ("--zones 2,2,1 --survive zone", "proved"),
-        ("--zones 2,2,1 --survive zone+server", "refuted"),
-        ("--zones 1,1,1 --replace s0", "proved"),
-        ("--servers 3 --witness s2 --read-rule 2 --write-rule 2", "refuted"),
-        thorough("--rule '(2*n+2)//3' --byzantine '(n-1)//3'", "proved"),
-        thorough("--rule 'max(-n // -2, n//2 + 1) if n != 3 else 3' --fast-rule n", "proved"),
-        thorough("--rule 'majority(majority(a,b,c), majority(d,e,f), majority(g,h,i))'", "proved"),
-        thorough("--zones eu/a=2,eu/b=1,us/a=3,asia/a=3 --down s0 --survive region", "proved"),
-        thorough("--weights 3,1,1,1,1 --learner s4 --survive server", "refuted"),
-        thorough("--servers 1 --survive 0", "proved"),
-        thorough("--servers 51 --survive 25servers", "proved"),
-    ],
+    sized(
+        [
+            ("--rule '2*n//3 + 1'", "proved"),
+            ("--rule '(n+1)//2'", "refuted"),
+            ("--smallest --survive zone --max-zones 3", "proved"),
+            ("--zones 2,2,1 --survive zone", "proved"),
+            ("--zones 2,2,1 --survive zone+server", "refuted"),
+            ("--zones 1,1,1 --replace s0", "proved"),
+            ("--servers 3 --witness s2 --read-rule 2 --write-rule 2", "refuted"),
+        ],
+        plus=[
+            ("--rule '(2*n+2)//3' --byzantine '(n-1)//3'", "proved"),
+            ("--rule 'max(-n // -2, n//2 + 1) if n != 3 else 3' --fast-rule n", "proved"),
+            ("--rule 'majority(majority(a,b,c), majority(d,e,f), majority(g,h,i))'", "proved"),
+            ("--zones eu/a=2,eu/b=1,us/a=3,asia/a=3 --down s0 --survive region", "proved"),
+            ("--weights 3,1,1,1,1 --learner s4 --survive server", "refuted"),
+            ("--servers 1 --survive 0", "proved"),
+            ("--servers 51 --survive 25servers", "proved"),
+        ],
+    ),
 )
 def test_user_defined_quorums_are_confirmed(options: str, verdict: str, tmp_path: Path) -> None:
     report, files = run_prove(f"quorum {options}", tmp_path)
@@ -102,14 +106,14 @@ def test_user_defined_quorums_are_confirmed(options: str, verdict: str, tmp_path
     assert report["smtlib"]["proved_without_queries"] == []
 
 
-@pytest.mark.parametrize("uses_certificate", [True, thorough(False)])
+@pytest.mark.parametrize("uses_certificate", sized([True], plus=[False]))
 def test_election_safety_is_confirmed(uses_certificate: bool, tmp_path: Path) -> None:
     theorem = next(theorem for theorem in induction.theorems(RAFT) if theorem.name == "Election Safety")
     prover = induction.Prover(RAFT, load_certificate() if uses_certificate else {}, None)
     assert second_opinion(export(lambda: prover.outcome(theorem), tmp_path), THOROUGH) == {"confirmed": 1}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_specification_is_confirmed(tmp_path: Path) -> None:
     report, files = run_prove("raft --workers 2", tmp_path)
     assert report["verdict"] == "proved"
@@ -122,19 +126,13 @@ def test_the_specification_is_confirmed(tmp_path: Path) -> None:
     assert counts["confirmed"] >= 0.95 * counts.total()
 
 
-@pytest.mark.parametrize(
-    "theorem",
-    [
-        name if name == "Executions refine the specification" else thorough(name)
-        for name in (*code.THEOREMS, *liveness.THEOREMS)
-    ],
-)
-def test_no_query_about_the_code_is_contradicted(theorem: str, tmp_path: Path) -> None:
-    proof = code if theorem in code.THEOREMS else liveness
+def test_no_query_about_the_code_is_contradicted(tmp_path: Path) -> None:
+    """The tests that prove the whole code and its liveness give the queries of the other theorems to cvc5."""
+    theorem = "Executions refine the specification"
     with collect_queries() as queries:
-        assert proof.prove_theorem(Raft, CodeOptions(), theorem).outcome.verdict == "proved"
+        assert code.prove_theorem(Raft, CodeOptions(), theorem).outcome.verdict == "proved"
     (file,) = queries.write(tmp_path)
-    counts = second_opinion([file.path], BY_PATTERNS if theorem in liveness.CONCLUSIONS else QUICK)
+    counts = second_opinion([file.path], QUICK)
     print(counts)
     assert counts.total() == file.queries
     assert counts["confirmed"] > counts["unknown"]
@@ -217,7 +215,7 @@ def test_a_query_does_not_inherit_a_contradiction(tmp_path: Path) -> None:
         second_opinion(export_queries([(x > 0, x < 0), (x > 0, x < 2)], tmp_path), QUICK)
 
 
-@pytest.mark.parametrize("workers", [1, thorough(2)])
+@pytest.mark.parametrize("workers", sized([1], plus=[2]))
 def test_workers_return_their_queries(workers: int) -> None:
     with tasks_on(workers) as tasks, collect_queries() as queries:
         outcomes = list(map_proofs(tasks, Theorem.prove, quorums.THEOREMS[:2]))

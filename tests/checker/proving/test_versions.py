@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import ROOT
+from tests.support.sizes import sized
 
 OLDEST = re.search(r'"z3-solver>=([\d.]+)"', (ROOT / "pyproject.toml").read_text(encoding="utf-8"))
 
@@ -28,8 +29,8 @@ def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return target
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("options", [[], ["raft", "--cold"]], ids=["stored", "cold"])
+@pytest.mark.slow
+@pytest.mark.parametrize("options", sized([["quorum"]], [["all"], ["raft", "--cold"]]), ids=" ".join)
 def test_the_oldest_version_proves_everything(directory: Path, options: list[str]) -> None:
     assert OLDEST is not None
     done = subprocess.run(

@@ -19,7 +19,7 @@ def test_a_query_ends_after_as_much_work_as_it_may_do() -> None:
     assert answer_of(solver, rlimit=100_000, assertions=None) == z3.unknown
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_no_query_has_a_limit_in_time(monkeypatch: pytest.MonkeyPatch) -> None:
     """It would let a busy machine fail where a quiet one finds the proof."""
     options: set[str] = set()

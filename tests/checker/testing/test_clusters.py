@@ -19,10 +19,9 @@ from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.testing import RandomSchedule, assert_follows_raft, schedules, script
 from tests.checker.testing.planted import CLUSTER_BUGS, EVENT_LOOP_BUGS, template_server
 from tests.checker.testing.test_handlers import pasted
-from tests.conftest import cases
-from tests.support.detectors import ADAPTER_JUDGE, mutants_detected_by
-from tests.support.marks import thorough_except
+from tests.support.detectors import ADAPTER_JUDGE, mutants_detected_by, one_per_property
 from tests.support.seeds import SEED_OFFSET
+from tests.support.sizes import sized
 
 SIZES = (3, 3, 5, 1, 3, 4, 2)
 
@@ -51,16 +50,16 @@ def first_report(server, examples: int = 100) -> str | None:
     )
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CORRECT)
 def test_a_correct_raft_passes(name: str) -> None:
     """test_pytest.py gives each template 1,000 examples."""
-    assert first_report(CORRECT[name], cases(1000, part=200) if name == "reference" else 5) is None
+    assert first_report(CORRECT[name], sized(5, 1000) if name == "reference" else 5) is None
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    "bug", thorough_except(FAULTY, "does not save its vote", "does nothing", "event loop reads beyond its log")
+    "bug", sized(["does not save its vote", "does nothing", "event loop reads beyond its log"], FAULTY)
 )
 def test_a_bug_is_found_and_its_script_fails_again(bug: str) -> None:
     report = first_report(FAULTY[bug])
@@ -70,15 +69,21 @@ def test_a_bug_is_found_and_its_script_fails_again(bug: str) -> None:
     assert report_of(CORRECT["python_event_loop" if "event loop" in bug else "python"], example) is None
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", mutants_detected_by(ADAPTER_JUDGE))
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name",
+    sized(
+        ["vote-for-whoever-asks-first", "step-down-clears-vote", "overwrite-uncommitted"],
+        one_per_property(mutants_detected_by(ADAPTER_JUDGE)),
+    ),
+)
 def test_the_script_of_a_mutant_fails_again(name: str) -> None:
     """Scripts of the reference contain every kind of event and option."""
     if report := first_report(MUTANTS[name].variant, examples=20):
         assert report.startswith(report_of(MUTANTS[name].variant, pasted(report)) or "it passes")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_failure_in_a_run_with_ticks_is_told_without_them_if_time_does_not_matter() -> None:
     rules = MUTANTS["never-persist-vote"].variant
     seeds = (RandomSchedule(seed, 3) for seed in count())
@@ -160,7 +165,7 @@ def test_a_server_that_discards_the_values_does_not_pass() -> None:
     assert "all became entries with the data 'junk'" in (first_report(Forgetful, examples=20) or "")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_script_of_a_server_with_random_choices_fails_again() -> None:
     class Moody(FAULTY["does not save its vote"]):
         def receive(self, sender: str, message) -> None:

@@ -29,8 +29,9 @@ from raftproof.testing import (
 from raftproof.testing.delivery_strategy import reached_deliveries
 from raftproof.testing.handler_duties import STEP_DUTIES
 from tests.checker.testing.planted import HANDLER_BUGS, handler
-from tests.conftest import ROOT, THOROUGH
+from tests.conftest import ROOT
 from tests.support.seeds import SEED_OFFSET
+from tests.support.sizes import sized
 
 MESSAGE_TYPES = (RequestVote, RequestVoteResponse, AppendEntries, AppendEntriesResponse)
 
@@ -130,11 +131,11 @@ def core_message(receiver: State, message) -> core.Message:
     return core.AppendEntriesResponse(message.term, False, rejected, conflict_index=rejected)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("design", ["Figure 2", "the reference", *DESIGNS])
 def test_a_correct_handler_passes_in_every_situation(design: str) -> None:
     handle = reference_handler if design == "the reference" else handler(DESIGNS.get(design))
-    for delivery in some_of_each_situation(100 if THOROUGH else 2):
+    for delivery in some_of_each_situation(sized(2, 100)):
         assert_allowed(*delivery, *handle(*delivery))
 
 
@@ -147,7 +148,7 @@ def test_a_handler_that_does_nothing_fails(kind: type, role: str) -> None:
     assert any(failure_of(lambda state, _: (state, []), delivery) for delivery in chosen) != is_optional
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", [bug for bug in HANDLER_BUGS if bug not in INVISIBLE_BUGS])
 def test_a_bug_fails_in_some_situation_and_its_example_fails_again(bug: str) -> None:
     handle = handler(HANDLER_BUGS[bug])
@@ -156,7 +157,7 @@ def test_a_bug_fails_in_some_situation_and_its_example_fails_again(bug: str) -> 
     assert failure_of(handler(), pasted(report)) is None
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_hypothesis_finds_nine_of_ten_bugs_within_1000_examples() -> None:
     def is_found(bug: str) -> bool:
         @seed(SEED_OFFSET)

@@ -17,6 +17,7 @@ from raftproof.testing.integration import CAVEATS
 from tests.checker.testing.planted import CLUSTER_BUGS, template_server
 from tests.conftest import ROOT
 from tests.structure.test_examples import BLOCK, add_to_file, examples
+from tests.support.sizes import sized
 
 WITH_DEADLINE = settings(deadline=1, phases=Phase, max_examples=1)
 
@@ -63,7 +64,7 @@ def printed_example(test: Callable[..., None], **fixtures: object) -> example:
     return eval(line, {"example": example, "script": script})
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_printed_example_names_all_strategies_unless_the_schedule_is_the_last_argument() -> None:
     def new_test() -> Callable[..., None]:
         @given(schedule=schedules(servers=3), allow=st.just(["back-off"]))
@@ -93,18 +94,18 @@ def plant(folder: Path, bug: str) -> None:
     (folder / "raft.py").write_text((folder / "raft.py").read_text().replace(*CLUSTER_BUGS[bug]))
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("style", ["steps", "event-loop"])
-def test_the_tests_of_a_new_project_pass_1000_examples(style: str, tmp_path: Path) -> None:
+@pytest.mark.slow
+@pytest.mark.parametrize("style", sized(["steps"], plus=["event-loop"]))
+def test_the_tests_of_a_new_project_pass(style: str, tmp_path: Path) -> None:
     write_project("python", tmp_path, style)
-    profile = "settings.register_profile('long', max_examples=1000)\nsettings.load_profile('long')"
+    profile = f"settings.register_profile('long', max_examples={sized(3, 1000)})\nsettings.load_profile('long')"
     (tmp_path / "conftest.py").write_text(f"from hypothesis import settings\n{profile}\n")
     done = run_pytest(tmp_path, "--hypothesis-show-statistics", "-W", "error")
     assert done.returncode == 0, done.stdout
     assert "1000 passing" in done.stdout
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_failure_is_remembered_and_its_printed_examples_fail_when_pasted(tmp_path: Path) -> None:
     write_project("python", tmp_path)
     plant(tmp_path, "commits entries of old terms")
@@ -122,7 +123,7 @@ def test_a_failure_is_remembered_and_its_printed_examples_fail_when_pasted(tmp_p
     assert "2 failed" in run_pytest(tmp_path).stdout
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_debugger_stops_in_the_library_and_coverage_sees_it(tmp_path: Path) -> None:
     write_project("python", tmp_path)
     assert re.search(r"raft.py .* 100%", run_pytest(tmp_path, "-k", "cluster", "--cov", "raft").stdout)
@@ -131,7 +132,7 @@ def test_the_debugger_stops_in_the_library_and_coverage_sees_it(tmp_path: Path) 
     assert "('beyond:', True)" in done.stdout
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_example_of_the_readme_passes_on_the_raft_of_the_tutorial(tmp_path: Path) -> None:
     for block in examples(ROOT / "docs/tutorials/pytest.md"):
         add_to_file(block, tmp_path)

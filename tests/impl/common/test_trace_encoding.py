@@ -33,8 +33,8 @@ from raftproof.judging.trace.api import judge_trace
 from raftproof.oracle import trace_format
 from raftproof.oracle.trace_format import Message
 from tests.impl.core.strategies import MESSAGES
-from tests.support.marks import thorough, thorough_except
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 NAMES = ["a", "b", "c"]
 CLUSTER = Raft(3)
@@ -135,8 +135,8 @@ def test_a_step_with_a_crash_point_of_the_same_term_leaves_the_role() -> None:
     assert (known.role, known.log) == (Role.LEADER, disk.log)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("network", [thorough("duplicating"), thorough("unordered"), "fifo"])
+@pytest.mark.slow
+@pytest.mark.parametrize("network", sized(["fifo"], plus=["duplicating", "unordered"]))
 def test_a_walk_is_written_as_a_trace(network: str, tmp_path: Path) -> None:
     file = tmp_path / "deep" / "walk.jsonl"
     arguments = [
@@ -169,14 +169,13 @@ def test_a_walk_is_written_as_a_trace(network: str, tmp_path: Path) -> None:
 WALK = ["--walks", "1", "--steps", "2000", "--compactions", "300", "--transfers", "100", "--quorum-timeouts", "50"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options",
-    [
-        thorough(["--servers", "5"]),
-        ["--servers", "3", "--crash-points", "--forwarding"],
-        thorough(["--servers", "3", "--network", "fifo"]),
-    ],
+    sized(
+        [["--servers", "3", "--crash-points", "--forwarding"]],
+        plus=[["--servers", "5"], ["--servers", "3", "--network", "fifo"]],
+    ),
     ids=" ".join,
 )
 def test_walks_with_snapshots_are_accepted(options: list[str], tmp_path: Path) -> None:
@@ -203,7 +202,7 @@ REJECTED = {
 """Mutants whose walks with snapshots are rejected, and at which property, or action that the step might be."""
 
 
-@pytest.mark.parametrize("mutant", thorough_except(REJECTED, "snapshot-one-too-late"))
+@pytest.mark.parametrize("mutant", sized(["snapshot-one-too-late"], REJECTED))
 def test_wrong_walks_with_snapshots_are_rejected(mutant: str, tmp_path: Path) -> None:
     file = tmp_path / "walk.jsonl"
     options = ["--mutant", mutant, "--servers", "3", "--property", "Election Safety", "--trace", str(file)]

@@ -36,8 +36,8 @@ from raftimpl.core.types import (
     durable,
 )
 from raftproof.checking.raft.process import entries_in, saved, whole
-from tests.conftest import cases
 from tests.impl.core import strategies as s
+from tests.support.sizes import sized
 
 # One log
 
@@ -254,8 +254,8 @@ BEHIND: Schedule = [*LED, ("write", 0, 1), ("write", 0, 2), ("settle", 2, 0), ("
 """Server 2 is behind the leader's snapshot, and all that was ever sent to it is in flight."""
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(300))
+@pytest.mark.slow
+@settings(max_examples=sized(30, 300))
 @given(st.sampled_from([LED, BEHIND]), st.lists(ACTIONS, min_size=10, max_size=50))
 def test_compaction_does_not_change_the_behaviour_of_a_cluster(begun: Schedule, actions: Schedule) -> None:
     twins = Twins()

@@ -10,7 +10,7 @@ from tests.impl.core.scenarios import rewritten
 FILES = sorted((ROOT / "tests/data/scenarios").glob("*.txt"))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_scenario(path: Path, request: pytest.FixtureRequest) -> None:
     recorded = path.read_text(encoding="utf-8")

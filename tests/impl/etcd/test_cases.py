@@ -72,7 +72,7 @@ def shown(status: int, body: str) -> str:
 Ask = Callable[[Case], str]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("path", "name", "cases"), CHAPTERS, ids=IDS)
 def test_the_gateway_answers_as_etcd(path: Path, name: str, cases: list[Case]) -> None:
     async def scenario() -> list[str]:
@@ -147,7 +147,7 @@ def etcd_starter(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-@pytest.mark.thorough
+@pytest.mark.external
 def test_etcd_answers_so(path: Path, etcd_starter: Callable[[], int], request: pytest.FixtureRequest) -> None:
     """The answers in the files are etcd's."""
     text = path.read_text()

@@ -57,7 +57,7 @@ def test_a_message_may_be_so_large_and_no_larger() -> None:
     run(scenario)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_large_answer_arrives() -> None:
     async def scenario(one: Served) -> None:
         for number in range(30):
@@ -120,7 +120,7 @@ LARGE = rpc.RangeRequest(key=b"k", range_end=b"l")
 KEYS = 20_000
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_others_get_their_turn_while_a_large_answer_is_made() -> None:
     """The response lacks their writes: it is of one revision."""
 
@@ -146,7 +146,7 @@ def fill(one: Served) -> None:
         one.backend.apply(Put(b"k%06d" % number))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_others_get_their_turn_while_a_large_answer_is_written_as_json() -> None:
     async def scenario(one: Served) -> None:
         fill(one)

@@ -115,7 +115,7 @@ def with_cluster(names: str = "abc") -> Callable[[Any], Callable[[Path], None]]:
     return as_test
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @with_cluster()
 async def test_a_counter_survives_restarts_and_reaches_a_late_node_by_a_snapshot(cluster: Cluster) -> None:
     for name in "ab":
@@ -191,7 +191,7 @@ async def test_a_leader_that_stops_transfers_leadership_and_watchers_see_it(clus
             await watcher.stop(transfer=False)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @with_cluster()
 async def test_two_voters_are_replaced_in_one_request(cluster: Cluster) -> None:
     for name in "abc":
@@ -254,7 +254,7 @@ class Cashier(Counter):
         return Receipt(super().apply(command), "x" * command.amount)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @with_cluster()
 async def test_a_retry_gets_the_first_result_at_any_node_also_after_a_snapshot(cluster: Cluster) -> None:
     for name in "ab":

@@ -80,7 +80,7 @@ async def test_a_restart_applies_nothing_again(cluster: Cluster) -> None:
         assert calls_of(node, "apply") == calls_of(node, "restore") == 0
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @with_cluster()
 async def test_a_late_node_gets_a_snapshot_and_all_calls_come_from_one_thread(cluster: Cluster) -> None:
     a, b = [await cluster.start(name, Watched) for name in "ab"]
@@ -266,7 +266,7 @@ def connections_are_closed() -> Iterator[None]:
         InMemory.connections.pop().close()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @with_cluster()
 async def test_a_simple_machine_is_made_once_and_restored_in_the_event_loop(cluster: Cluster) -> None:
     a, b = [await cluster.start(name, InMemory) for name in "ab"]

@@ -33,7 +33,7 @@ async def test_idle_nodes_stay_ready(hosts: Hosts) -> None:
         await asyncio.sleep(0.1)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["disk", "machine", "loop", "sending", "receiving"])
 @pytest.mark.parametrize("victim", ["a", "b"], ids=["leader", "follower"])
 @on_hosts
@@ -81,7 +81,7 @@ async def test_a_node_logs_why_it_stops(hosts: Hosts) -> None:
     assert [(log["log_level"], log["error"]) for log in logs] == [("error", a.status.error)]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("hanging", ["log", "commit index"])
 @on_hosts
 async def test_stop_returns_while_the_disk_hangs(hosts: Hosts, hanging: str) -> None:

@@ -31,7 +31,7 @@ from raftimpl.node.transport.dialer import detect_broken_network
 from tests.impl.node.storage.directories import opened
 from tests.impl.node.test_api import Add, Cluster, cluster_in, until, with_cluster
 from tests.impl.node.transport.test_tls import certificates
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 from tests.support.systems import needs_linux
 
 __all__ = ["certificates"]
@@ -60,8 +60,8 @@ def reset_connections() -> None:
             each.shutdown(socket.SHUT_RDWR)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("scheme", ["http", thorough("https")])
+@pytest.mark.slow
+@pytest.mark.parametrize("scheme", sized(["http"], plus=["https"]))
 def test_uvloop_and_lost_connections(tmp_path: Path, certificates: Path, scheme: str) -> None:
     """uvloop raises RuntimeError for a write to a closed connection (MagicStack/uvloop#506)."""
     files = TlsFiles(*(certificates / name for name in ("server.crt", "server.key", "ca.crt")))
@@ -209,7 +209,7 @@ def use_host_names(cluster: Cluster) -> None:
     cluster.peers = {name: cluster.urls[name] for name in cluster.peers}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @with_cluster()
 async def test_a_full_default_executor(cluster: Cluster) -> None:
     loop = asyncio.get_running_loop()

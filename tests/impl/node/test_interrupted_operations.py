@@ -21,13 +21,13 @@ from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFile
 from tests.impl.node.simulated import Host, Hosts, StoredItems, on_hosts
 from tests.impl.node.storage.histories import COPY, PATH, Journal, commands_in
 from tests.impl.node.test_salvage import life_with
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 WRITES = ("pwrite", "ftruncate", "fsync", "fdatasync", "rename", "unlink", "mkdir")
 
 FAULTS = ("error", "kill", "power loss")
 
-FAULTS_AND_STRIDES = [("power loss", 17), *(thorough(fault, 1) for fault in FAULTS)]
+FAULTS_AND_STRIDES = sized([("power loss", 17)], plus=[(fault, 1) for fault in FAULTS])
 
 
 class Interruption:
@@ -60,7 +60,7 @@ async def restart_afresh(hosts: Hosts, *machines: Any) -> Hosts:
     return await hosts.begin(*machines)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "stride"), FAULTS_AND_STRIDES)
 @pytest.mark.parametrize("majority_returns", [True, False])
 @on_hosts
@@ -115,7 +115,7 @@ async def test_a_force_is_refused_while_the_cluster_can_work(hosts: Hosts, runni
     assert await a.items() == ["newer"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "stride"), FAULTS_AND_STRIDES)
 @on_hosts
 async def test_an_interrupted_move(hosts: Hosts, fault: str, stride: int) -> None:

@@ -11,10 +11,10 @@ from raftimpl.etcd.store import errors
 from raftimpl.etcd.store.requests import Put, PutResponse, Range
 from raftimpl.node.records import Batch
 from raftimpl.node.replica import Applied, Replica
-from tests.conftest import cases
 from tests.impl.etcd.store.helpers import snapshot_of, store_after
 from tests.impl.etcd.store.strategies import WRITES
 from tests.impl.node.replicas import encode_batch, from_snapshot, new_replica
+from tests.support.sizes import sized
 
 decode_batch = new_replica().decode_batch
 
@@ -104,7 +104,7 @@ def test_a_batch_with_a_range_is_refused() -> None:
         decode_batch(encode_batch(Batch(1, 1, 1, (Range(b"a"),))))
 
 
-@settings(max_examples=cases(100, part=4), deadline=None)
+@settings(max_examples=sized(25, 100), deadline=None)
 @given(COMMANDS, COMMANDS)
 def test_a_machine_equals_its_decoded_snapshot(commands: list[bytes | None], later: list[bytes | None]) -> None:
     replica = replica_after(*commands)

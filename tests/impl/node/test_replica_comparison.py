@@ -23,7 +23,7 @@ from raftimpl.node.storage.files import Files
 from tests.impl.etcd.server.machines import until
 from tests.impl.node.simulated import SMALL, Host, Hosts, Items, StoredItems, on_hosts
 from tests.impl.node.test_api import Cluster, with_cluster
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 class Echo(Items):
@@ -55,7 +55,7 @@ def with_error(hosts: Hosts) -> str:
     return "".join(host.name for host in hosts if host.is_serving and host.status.error)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("position", [0, 1], ids=["leader", "follower"])
 @on_hosts
 async def test_a_node_with_other_results_serves_again_only_when_corrected(hosts: Hosts, position: int) -> None:
@@ -97,7 +97,7 @@ async def test_a_node_that_catches_up_much_later_is_compared(hosts: Hosts) -> No
     assert diverged(hosts) == "c"
 
 
-@pytest.mark.parametrize("victims", ["a", thorough("de")])
+@pytest.mark.parametrize("victims", sized(["a"], plus=["de"]))
 @on_hosts
 async def test_damage_is_found_in_an_idle_cluster(hosts: Hosts, victims: str) -> None:
     await hosts.begin(*[Hashed] * (2 * len(victims) + 1))
@@ -109,7 +109,7 @@ async def test_damage_is_found_in_an_idle_cluster(hosts: Hosts, victims: str) ->
     assert diverged(hosts) == with_error(hosts) == victims
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_hosts
 async def test_a_damaged_leader_keeps_its_log_so_that_a_third_node_decides(hosts: Hosts) -> None:
     stored: list[int] = []
@@ -134,7 +134,7 @@ async def test_a_damaged_leader_keeps_its_log_so_that_a_third_node_decides(hosts
     assert [await host.items() for host in hosts] == [[1000, *range(60)]] * 3
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_hosts
 async def test_a_damaged_snapshot_neither_outvotes_the_healthy_node_nor_ends_its_alarm(hosts: Hosts) -> None:
     a, b, c = await hosts.begin(Hashed, Hashed, None, limits=SMALL._replace(retained_entries=50))
@@ -195,7 +195,7 @@ class Summing(Items):
         return sum(self.items) if item == "sum" else super().apply(item)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("machine", [Hashed, Summing])
 @on_hosts
 async def test_a_replacement_decides_a_dispute_after_the_log_is_compacted(hosts: Hosts, machine: Any) -> None:
@@ -224,7 +224,7 @@ async def test_a_replacement_decides_a_dispute_after_the_log_is_compacted(hosts:
     await a.process.call(a.node.backup("/backup"))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("machine", [Hashed, Summing])
 @on_hosts
 async def test_a_copy_of_a_disputed_state_stays_disputed_without_its_source(hosts: Hosts, machine: Any) -> None:
@@ -312,7 +312,7 @@ async def test_damage_that_spreads_before_a_result_shows_it_outvotes_nobody(host
     assert (diverged(hosts), disputed(hosts)) == ("", "abc")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_hosts
 async def test_the_voters_do_not_confirm_a_copy_while_a_learner_is_away(hosts: Hosts) -> None:
     a, b = await hosts.begin(Hashed, Hashed)
@@ -333,7 +333,7 @@ async def test_the_voters_do_not_confirm_a_copy_while_a_learner_is_away(hosts: H
     assert (diverged(hosts), disputed(hosts), b.is_serving) == ("", "acd", False)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_hosts
 async def test_a_learner_that_never_started_does_not_prevent_outvoting(hosts: Hosts) -> None:
     (a,) = await hosts.begin(Hashed)
@@ -428,7 +428,7 @@ async def test_a_mismatch_of_results_outlasts_restarts(hosts: Hosts) -> None:
     assert diverged(hosts) == with_error(hosts) == "b"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_hosts
 async def test_unrelated_results_do_not_confirm_a_copy_during_a_dispute(hosts: Hosts) -> None:
     a, _, c = await hosts.begin(partial(Labelled, "wrong", []), partial(Labelled, "right", []), None)
@@ -442,7 +442,7 @@ async def test_unrelated_results_do_not_confirm_a_copy_during_a_dispute(hosts: H
     assert (diverged(hosts), with_error(hosts)) == ("", "abc")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_hosts
 async def test_a_confirmed_copy_counts(hosts: Hosts) -> None:
     a, b, c = await hosts.begin(Hashed, Hashed, None)
@@ -472,8 +472,8 @@ async def test_a_diverged_leader_sends_no_snapshot(hosts: Hosts) -> None:
     assert (await c.items())[0] == "new"
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("choices", [2, thorough(2**32)])
+@pytest.mark.slow
+@pytest.mark.parametrize("choices", sized([2], plus=[2**32]))
 @on_hosts
 async def test_random_results_never_stop_a_majority(hosts: Hosts, choices: int) -> None:
     random = Random(1)
@@ -514,7 +514,7 @@ class NumpyResults(Items):
         return {"item": numpy.str_(item)}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("machine", [NextVersion, FailingHash, LocalResults, NumpyResults])
 @on_hosts
 async def test_what_cannot_be_compared_raises_no_alarm(hosts: Hosts, machine: Any) -> None:
@@ -580,7 +580,7 @@ async def test_a_node_with_an_older_sqlite_is_outvoted(cluster: Cluster) -> None
     assert await cluster["b"].read(lambda database: database.query("select * from t")) == [("PAID",)]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @with_cluster()
 async def test_a_flipped_bit_in_a_sqlite_file_is_found_and_the_node_is_rebuilt(cluster: Cluster) -> None:
     start = partial(cluster.start, machine=Database, limits=Limits())

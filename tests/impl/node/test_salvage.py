@@ -9,7 +9,7 @@ from raftimpl.node.salvage import salvage
 from raftimpl.node.storage.inspection import Inspection, inspected
 from tests.impl.node.storage.histories import COPY, PATH, Life, commands_in
 from tests.impl.node.test_api import Add, Cluster, with_cluster
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 SEGMENT = "/data/wal/0001.wal"
 
@@ -199,8 +199,8 @@ async def stop_and_salvage(cluster: Cluster, lost: list[str]) -> None:
         salvage(found, cluster.directory / "a", "a")
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("lost", [["epochs"], thorough(["identity", "synced"]), thorough(["wal"])], ids=" and ".join)
+@pytest.mark.slow
+@pytest.mark.parametrize("lost", sized([["epochs"]], plus=[["identity", "synced"], ["wal"]]), ids=" and ".join)
 def test_a_salvaged_directory_only_begins_a_new_cluster(tmp_path: Path, lost: list[str]) -> None:
     @with_cluster("ab")
     async def scenario(cluster: Cluster) -> None:

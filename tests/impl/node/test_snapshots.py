@@ -49,7 +49,7 @@ class Varying(Items):
         return super().snapshot() + b" " * next(self.numbers)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", ["changed", "deleted"])
 @on_hosts
 async def test_a_leader_replaces_a_damaged_snapshot(hosts: Hosts, damage: str) -> None:
@@ -121,7 +121,7 @@ async def test_full_logs_hold_writes_but_not_elections_or_reads(hosts: Hosts, sl
     await b.write("y")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "limits", [Limits(snapshot_entries=5, catch_up_entries=1), Limits(snapshot_bytes=100, catch_up_bytes=25)]
 )
@@ -137,7 +137,7 @@ async def test_runs_that_are_shorter_than_a_snapshot_keep_the_log_bounded(
     assert len(await a.items()) == 50
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", [{"unapplied_commits": 30}, {"unapplied_bytes": 400}])
 @on_hosts
 async def test_a_leader_whose_machine_hangs_hands_over_and_stops_its_log(hosts: Hosts, limit: dict[str, int]) -> None:

@@ -16,8 +16,8 @@ import pytest
 from examples import replicated_sqlite
 from examples.replicated_sqlite import Budget, Command, Database, Rows, Statement, StatementError
 from raftimpl.node.machine import CommandEncoder
-from tests.conftest import cases
 from tests.impl.node.test_api import Cluster, with_cluster
+from tests.support.sizes import sized
 
 LAST = 2**63 - 1
 ENDLESS = "with recursive c(x) as (select 1 union all select x + 1 from c)"
@@ -110,7 +110,7 @@ REFUSED: list[Any] = [
 ]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("command", REFUSED, ids=lambda command: repr(command)[:70])
 def test_a_harmful_command_fails_without_effect(database: Database, other: Database, command: Command) -> None:
     assert database.compared_result(apply(database, command)) == other.compared_result(apply(other, "nonsense"))
@@ -279,8 +279,8 @@ GRAMMAR = {
 }
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("seed", range(cases(30, part=30)))
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(sized(1, 30)))
 def test_random_commands_have_the_same_effect_after_restores(database: Database, other: Database, seed: int) -> None:
     random = Random(seed)
     grammar = GRAMMAR | {"FUNCTION": sorted({f'"{row[0]}"' for row in database.db.execute("pragma function_list")})}

@@ -38,7 +38,7 @@ from raftspec.logic.evaluator import EMPTY, FormulaEvaluator, State, Universe
 from raftspec.proof import RAFT
 from raftspec.raft import current_term, last_index, log, n
 from raftspec.universe import Entry, cluster
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 SERVER = Sort("Server")
 NUMBER_OF = Sort("Number of", is_number=True)
@@ -208,14 +208,14 @@ class Plain:
 
 
 @given(formula=formulas, state=states(), after=states())
-@settings(max_examples=cases(200, part=4))
+@settings(max_examples=sized(50, 200))
 def test_formulas_evaluate_as_defined(formula: Expression, state: State, after: State) -> None:
     found = FormulaEvaluator(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
     assert isinstance(found, bool)
     assert found == Plain(state, after).value(formula, OUTER)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(
     chosen=variables,
     premises=st.lists(st.one_of(atoms, comparisons), max_size=4),
@@ -223,7 +223,7 @@ def test_formulas_evaluate_as_defined(formula: Expression, state: State, after: 
     state=states(),
     after=states(),
 )
-@settings(max_examples=cases(200, part=4))
+@settings(max_examples=sized(50, 200))
 def test_premises_prune_only_excluded_bindings(
     chosen: Sequence[Variable], premises: Sequence[Expression], proposition: Expression, state: State, after: State
 ) -> None:
@@ -232,7 +232,7 @@ def test_premises_prune_only_excluded_bindings(
     assert found == Plain(state, after).value(formula, OUTER)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_premise_that_is_evaluated_too_early_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Control: the comparison above finds it if premises are evaluated before their variables are known."""
 
@@ -289,10 +289,10 @@ UPDATES = {
 }
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", UPDATES)
 @given(state=states(), server=st.sampled_from(range(2)), value=st.sampled_from(range(3)))
-@settings(max_examples=cases(40, part=2))
+@settings(max_examples=sized(20, 40))
 def test_assignments_evaluate_as_defined(name: str, state: State, server: int, value: int) -> None:
     action = Action("Change", "", "", (x, a), {}, (UPDATES[name],))
     arguments = {"x": server, "a": value}

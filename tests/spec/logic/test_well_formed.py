@@ -135,7 +135,7 @@ ILL_FORMED: Mapping[str, tuple[Specification, str]] = {
 }
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ILL_FORMED)
 def test_an_ill_formed_specification_is_refused(name: str) -> None:
     specification, says = ILL_FORMED[name]

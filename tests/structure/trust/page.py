@@ -14,7 +14,6 @@ SOURCE_SUFFIXES = {".py", ".go", ".rs", ".java", ".js", ".c", ".h"}
 class TrustedRow(NamedTuple):
     claim: str
     files: set[Path]
-    stated_lines: int
     tests: list[str]
 
 
@@ -48,9 +47,9 @@ def files_in(cell: str) -> set[Path]:
 def trusted_rows(anchor: str) -> list[TrustedRow]:
     """Return the rows of a section. Each file belongs to the first row that names it."""
     rows: list[TrustedRow] = []
-    for claim, names, lines, evidence in table_rows(anchor):
+    for claim, names, _, evidence in table_rows(anchor):
         files = files_in(names).difference(*(row.files for row in rows))
-        rows.append(TrustedRow(claim, files, int(lines.replace(",", "")), re.findall(r"`(tests/.+?)`", evidence)))
+        rows.append(TrustedRow(claim, files, re.findall(r"`(tests/.+?)`", evidence)))
     return rows
 
 

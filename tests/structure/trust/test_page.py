@@ -16,7 +16,7 @@ from tests.conftest import ROOT
 from tests.structure.trust.commands import HISTORIES, RUNS, Run, write_counterexample
 from tests.structure.trust.page import SECTIONS, all_trusted_rows, anchor_of, excused_for, trusted_for
 from tests.structure.trust.tracing import Call, file_of, files_used_by, read_logs, run_traced
-from tests.support.marks import thorough_except
+from tests.support.sizes import sized
 from tests.support.toolchains import supported_go
 
 SECTION_OF = {run: anchor_of(heading) for heading, runs in RUNS.items() for run in runs}
@@ -31,8 +31,10 @@ def names_of(files: set[Path]) -> list[str]:
     return sorted(str(file.relative_to(ROOT)) for file in files)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("run", thorough_except(SECTION_OF, *QUICK, key=lambda run: run.name), ids=lambda run: run.name)
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "run", sized([run for run in SECTION_OF if run.name in QUICK], SECTION_OF), ids=lambda run: run.name
+)
 def test_every_file_that_runs_is_listed_or_excused(run: Run, tmp_path: Path) -> None:
     section = SECTION_OF[run]
     if section == "accept-for-threads":
@@ -50,7 +52,7 @@ def test_every_file_that_runs_is_listed_or_excused(run: Run, tmp_path: Path) -> 
     assert not unexcused, f"trust.md neither lists {unexcused} nor excuses them for #{section}"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_workers_are_traced_but_imports_are_not(tmp_path: Path) -> None:
     histories = [f"{HISTORIES}/stale-read.log", f"{HISTORIES}/read-your-write.log"]
     run_traced(["judge", "history", *histories, "--workers", "2"], tmp_path / "logs")
@@ -60,7 +62,7 @@ def test_workers_are_traced_but_imports_are_not(tmp_path: Path) -> None:
     assert file_of("raftproof.judging.report.history_picture.layout") not in used.before_exit_code
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_forked_workers_are_traced(tmp_path: Path) -> None:
     run_traced(["check", "--exploration", "one server", "--max-states", "10"], tmp_path / "logs")
     logs = [log.read_text(encoding="utf-8") for log in tmp_path.glob("logs/*.calls")]

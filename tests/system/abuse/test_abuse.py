@@ -7,10 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import cases
+from tests.support.sizes import sized
 from tests.system.abuse.attacks import ATTACKS
 from tests.system.abuse.measurement import measure
 from tests.system.differential import systems
+
+pytestmark = pytest.mark.slow
 
 MAX_LATENCY_RATIO = 5
 """A polite client's latency during an attack, relative to its undisturbed latency."""
@@ -26,7 +28,7 @@ def test_a_polite_client_is_served(name: str, tmp_path: Path) -> None:
     scenario = ATTACKS[name]
     with systems.raftproof(scenario.servers, tmp_path) as system:
         for _ in range(MEASUREMENTS):
-            result = measure(system, scenario, iterations=cases(3, part=3))
+            result = measure(system, scenario, iterations=sized(1, 3))
             if result.ratio <= MAX_LATENCY_RATIO:
                 break
     assert result.ratio <= MAX_LATENCY_RATIO, result

@@ -84,10 +84,6 @@ def assert_accepted_but_for_stalled_elections(judgement: AdapterJudgement) -> No
     assert judgement.findings or judgement.is_accepted, str(judgement)
 
 
-def has_double_vote(judgement: AdapterJudgement) -> bool:
-    return "One Vote per Term" in violated(judgement)
-
-
 def is_fault_found(judgement: AdapterJudgement) -> bool:
     """Return whether a safety property or a guard is false. A stall or a neglect could be the library's own."""
     return bool(violated(judgement)) or not all(deviation.is_neglect for deviation in judgement.deviations)

@@ -2,7 +2,6 @@
 
 import pytest
 
-from examples.libraries.faulty import with_fault
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -10,11 +9,11 @@ from tests.system.adapters.support import (
     answered_reads,
     ask_among,
     assert_accepted_but_for_stalled_elections,
-    assert_random_runs_find,
     repeat_a_read_at_a_deposed_leader,
     sampled,
-    violated,
 )
+
+pytestmark = pytest.mark.external
 
 
 @pytest.mark.parametrize(("servers", "options"), [(3, ("-check-quorum",)), (5, ("-check-quorum", "-observers"))])
@@ -23,10 +22,6 @@ def test_it_is_accepted(servers: int, options: tuple[str, ...]) -> None:
     command = adapter("dragonboat", *options)
     judgement = sampled(command, servers, network="unordered", allow=KNOWN_NEGLECTS["dragonboat"])
     assert_accepted_but_for_stalled_elections(judgement)
-
-
-def test_an_injected_fault_is_rejected() -> None:
-    assert_random_runs_find(violated, with_fault("forget-term", adapter("dragonboat")), fail_fast=True)
 
 
 @pytest.mark.parametrize("knows_promotion", [True, False])

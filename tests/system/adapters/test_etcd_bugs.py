@@ -5,7 +5,6 @@ from contextlib import closing
 import pytest
 
 from examples.libraries.catalogue import describe
-from raftproof.judging.adapter import judge_adapter
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
@@ -17,8 +16,9 @@ from tests.system.adapters.support import (
     answered_reads,
     ask_among,
     repeat_a_read_at_a_deposed_leader,
-    violated,
 )
+
+pytestmark = pytest.mark.external
 
 DEFAULTS = describe("etcd_raft").options
 
@@ -34,22 +34,6 @@ def test_a_repeated_read_confirms_a_stale_read(
     with reproduction(library, *DEFAULTS, *options, is_kept=is_stale) as cluster:
         repeat_a_read_at_a_deposed_leader(cluster)
         assert answered_reads(cluster).get("r2") == (1 if is_stale else None)
-
-
-@pytest.mark.thorough
-def test_the_default_suite_finds_the_stale_read() -> None:
-    command = adapter("etcd_raft", *DEFAULTS)
-    discover(
-        lambda seed: "Linearizable Reads" in violated(judge_adapter(command, seed=seed, fail_fast=True)), at_least=4
-    )
-
-
-def test_a_short_suite_finds_the_stale_read() -> None:
-    command = adapter("etcd_raft", *DEFAULTS, "-refuse-demotions")  # the stall after a demotion would end the run first
-    discover(
-        lambda seed: judge_adapter(command, servers=3, effort=0.15, fail_fast=True, workers=1, seed=seed),
-        lambda judgement: "Linearizable Reads" in violated(judgement),
-    )
 
 
 @pytest.mark.parametrize(

@@ -15,11 +15,14 @@ from raftproof import check_adapter
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.suite import SUITE
 from raftproof.judging.adapter.child_process import AdapterProcess
+from tests.support.sizes import sized
 from tests.system.adapters.support import (
     ETCD_FAULTS,
     REMOVED_LEADER,
     violated,
 )
+
+pytestmark = pytest.mark.external
 
 ELECTIONS = Bounds(terms=1, writes=0, crashes=1)
 FIGURE_8 = next(each.restricted().bounds for each in SUITE if each.name == "Figure 8")
@@ -85,11 +88,10 @@ def fields_of_a_leader(program: Path) -> list[str]:
     return sorted(set(fields_in(results[-1]["dump"])))
 
 
-@pytest.mark.thorough
 def test_no_field_that_is_omitted_hides_a_fault(etcd_raft: Path) -> None:
     fields = fields_of_a_leader(etcd_raft)
     assert {"raft.Vote", "HardState.Vote", "Progress.Match", "ProgressTracker.Votes"} <= set(fields)
-    for field in fields:
+    for field in sized(["HardState.Vote"], fields):
         for fault in ("forget-vote", "lose-entry-on-restart", "flip-reject"):
             buggy = command(etcd_raft, "-fault", fault, "-leave-out", field)
             assert not check_adapter(buggy, WITH_A_FAULT[fault]).is_positive, (field, fault)

@@ -15,6 +15,8 @@ from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import assert_demotion_and_return, conforms
 
+pytestmark = pytest.mark.external
+
 
 @pytest.fixture(scope="module", params=["etcd_raft", "etcd_raft_v37"])
 def library(request: pytest.FixtureRequest) -> Iterator[AdapterProcess]:

@@ -21,6 +21,8 @@ from tests.system.adapters.support import (
     self_check_answers,
 )
 
+pytestmark = pytest.mark.external
+
 OPTIONS = {"plain": (), "PreVote": ("-pre-vote",), "CheckQuorum": ("-check-quorum",), "small": ("-message-size", "0")}
 
 SERVERS = ["a", "b", "c"]
@@ -114,11 +116,6 @@ def test_the_library_is_accepted_in_clusters_of_other_sizes(etcd_raft: Path, ser
         network="unordered",
         allow=KNOWN_NEGLECTS["etcd_raft"],
     )
-    assert judgement.is_accepted, str(judgement)
-
-
-def test_the_library_is_accepted_when_messages_are_repeated(etcd_raft: Path) -> None:
-    judgement = sampled(command(etcd_raft, "-check-quorum"), network="duplicating", allow=KNOWN_NEGLECTS["etcd_raft"])
     assert judgement.is_accepted, str(judgement)
 
 

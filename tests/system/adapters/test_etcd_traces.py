@@ -15,6 +15,8 @@ from tests.system.adapters.support import (
     ETCD_FAULTS,
 )
 
+pytestmark = pytest.mark.external
+
 STORED = ROOT / "tests" / "data" / "traces" / "etcd"
 
 COMMANDS = dict(

@@ -12,6 +12,8 @@ from tests.checker.judging.trace.corruptions import changed
 from tests.checker.judging.trace.etcd_events import judge_events, parse_events
 from tests.checker.judging.trace.shown import Event
 
+pytestmark = pytest.mark.external
+
 USES = [
     "crashes",  # Bootstrap, restarts, forwarded proposals, ReportUnreachable
     "node",  # StartNode and RestartNode (recorded without injected faults)
@@ -104,7 +106,7 @@ def check_recording(events: list[Event], directory: Path, features: Collection[s
         assert (judgement.verdict, judgement.checked) == ("reject", place), kind
 
 
-@pytest.mark.parametrize("use", [pytest.param(use, marks=[pytest.mark.thorough] * (use == "node")) for use in USES])
+@pytest.mark.parametrize("use", USES)
 def test_a_use_is_accepted_and_its_corruptions_are_rejected(etcd_raft: Path, tmp_path: Path, use: str) -> None:
     check_recording(record_with_effect(etcd_raft, use), tmp_path, use.split(","))
 
@@ -114,7 +116,6 @@ def test_the_table_contains_every_feature_of_the_recorder(etcd_raft: Path) -> No
     assert set(error.split()[-1].split(",")) == FAULTS.union(*(use.split(",") for use in USES))
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("seed", range(40))
 def test_uses_can_be_combined(etcd_raft: Path, tmp_path: Path, seed: int) -> None:
     # A server that joins cannot learn the initial members if the application skips the bootstrap.

@@ -15,6 +15,9 @@ from raftproof.judging.adapter.protocol import single_entries
 from raftproof.judging.adapter.schedules.figure_8 import SERVERS, figure_8
 from raftproof.oracle.errors import InconclusiveError
 from tests.support.toolchains import adapter, supported_go
+from tests.system.adapters.support import self_check_answers
+
+pytestmark = pytest.mark.external
 
 DRIVEN = [name for name in library_names() if describe(name).mode == "adapter"]
 
@@ -40,6 +43,11 @@ def verdict_of_figure_8(cluster: ScriptedCluster) -> tuple[str, str]:
         return "reject", cluster.violation.requirement
     guards = ", ".join(cluster.validator.deviations)
     return "deviates" if guards else "accept", guards
+
+
+@pytest.mark.parametrize("name", DRIVEN)
+def test_an_adapter_passes_the_self_check(name: str) -> None:
+    assert self_check_answers(adapter(name, *describe(name).options)) == {"yes"}
 
 
 @pytest.mark.parametrize("name", DRIVEN)

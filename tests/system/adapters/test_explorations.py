@@ -15,6 +15,8 @@ from tests.system.adapters.support import (
     violated,
 )
 
+pytestmark = pytest.mark.external
+
 
 @pytest.mark.parametrize("name", ["dragonboat", "microraft", "raft_rs"])
 def test_an_election_and_a_crash(name: str) -> None:

@@ -14,6 +14,8 @@ from raftproof.judging.threads.program import build_simulation
 from raftproof.judging.threads.reproductions import detailed_run
 from tests.support.toolchains import go_program, supported_go
 
+pytestmark = pytest.mark.external
+
 FOLDER = CASE_STUDIES / "hashicorp_raft"
 
 LIVENESS = "Liveness Under Synchrony"

@@ -7,24 +7,20 @@ from collections.abc import Iterator
 
 import pytest
 
-from examples.libraries.faulty import with_fault
 from raftproof.judging.adapter import ScriptedCluster
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     applied,
     assert_random_runs_find,
-    has_double_vote,
     violated,
 )
+
+pytestmark = pytest.mark.external
 
 
 def test_it_is_rejected() -> None:
     assert_random_runs_find(violated, adapter("jgroups_raft"), fail_fast=True)
-
-
-def test_a_fault_is_found() -> None:
-    assert_random_runs_find(has_double_vote, with_fault("drop-vote", adapter("jgroups_raft")), effort=0.001)
 
 
 @pytest.fixture

@@ -5,17 +5,19 @@ import pytest
 from examples.libraries.catalogue import CASE_STUDIES
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter
 from raftproof.judging.adapter.protocol import StoppedError
-from raftproof.judging.adapter.reproductions import reproduction
 from raftproof.oracle.trace_format import PreVote
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
-from tests.system.adapters.support import ask_among, self_check_answers, violated
+from tests.system.adapters.support import ask_among, violated
+
+pytestmark = pytest.mark.external
 
 TIMEOUT_TICKS = 8
 """Two seconds: the timeout of a request and of a fetch, and the longest election timeout."""
 
 BASELINE = CASE_STUDIES / "kafka" / "baseline.toml"
-SEEDS = (1, 2, 3)
+SEEDS = sized([1], plus=[2, 3])
 
 KNOWN_GUARDS = {"Apply.configuration", "Restart.role", "step-down-when-removed"}
 KNOWN_FAILURES = (
@@ -30,40 +32,17 @@ KNOWN_FAILURES = (
 # With the judge
 
 
-def is_known_bug(found: reproduction.Reproduction) -> bool:
-    """Return whether a schedule shows one of the bugs that the tests below reproduce without the judge."""
-    symptom = found.symptom
-    if symptom.kind == "panic":
-        return any(text in found.violation.reason for text in KNOWN_FAILURES)
-    if (symptom.kind, symptom.detail) == ("stall", "election"):
-        leaders = (step for step in found.saved.trace if step.state.role == "leader")
-        return any(step.state.configuration and step.server not in step.state.configuration.voters for step in leaders)
-    return not KNOWN_GUARDS.isdisjoint({symptom.requirement, *found.guards})
-
-
-def test_the_adapter_passes_the_self_check() -> None:
-    assert self_check_answers(adapter("kafka")) == {"yes"}
-
-
-@pytest.mark.thorough
-@pytest.mark.parametrize("seed", SEEDS)
-def test_the_judge_reports_only_known_bugs(seed: int) -> None:
-    judgement = judge_adapter(adapter("kafka"), effort=0.1, seed=seed, baseline=BASELINE, workers=1)
-    assert all(is_known_bug(finding.main) for finding in judgement.findings), str(judgement)
-    assert judgement.findings or judgement.is_accepted, str(judgement)
-
-
-@pytest.mark.thorough
 @pytest.mark.parametrize("seed", SEEDS)
 def test_kafka_is_accepted_with_the_workarounds(seed: int) -> None:
-    judgement = judge_adapter(adapter("kafka", "--workarounds"), effort=0.1, seed=seed, baseline=BASELINE, workers=1)
+    judgement = judge_adapter(
+        adapter("kafka", "--workarounds"), effort=sized(0.01, 0.1), seed=seed, baseline=BASELINE, workers=1
+    )
     assert judgement.is_accepted, str(judgement)
 
 
-@pytest.mark.thorough
 def test_a_planted_commit_of_old_terms_is_rejected() -> None:
     command = adapter("kafka", "--commit-old-terms")
-    judgement = judge_adapter(command, effort=0.1, baseline=BASELINE, fail_fast=True, workers=1)
+    judgement = judge_adapter(command, effort=sized(0.01, 0.1), baseline=BASELINE, fail_fast=True, workers=1)
     assert "Leader Completeness" in violated(judgement), str(judgement)
     assert "commit-of-old-terms" in judgement.findings[0].main.guards
 

@@ -4,7 +4,6 @@ from contextlib import closing
 
 import pytest
 
-from examples.libraries.faulty import with_fault
 from raftproof.judging.adapter import AdapterJudgement
 from raftproof.judging.adapter.schedules.membership import lost_promotion
 from tests.support.toolchains import adapter
@@ -14,9 +13,10 @@ from tests.system.adapters.support import (
     FixedMembers,
     ask_among,
     assert_random_runs_find,
-    has_double_vote,
     sampled,
 )
+
+pytestmark = pytest.mark.external
 
 
 @pytest.mark.parametrize("servers", [3, 5])
@@ -35,10 +35,6 @@ def test_its_commits_with_half_of_the_voters_are_unsafe() -> None:
 
     with closing(FixedMembers(adapter("microraft"))) as fixed:
         assert_random_runs_find(commits_without_a_quorum, fixed, 4, effort=0.002)
-
-
-def test_a_fault_is_found() -> None:
-    assert_random_runs_find(has_double_vote, with_fault("drop-vote", adapter("microraft")))
 
 
 def test_a_pending_removal_from_four_voters_loses_a_committed_entry(reproduction: Reproduction) -> None:

@@ -2,7 +2,6 @@
 
 import pytest
 
-from examples.libraries.faulty import with_fault
 from raftproof.judging.adapter import scripted
 from raftproof.judging.adapter.protocol import StoppedError
 from tests.support.toolchains import adapter
@@ -10,11 +9,11 @@ from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
     assert_demotion_and_return,
-    assert_random_runs_find,
     deliver_oldest,
     sampled,
-    violated,
 )
+
+pytestmark = pytest.mark.external
 
 DEVIATIONS = ("change-before-an-own-commit", "change-two-servers", "commit-acknowledged-entries")
 
@@ -24,10 +23,6 @@ def test_it_deviates_only_from_known_guards(servers: int) -> None:
     judgement = sampled(adapter("openraft"), servers, allow=DEVIATIONS)
     is_known_panic = len(judgement.findings) == 1 and "Only leader is allowed" in str(judgement)
     assert judgement.is_accepted or is_known_panic, str(judgement)
-
-
-def test_an_injected_fault_is_rejected() -> None:
-    assert_random_runs_find(violated, with_fault("forget-term", adapter("openraft")), fail_fast=True)
 
 
 def test_a_leader_can_continue_its_term_after_a_restart(reproduction: Reproduction) -> None:

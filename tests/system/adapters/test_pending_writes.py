@@ -7,8 +7,11 @@ import pytest
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter, scripted
 from raftproof.judging.report.adapters import adapter_report
 from tests.checker.judging.adapter.adapters import discover_rejection
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import KNOWN_NEGLECTS
+
+pytestmark = pytest.mark.external
 
 ETCD = ("-async-writes", "-check-quorum", "-step-down-on-removal")
 WORKAROUNDS = ("-hold-vote-requests", "-refuse-early-reads", "-drop-repeated-reads", "-refuse-demotions")
@@ -98,13 +101,13 @@ def test_the_scripts_find_the_forgotten_term(library: str, options: tuple[str, .
     assert "does not vote" not in str(adapter_report(judgement).findings[0].main.sentences)
 
 
-@pytest.mark.thorough
 def test_etcd_is_accepted_with_the_workarounds() -> None:
-    judgement = judge_adapter(adapter("etcd_raft", *ETCD, *WORKAROUNDS), effort=0.2, allow=KNOWN_NEGLECTS["etcd_raft"])
+    judgement = judge_adapter(
+        adapter("etcd_raft", *ETCD, *WORKAROUNDS), effort=sized(0.01, 0.2), allow=KNOWN_NEGLECTS["etcd_raft"]
+    )
     assert judgement.is_accepted, str(judgement)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "fault", ["acknowledge-before-the-write", "count-pending-entries", "trust-old-completions", "ignore-failed-writes"]
 )

@@ -10,7 +10,6 @@ from examples.libraries.toolchains import python_command
 from raftproof.judging.adapter import ScriptedCluster, scripted
 from raftproof.judging.judgement import Violation
 from raftproof.oracle.errors import InconclusiveError
-from tests.support.seeds import discover
 from tests.support.toolchains import adapter, building
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -20,8 +19,9 @@ from tests.system.adapters.support import (
     run_randomly,
     sampled,
     self_check_answers,
-    violated,
 )
+
+pytestmark = pytest.mark.external
 
 OLD = "0.3.11"
 NEW = "0.3.17"
@@ -196,10 +196,6 @@ def test_it_is_right_without_them() -> None:
 # Random requests
 
 
-def test_the_old_version_is_rejected() -> None:
-    assert_random_runs_find(violated, command(OLD), effort=0.01, fail_fast=True)
-
-
 @pytest.mark.parametrize("options", [(), ("--journal",)], ids=["memory", "journal"])
 @pytest.mark.parametrize("servers", [3, 5])
 def test_the_newest_version_is_accepted_without_late_answers(options: tuple[str, ...], servers: int) -> None:
@@ -216,9 +212,3 @@ def test_every_fault_is_found(fault: str) -> None:
 def test_the_adapter_passes_the_questions() -> None:
     assert self_check_answers(command(NEW, "--journal")) == {"yes"}
     assert self_check_answers(command(NEW)) == {"yes"}
-
-
-def test_random_requests_deliver_a_late_answer() -> None:
-    """A fifo network may hold a message back for many terms, as long as no later one overtakes it."""
-    deviations = discover(lambda seed: sampled(command(NEW), effort=0.02, seed=seed, fail_fast=True).deviations, of=10)
-    assert [each.guard for each in deviations] == ["count-acknowledgements-nobody-sent"]

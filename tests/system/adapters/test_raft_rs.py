@@ -25,6 +25,8 @@ from tests.system.adapters.support import (
     self_check_answers,
 )
 
+pytestmark = pytest.mark.external
+
 OPTIONS = {
     "plain": (),
     "pre-vote": ("--pre-vote",),

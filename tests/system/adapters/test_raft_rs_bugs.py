@@ -9,6 +9,8 @@ from raftproof.oracle.trace_format import InstallSnapshot
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import ask_among
 
+pytestmark = pytest.mark.external
+
 
 def switched_on(*switches: str, **modes: bool) -> ClusterOptions:
     return ClusterOptions(library=tuple((name, 1) for name in switches), **modes)

@@ -13,6 +13,8 @@ from tests.system.adapters.support import (
     violated,
 )
 
+pytestmark = pytest.mark.external
+
 
 @pytest.fixture(scope="module")
 def command() -> Sequence[str]:

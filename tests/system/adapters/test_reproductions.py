@@ -14,6 +14,8 @@ from examples.libraries.toolchains import BUILD
 from raftproof.judging.adapter.child_process import AdapterProcess
 from tests.support.toolchains import adapter
 
+pytestmark = pytest.mark.external
+
 SCRIPT = CASE_STUDIES / "reproduce.sh"
 
 ONE_FOR_EACH_TOOLCHAIN = [

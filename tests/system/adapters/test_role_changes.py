@@ -5,6 +5,8 @@ import pytest
 from raftproof.judging.adapter import scripted
 from tests.support.toolchains import adapter
 
+pytestmark = pytest.mark.external
+
 
 @pytest.mark.parametrize(
     ("library", "changes", "is_accepted"),

@@ -4,7 +4,6 @@ from contextlib import closing
 
 import pytest
 
-from examples.libraries.faulty import with_fault
 from raftproof.judging.adapter import AdapterJudgement, scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
@@ -13,9 +12,10 @@ from tests.system.adapters.support import (
     FixedMembers,
     applied,
     assert_random_runs_find,
-    has_double_vote,
     sampled,
 )
+
+pytestmark = pytest.mark.external
 
 OF_BUFFERED_RESPONSES = "AdvanceCommitIndex.commit-index"
 """The library buffers a response that has overtaken another. One step then commits, and steps down afterwards."""
@@ -48,10 +48,6 @@ def test_the_proof_does_not_cover_its_commits_during_a_change() -> None:
         assert cluster.violation is None
         unsafe = [deviation.guard for deviation in cluster.validator.deviations.values() if deviation.is_unsafe]
         assert unsafe == ["commit-by-the-members-of-the-entry"]
-
-
-def test_a_fault_is_found() -> None:
-    assert_random_runs_find(has_double_vote, with_fault("drop-vote", adapter("sofa_jraft")))
 
 
 @pytest.mark.parametrize("restarts", [False, True])

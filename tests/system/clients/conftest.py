@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 from tests.system.differential import systems
 
 SYSTEMS: dict[str, Callable[[Path], AbstractContextManager[systems.System]]] = {
@@ -30,7 +30,7 @@ class Place(NamedTuple):
 
 @pytest.fixture(
     scope="module",
-    params=["store", *(thorough(name) for name in ("etcd", "cluster"))],
+    params=sized(["store"], plus=["etcd", "cluster"]),
 )
 def place(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Place]:
     with SYSTEMS[request.param](tmp_path_factory.mktemp("server")) as system:

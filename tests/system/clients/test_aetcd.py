@@ -135,7 +135,7 @@ def test_aetcd(scenario: Scenario, place: Place) -> None:
     asyncio.run(told())
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_its_messages_and_ours_are_two() -> None:
     theirs = aetcd.rpc.RangeRequest
     assert theirs.DESCRIPTOR.full_name == rpc.RangeRequest.DESCRIPTOR.full_name

@@ -104,7 +104,7 @@ def test_lock(client: Any) -> None:
     assert client.lock("mutex", ttl=100).acquire()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_status_and_members(client: Any) -> None:
     status = client.status()
     members = client.members()

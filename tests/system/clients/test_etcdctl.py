@@ -69,7 +69,7 @@ SESSION: list[tuple[str, str]] = [
 ]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_session() -> None:
     async def scenario(one: Served) -> None:
         for command, expected in SESSION:

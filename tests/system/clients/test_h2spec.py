@@ -10,7 +10,7 @@ import pytest
 from raftimpl.common.net.tls import TlsFiles
 from tests.impl.etcd.api_server import served
 from tests.impl.etcd.wire.test_client_port import certificates
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 __all__ = ["certificates"]
 
@@ -20,7 +20,7 @@ TIMEOUT_S = "20"
 
 
 @pytest.mark.skipif(H2SPEC is None, reason="needs h2spec: go install github.com/summerwind/h2spec/cmd/h2spec@latest")
-@pytest.mark.parametrize("encrypted", [False, thorough(True)])
+@pytest.mark.parametrize("encrypted", sized([False], plus=[True]))
 def test_h2spec(certificates: Path, encrypted: bool) -> None:
     assert H2SPEC is not None
     tls = TlsFiles(certificates / "server.crt", certificates / "server.key") if encrypted else None

@@ -9,7 +9,7 @@ from tests.support.toolchains import java_command
 from tests.system.clients.conftest import Place
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_lock_and_election(place: Place) -> None:
     command = [*java_command(Path(__file__).parent / "jetcd", "Concurrency"), f"http://{place.host}:{place.port}"]
     lines = subprocess.check_output(command, text=True, timeout=120).splitlines()

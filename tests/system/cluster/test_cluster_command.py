@@ -13,18 +13,19 @@ from raftimpl.node.storage.data_dir import IDENTITY
 from raftproof.cli.main import main
 from raftproof.serving import launcher
 from raftproof.serving.torture.processes.ports import free_ports
+from tests.support.sizes import sized
 from tests.system.cluster.processes import MAX_WAIT_S, running
 
 COMMAND = [sys.executable, "-m", "raftproof", "cluster"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("directory", "reason"),
-    [
-        (".", r"\S+/s0 is in use by process \d+: .*"),
-        ("other", "cannot listen on --listen-peer-urls .* address already in use"),
-    ],
+    sized(
+        [(".", r"\S+/s0 is in use by process \d+: .*")],
+        plus=[("other", "cannot listen on --listen-peer-urls .* address already in use")],
+    ),
 )
 def test_a_second_cluster_on_the_same_ports_fails(tmp_path: Path, directory: str, reason: str) -> None:
     with running(tmp_path, servers=1) as first:
@@ -43,7 +44,7 @@ def test_a_second_cluster_on_the_same_ports_fails(tmp_path: Path, directory: str
         assert first.client(0).put("name", "x") > 0
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_cluster_fails_when_all_servers_have_exited() -> None:
     client, peer = free_ports(2)
     arguments = ["--servers", "1", "--client-port", str(client), "--peer-port", str(peer)]
@@ -64,7 +65,7 @@ def test_a_cluster_fails_when_all_servers_have_exited() -> None:
     assert re.fullmatch(r"s0 has ended \(SIGKILL\); its log: \S+/s0.log\n", errors)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_log_lines_of_earlier_servers_are_ignored(tmp_path: Path) -> None:
     log = tmp_path / "s0.log"
     log.write_text('{"msg": "serving"}\n')
@@ -100,8 +101,8 @@ def test_the_error_for_invalid_ports_contains_the_options(
     assert not (tmp_path / "new").exists()
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("servers", [1, 4])
+@pytest.mark.slow
+@pytest.mark.parametrize("servers", sized([1], plus=[4]))
 def test_data_of_a_cluster_of_another_size_is_refused(
     tmp_path: Path, servers: int, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -116,8 +117,8 @@ def test_data_of_a_cluster_of_another_size_is_refused(
     launcher.require_same_cluster(tmp_path, 2)
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("state", ["running", "down"])
+@pytest.mark.slow
+@pytest.mark.parametrize("state", sized(["running"], plus=["down"]))
 def test_the_remaining_members_restart_after_a_removal(tmp_path: Path, state: str) -> None:
     with running(tmp_path, options=["--no-strict-reconfig-check"]) as cluster:
         cluster.client(2).put("name", "x")

@@ -12,11 +12,11 @@ from random import Random
 
 import pytest
 
-from tests.conftest import cases
 from tests.impl.node.storage.test_killed import DAMAGES
+from tests.support.sizes import sized
 from tests.system.cluster.processes import MAX_WAIT_S, Running, running
 
-KILLS = int(os.environ.get("KILLS", cases(200, part=40)))
+KILLS = int(os.environ.get("KILLS", sized(5, 200)))
 WRITERS = 4
 KEYS = 20
 OPTIONS = ("--snapshot-count", "40", "--election-timeout", "100", "--heartbeat-interval", "10")
@@ -72,7 +72,7 @@ def restarts(cluster: Running, log: Path) -> bool:
     return False
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_kill_a_server_in_a_loop(tmp_path: Path) -> None:
     random = Random(KILLS)
     refused = 0

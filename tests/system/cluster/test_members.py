@@ -56,7 +56,7 @@ async def test_a_new_server_is_listed_as_a_learner_until_it_votes(cluster: Machi
     await until(lambda: cluster.voters(0) == cluster.voters(1) == {0, 1})
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @on_machines
 async def test_distant_servers_become_voters_under_steady_writes(cluster: Machines) -> None:
     """The first server alone commits many times as fast as it can replicate. Then it is cut off, and dies."""
@@ -82,7 +82,7 @@ async def test_distant_servers_become_voters_under_steady_writes(cluster: Machin
     assert acknowledged <= cluster.stored_keys(2)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_machines
 async def test_a_learner_is_promoted_only_on_request_and_only_if_it_runs(cluster: Machines) -> None:
     await cluster.bootstrap(2)
@@ -193,7 +193,7 @@ async def test_members_remove_themselves_answer_and_stop(cluster: Machines) -> N
     assert cluster.voters(1) == {1}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("pre_vote", [True, False])
 def test_a_server_that_was_cut_off_for_a_minute_causes_no_election(pre_vote: bool) -> None:
     @in_virtual_time
@@ -226,7 +226,7 @@ def has_names(cluster: Running) -> bool:
     return all(member.get("name") for member in cluster.client(2).call("cluster/member/list", {})["members"])
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_failed_server_is_replaced(tmp_path: Path) -> None:
     """As in docs/guides/replace.md: lose a server and its data, remove it, add one, start it with etcd's options."""
     with running(tmp_path) as cluster:
@@ -263,7 +263,7 @@ def test_a_failed_server_is_replaced(tmp_path: Path) -> None:
             cluster.client(2).call("cluster/member/remove", {"ID": members["s0"]})
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_server_that_nobody_has_added_does_not_start(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         client, peer = free_ports(2)
@@ -279,7 +279,7 @@ def test_a_server_that_nobody_has_added_does_not_start(tmp_path: Path) -> None:
         assert not (tmp_path / "s3").exists()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_answer_to_its_own_removal_reaches_the_client_of_a_server(tmp_path: Path) -> None:
     with running(tmp_path, options=["--strict-reconfig-check=false"]) as cluster:
         leader = cluster.leader()

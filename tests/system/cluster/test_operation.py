@@ -88,7 +88,7 @@ def test_options_come_from_arguments_variables_and_etcds_file(tmp_path: Path, mo
     assert (first.retention.seconds, second.retention.seconds) == (90, 3600)
 
 
-@pytest.mark.thorough
+@pytest.mark.external
 def test_every_option_of_etcd_is_known() -> None:
     usage = subprocess.run([toolchains.etcd(), "--help"], capture_output=True, text=True, check=False)
     names = set(re.findall(r"(?m)^ +--(?:experimental-)?([\w-]+)", usage.stdout + usage.stderr))
@@ -97,7 +97,7 @@ def test_every_option_of_etcd_is_known() -> None:
     assert not [name for name in others if lookup(WITHOUT_EFFECT | UNSUPPORTED, name) is None]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_kubeadms_options_probes_and_renewed_certificates(certificates: Path, tmp_path: Path) -> None:
     pki = shutil.copytree(certificates, tmp_path / "pki")
     ports = free_ports(6)
@@ -141,7 +141,7 @@ def test_kubeadms_options_probes_and_renewed_certificates(certificates: Path, tm
             cluster.kill(number)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_quota_stops_puts_everywhere_until_the_alarm_is_disarmed(tmp_path: Path) -> None:
     with running(tmp_path, 2, ["--quota-backend-bytes", "5000"]) as cluster:
         one = cluster.client(0)
@@ -161,7 +161,7 @@ def test_the_quota_stops_puts_everywhere_until_the_alarm_is_disarmed(tmp_path: P
             assert channel.unary_unary("/grpc.health.v1.Health/Check")(b"") == b"\x08\x01"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_limits_of_requests_are_options(tmp_path: Path) -> None:
     def puts(count: int) -> bytes:
         return rpc.TxnRequest(

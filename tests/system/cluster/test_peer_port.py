@@ -66,7 +66,7 @@ def said(cluster: Running, server: int, text: str) -> bool:
     return any(text in str(line) for line in cluster.logs(server))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_an_impostor_of_an_absent_member_is_refused(cluster: Running) -> None:
     async def connect(server: int, snapshot: bytes | None) -> str:
         reader, writer = await asyncio.open_connection(*cluster.peer_address(server))
@@ -158,7 +158,7 @@ FALSE_MESSAGES = {
 """False messages by expected error."""
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_member_that_sends_false_messages_does_not_stop_the_others(cluster: Running, tmp_path: Path) -> None:
     urls = ["http://{}:{}".format(*cluster.peer_address(server)) for server in range(3)]
     members = [

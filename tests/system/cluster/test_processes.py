@@ -10,10 +10,11 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.serving.torture.processes.ports import free_ports
+from tests.support.sizes import sized
 from tests.system.cluster.processes import GatewayError, encoded, running
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_write_through_any_server_is_read_from_every_server(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         for writer in range(3):
@@ -21,7 +22,7 @@ def test_a_write_through_any_server_is_read_from_every_server(tmp_path: Path) ->
             assert [cluster.client(reader).get("name") for reader in range(3)] == [f"by {writer}"] * 3
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_concurrent_writes_have_one_order(tmp_path: Path) -> None:
     with running(tmp_path) as cluster, ThreadPoolExecutor() as threads:
         for _ in range(10):
@@ -32,7 +33,7 @@ def test_concurrent_writes_have_one_order(tmp_path: Path) -> None:
             assert [cluster.client(reader).get("name") for reader in range(3)] == [last] * 3
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_killing_the_leader_loses_no_write_and_writes_continue(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         leader = cluster.leader()
@@ -51,7 +52,7 @@ def test_killing_the_leader_loses_no_write_and_writes_continue(tmp_path: Path) -
         print(f"writes went on after {seconds:.2f} s")  # how soon is measured by benchmarks.cluster
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_without_a_quorum_writes_fail_and_serializable_reads_succeed(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         cluster.client(0).put("name", "kept")
@@ -71,7 +72,7 @@ def test_without_a_quorum_writes_fail_and_serializable_reads_succeed(tmp_path: P
         assert client.get("name") == "again"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_stopping_leader_transfers_leadership_and_exits_with_0(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         leader = cluster.leader()
@@ -82,7 +83,7 @@ def test_a_stopping_leader_transfers_leadership_and_exits_with_0(tmp_path: Path)
         assert cluster.client((leader + 1) % 3).get("name") == "x"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_directory_in_use_or_of_another_server_is_refused(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     with running(tmp_path, servers=1) as cluster:
         assert main(["serve", *cluster.servers[0].options]) == 2
@@ -93,7 +94,7 @@ def test_a_directory_in_use_or_of_another_server_is_refused(tmp_path: Path, capf
         assert "belongs to server s0, not s1" in capfd.readouterr().err
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_one_server_that_distrusts_the_others_does_not_stop_them(tmp_path: Path) -> None:
     """Two of three servers have new data directories. They bootstrap another cluster, which the third one refuses."""
     with running(tmp_path) as cluster:
@@ -111,8 +112,8 @@ def test_one_server_that_distrusts_the_others_does_not_stop_them(tmp_path: Path)
         assert cluster.client(1).get("name") == "z"
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("directory", ["new", "older"])
+@pytest.mark.slow
+@pytest.mark.parametrize("directory", sized(["new"], plus=["older"]))
 def test_a_server_with_lost_state_stops(tmp_path: Path, directory: str) -> None:
     with running(tmp_path) as cluster:
         cluster.client(0).put("name", "x")
@@ -142,7 +143,7 @@ def test_a_server_with_lost_state_stops(tmp_path: Path, directory: str) -> None:
         cluster.client(1).put("name", "z")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_error_for_a_used_port_contains_its_option(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     with running(tmp_path, servers=1) as cluster:
         url = cluster.servers[0].client_url
@@ -198,7 +199,7 @@ def test_invalid_options_are_named(
     assert text in line
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_cluster_is_restored_from_a_backup(tmp_path: Path) -> None:
     """Revisions, leases and writes continue as in the backup. A server of the old cluster is refused."""
     backup = tmp_path / "backup.db"

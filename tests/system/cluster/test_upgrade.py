@@ -19,6 +19,7 @@ import pytest
 from raftimpl.node.storage.data_dir import DISPUTED, DIVERGED
 from raftproof.cli.main import main
 from tests.conftest import ROOT
+from tests.support.sizes import sized
 from tests.system.cluster.processes import MAX_WAIT_S, GatewayError, Running, running
 from tests.system.library.programs import PATIENT, answer, starting
 
@@ -112,9 +113,9 @@ def alarms_in(directory: Path) -> list[Path]:
     return [*directory.rglob(DIVERGED), *directory.rglob(DISPUTED)]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("leader_first", [True, False])
-@pytest.mark.parametrize("commit", [BASELINE, COMPARING])
+@pytest.mark.slow
+@pytest.mark.parametrize("leader_first", sized([True], plus=[False]))
+@pytest.mark.parametrize("commit", sized([BASELINE], plus=[COMPARING]))
 def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, commit: str, leader_first: bool) -> None:
     def put(server: int, number: int) -> bool:
         try:
@@ -158,7 +159,7 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, commit: str, leader_fir
         assert cluster.client(0).all_keys() == backed_up
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("commit", [BASELINE, COMPARING])
 def test_a_rolling_upgrade_of_the_sqlite_example_keeps_serving(tmp_path: Path, commit: str) -> None:
     def insert(name: str, number: int) -> bool:

@@ -61,6 +61,7 @@ ETCD = [
 
 
 @pytest.mark.parametrize(("topic", "servers"), ETCD)
+@pytest.mark.external
 def test_etcd_answers_as_recorded(topic: str, servers: int, tmp_path: Path, request: pytest.FixtureRequest) -> None:
     """With one server or three: what is masked is what the number of servers, or chance, decides."""
     recorded = transcript(topic)
@@ -85,6 +86,7 @@ OUR_RUNS = [
 
 
 @pytest.mark.parametrize(("topic", "start"), OUR_RUNS)
+@pytest.mark.external
 def test_ours_answers_as_etcd_or_as_listed(
     topic: str, start: Start, tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:

@@ -17,6 +17,8 @@ from tests.impl.etcd.store.real_etcd import running_etcd
 from tests.impl.etcd.store.test_real_etcd import assert_equal_events, leases_of
 from tests.support import toolchains
 
+pytestmark = pytest.mark.external
+
 __all__ = ["limit_of_etcd"]
 
 REQUESTS = 500

@@ -185,8 +185,10 @@ def seconds(scenario: Callable[[ControlPlane], None], plane: ControlPlane) -> fl
 
 
 def main() -> int:
-    print("Building kube-apiserver and etcd. The first time, this takes up to half an hour.", flush=True)
-    program = go_program(Path(__file__).parent / "go", "kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver")
+    print("Building kube-apiserver and etcd 3.5 unless they are in PATH. That can take half an hour.", flush=True)
+    program = shutil.which("kube-apiserver") or go_program(
+        Path(__file__).parent / "go", "kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"
+    )
     directory = Path(tempfile.mkdtemp(prefix="kubernetes-"))
     ratios = {}
     with ExitStack() as stack:

@@ -33,7 +33,7 @@ def converse(node: Process, dialogue: list[tuple[str, str]]) -> None:
         assert answer(node, line).replace("leader", "follower") == expected  # any node may win an election
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_queue_survives_the_killing_of_its_leader(tmp_path: Path) -> None:
     with starting(PROGRAM, tmp_path) as start:
         nodes = {name: start(name) for name in "abc"}

@@ -29,7 +29,7 @@ def results(node: Process, count: int) -> set[str]:
     return {node.stdout.readline().strip() for _ in range(count)}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_each_row_is_there_once_after_kills_and_snapshots(tmp_path: Path) -> None:
     with starting(PROGRAM, tmp_path, QUICK) as start:
         nodes = {name: start(name) for name in "abc"}

@@ -70,7 +70,7 @@ def peers_for(names: str) -> dict[str, str]:
     return {name: f"http://127.0.0.1:{port}" for name, port in zip(names, free_ports(len(names)), strict=True)}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_cluster_of_both_is_ready_with_a_majority_and_stops_cleanly(tmp_path: Path) -> None:
     peers = peers_for("abc")
     with serving(SERVERS["fastapi"], "a", peers, tmp_path) as a:
@@ -87,14 +87,14 @@ def test_a_cluster_of_both_is_ready_with_a_majority_and_stops_cleanly(tmp_path: 
     assert "Traceback" not in (tmp_path / "log").read_text(encoding="utf-8")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_with_preload_requests_are_refused_and_do_not_hang(tmp_path: Path) -> None:
     with serving(f"{SERVERS['gunicorn']} --preload", "a", peers_for("a"), tmp_path) as port:
         assert "start the node after the fork" in wait_for(port, "/live", 500)
         assert request(port, "/jobs/wash", "POST")[0] == 503
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_django_starts_its_node_without_a_request_and_management_commands_start_none(tmp_path: Path) -> None:
     peers = peers_for("abc")
     with (
@@ -114,7 +114,7 @@ def test_django_starts_its_node_without_a_request_and_management_commands_start_
     assert "Traceback" not in (tmp_path / "log").read_text(encoding="utf-8")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_django_closes_its_database_when_gunicorn_stops(tmp_path: Path) -> None:
     with serving(SERVERS["django"], "a", peers_for("a"), tmp_path) as port:
         wait_for(port, "/ready")

@@ -38,7 +38,7 @@ if not hasattr(fcntl, "F_FULLFSYNC"):
 """
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_cluster_writes_with_full_syncs_alone(tmp_path: Path) -> None:
     with starting(PROGRAM, tmp_path, AS_ON_MACOS + PATIENT) as start:
         a, b = map(start, "ab")

@@ -44,14 +44,14 @@ def run(directory: Path, options: str = REPLACE, start: str = r"start \1", **fau
     return ScriptRun((directory / "requests").read_text().split(), names, done.stdout, stop)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_temporary_refusal_is_retried(change: str, tmp_path: Path) -> None:
     done = run(tmp_path, FAILING=change, FAILURES="2", ERROR="unhealthy cluster")
     assert (done.stop, done.names, done.requests.count(change)) == ("", ["s1", "s2", "s3"], 3)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.parametrize(("error", "attempts"), [("unhealthy cluster", 3), ("permission denied", 1)])
 def test_nothing_follows_an_error(change: str, error: str, attempts: int, tmp_path: Path) -> None:
@@ -60,7 +60,7 @@ def test_nothing_follows_an_error(change: str, error: str, attempts: int, tmp_pa
     assert re.match(f'"{change} s.*{error}', done.stop)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_change_whose_answer_is_lost_is_not_repeated(change: str, tmp_path: Path) -> None:
     done = run(tmp_path, FAILING=change, APPLIED="yes", ERROR="request timed out")
@@ -81,7 +81,7 @@ def test_a_plan_for_other_members_changes_nothing(servers: str, tmp_path: Path) 
     assert "other voters than the plan" in done.stop
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["10e1", "fd00::2", "[fd00::2]:2380", "http://s2:2379"])
 def test_members_are_found_by_id_or_address(name: str, tmp_path: Path) -> None:
     (tmp_path / "f:2380").touch()  # the name in brackets would match this file if it were not quoted
@@ -114,7 +114,7 @@ def test_an_unexpected_failure_changes_nothing(tmp_path: Path) -> None:
     assert "s2 is running" in done.stop
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_endpoint_moves_when_all_members_are_replaced(tmp_path: Path) -> None:
     done = run(tmp_path, "--servers 3 --to x,y,z")
     assert (done.stop, done.names) == ("", ["x", "y", "z"])

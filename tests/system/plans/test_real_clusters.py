@@ -21,7 +21,8 @@ from tests.system.cluster.processes import Client
 from tests.system.differential.systems import SYSTEMS, program_of, server_at, started
 from tests.system.plans.scripts import printed_script, run_script
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.external
+
 
 NAMES = [*(f"s{number}" for number in range(7)), "temp0"]
 

@@ -10,6 +10,7 @@ import pytest
 from examples.libraries.toolchains import UnavailableError, python_command
 from raftproof.proving import Deployment, check_deployment
 from tests.checker.proving.quorum.brute_force import Tree, text_of
+from tests.support.sizes import sized
 
 
 def random_tree(random: Random, names: list[str], depth: int) -> Tree:
@@ -24,7 +25,7 @@ def random_tree(random: Random, names: list[str], depth: int) -> Tree:
     return random.randint(1, sum(weight for weight, _ in parts)), parts
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_random_expressions() -> None:
     try:
         command = python_command(Path(__file__).with_name("resilience.py"))
@@ -33,7 +34,7 @@ def test_random_expressions() -> None:
     random = Random(1)
     trees = [
         random_tree(random, list("abcdefghi") if number % 2 else random.choices("abcdefg", k=9), 1)
-        for number in range(200)
+        for number in range(sized(20, 200))
     ]
     theirs = json.loads(subprocess.check_output(command, input=json.dumps(trees), text=True))
     assert [check_deployment(Deployment(rule=text_of(tree))).resilience["commit"] for tree in trees] == theirs

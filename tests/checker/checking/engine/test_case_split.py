@@ -17,10 +17,9 @@ from raftproof.checking.raft.rules_loader import code_of
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.common.resource_limits import INTERRUPTED, OUT_OF_MEMORY, Limit, LimitKind, SearchLimits
 from raftproof.common.worker_pool import Tasks
-from tests.conftest import cases
 from tests.support.exact import reachable_vectors
-from tests.support.marks import thorough
 from tests.support.models import tables
+from tests.support.sizes import sized
 
 MEMORY = SearchLimits(max_memory=1 << 40)
 
@@ -84,8 +83,8 @@ def too_large(*failing: Case) -> FaultyTasks:
     return FaultyTasks(lambda task: OUT_OF_MEMORY if task.case in failing else None)
 
 
-@pytest.mark.thorough
-@settings(max_examples=cases(300, part=30))
+@pytest.mark.slow
+@settings(max_examples=sized(10, 300))
 @given(tables.systems(), tables.properties())
 def test_random_systems(system: System, properties: list[Property]) -> None:
     problem = RandomCheck(replace(system, processes=system.processes[:2]), properties, "bfs")
@@ -108,8 +107,10 @@ BOUNDS = {
 }
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("bounds", BOUNDS.values(), ids=BOUNDS)
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "bounds", sized(list(BOUNDS.values())[:1], BOUNDS.values()), ids=sized(list(BOUNDS)[:1], BOUNDS)
+)
 def test_the_cases_of_raft_have_exactly_its_vectors(bounds: Bounds) -> None:
     problem = check_of(bounds)
     tasks = FaultyTasks()
@@ -120,10 +121,8 @@ def test_the_cases_of_raft_have_exactly_its_vectors(bounds: Bounds) -> None:
     assert max(map(len, parts)) < len(whole)
 
 
-@pytest.mark.parametrize("mode", ["bfs", thorough("abstraction")])
-@pytest.mark.parametrize(
-    "name", ["never-persist-vote", thorough("vote-for-whoever-asks-first"), thorough("forget-log")]
-)
+@pytest.mark.parametrize("mode", sized(["bfs"], plus=["abstraction"]))
+@pytest.mark.parametrize("name", sized(["never-persist-vote"], plus=["vote-for-whoever-asks-first", "forget-log"]))
 def test_a_counterexample_of_raft_is_as_short(name: str, mode: str) -> None:
     bounds = replace(MUTANTS[name].bounds, crashes=1)
     problem = replace(check_of(bounds, name, mode), properties=(MUTANTS[name].violates,))
@@ -133,20 +132,20 @@ def test_a_counterexample_of_raft_is_as_short(name: str, mode: str) -> None:
 SMALL = check_of(Bounds(servers=1, writes=1, crashes=1))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", [Limit.at(LimitKind.STATES, 1), OUT_OF_MEMORY, "lost"], ids=str)
 def test_one_unfinished_case_is_no_holds(limit: Limit | str) -> None:
     result = CaseSplit(SMALL, FaultyTasks(lambda task: limit if task.case == (2, 1) else None), MEMORY).run(6)
     assert (result.verdict, result.complete, result.properties[0].verdict) == ("inconclusive", False, "inconclusive")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_case_that_cannot_be_divided_gets_all_memory() -> None:
     tasks = FaultyTasks(lambda task: None if task.limits == MEMORY else OUT_OF_MEMORY)
     assert CaseSplit(SMALL, tasks, MEMORY).run(2).complete
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_checkpoint_survives_ctrl_c_a_full_disk_and_damage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def explored_again(problem: RaftCheck = SMALL) -> int:
         tasks = FaultyTasks()

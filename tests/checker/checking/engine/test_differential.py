@@ -12,15 +12,15 @@ from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.reference_search import ReferenceSearch
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.resource_limits import SearchLimits
-from tests.conftest import cases
 from tests.support.exact import reachable_vectors
 from tests.support.models import tables
+from tests.support.sizes import sized
 
 LIMIT = 4_000
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(400, part=20))
+@pytest.mark.slow
+@settings(max_examples=sized(20, 400))
 @given(tables.systems())
 def test_the_exact_vectors_of_the_tests_are_those_of_reference_mode(system: System) -> None:
     reference = ReferenceSearch(system, [], SearchOptions(SearchLimits(max_states=LIMIT)))
@@ -29,7 +29,7 @@ def test_the_exact_vectors_of_the_tests_are_those_of_reference_mode(system: Syst
         assert reachable_vectors(system) == {(state.processes, state.ghost) for state in reference.parents}
 
 
-@settings(max_examples=cases(300, part=20))
+@settings(max_examples=sized(15, 300))
 @given(tables.systems(), tables.properties(), st.sampled_from(["abstraction", "reference"]))
 def test_every_counterexample_can_be_executed(system: System, properties: list[Property], mode: Any) -> None:
     found = check(system, properties, mode=mode, max_states=LIMIT).counterexample
@@ -46,8 +46,8 @@ def test_every_counterexample_can_be_executed(system: System, properties: list[P
         assert shorter is None or first_violation(semantics, relevant, shorter) is None
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(200))
+@pytest.mark.slow
+@settings(max_examples=sized(20, 200))
 @given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties())
 def test_the_reference_explorer_is_a_breadth_first_search(system: System, properties: list[Property]) -> None:
     """The same by the plainest means: sets of states, a level at a time, no memory of local steps."""

@@ -80,7 +80,7 @@ def only_steps(ghost: int, pid: int, before: Any, input: Any, step: Step) -> Any
     return FORBID
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @every_engine
 @pytest.mark.parametrize("wrap", [lambda constraint: constraint, RecordCalls])
 @pytest.mark.parametrize("permute", [None, lambda value, names: value])
@@ -112,7 +112,7 @@ def test_an_exception_that_is_forbidden_at_first_is_found_later(engine: str) -> 
     assert [event.input for event in run(engine, system).counterexample.events] == ["go", "fails"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @every_mode
 def test_raft_may_raise_on_a_link_that_is_cut(mode: Any) -> None:
     class Guarded(Raft):
@@ -127,7 +127,7 @@ def test_raft_may_raise_on_a_link_that_is_cut(mode: Any) -> None:
     assert (verdict((0, 2)), verdict((0, 1))) == ("holds", "violated")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @every_engine
 @pytest.mark.parametrize("answer", [[False], (False, "why"), "no", {False}, [], None, 2, np.array([False, False])])
 def test_a_predicate_must_return_a_truth_value(answer: Any, engine: str) -> None:

@@ -19,7 +19,7 @@ from raftproof import (
     shared_variables,
 )
 from raftproof.model.process import as_named
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 STATES = frozenset(range(5))
 NAMES = ("a", "b", "c", "d")
@@ -97,9 +97,9 @@ def fair_behaviour(model: Model, checked: Property, mode: Any) -> tuple[list[int
     return path, loop
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @MODES
-@settings(max_examples=cases(2_000, part=50))
+@settings(max_examples=sized(40, 2_000))
 @given(models, subsets, subsets)
 def test_leads_to(mode: str, model: Model, triggers: frozenset[int], goals: frozenset[int]) -> None:
     due = model.reachable(model.reachable(model.starts) & triggers, STATES - goals)
@@ -110,9 +110,9 @@ def test_leads_to(mode: str, model: Model, triggers: frozenset[int], goals: froz
         assert any(state in triggers and goals.isdisjoint(path[n:] + loop) for n, state in enumerate(path))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @MODES
-@settings(max_examples=cases(2_000, part=50))
+@settings(max_examples=sized(40, 2_000))
 @given(models, subsets)
 def test_eventually(mode: str, model: Model, goals: frozenset[int]) -> None:
     found = fair_behaviour(model, eventually("p", goals.__contains__), mode)
@@ -120,9 +120,9 @@ def test_eventually(mode: str, model: Model, goals: frozenset[int]) -> None:
     assert not found or goals.isdisjoint(found[0])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @MODES
-@settings(max_examples=cases(2_000, part=50))
+@settings(max_examples=sized(40, 2_000))
 @given(models, subsets)
 def test_eventually_always(mode: str, model: Model, bad: frozenset[int]) -> None:
     found = fair_behaviour(model, eventually_always("p", lambda state: state not in bad), mode)
@@ -130,9 +130,9 @@ def test_eventually_always(mode: str, model: Model, bad: frozenset[int]) -> None
     assert not found or not bad.isdisjoint(found[1])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @MODES
-@settings(max_examples=cases(2_000, part=50))
+@settings(max_examples=sized(40, 2_000))
 @given(models, subsets)
 def test_always_eventually(mode: str, model: Model, goals: frozenset[int]) -> None:
     found = fair_behaviour(model, always_eventually("p", goals.__contains__), mode)
@@ -140,9 +140,9 @@ def test_always_eventually(mode: str, model: Model, goals: frozenset[int]) -> No
     assert not found or goals.isdisjoint(found[1])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @MODES
-@settings(max_examples=cases(2_000, part=50))
+@settings(max_examples=sized(40, 2_000))
 @given(models, subsets, subsets)
 def test_liveness_holds_only_if_a_fair_behaviour_satisfies_the_constraint(
     mode: Any, model: Model, triggers: frozenset[int], goals: frozenset[int]

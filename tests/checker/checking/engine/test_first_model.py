@@ -27,10 +27,9 @@ from raftproof.checking.engine.jit.kernel import interpreting
 from raftproof.checking.report import PlainLabels
 from raftproof.common.errors import ModelError
 from raftproof.common.resource_limits import SEARCH_CLOCK, Budget, Limit, LimitKind, SearchLimits
-from tests.conftest import cases
-from tests.support.marks import thorough
 from tests.support.models import tables
 from tests.support.models.small import PROCESS_MODES
+from tests.support.sizes import sized
 
 
 class Mine:
@@ -128,7 +127,7 @@ def test_endless_resends_end_the_search(inputs: list[str], network: Network, mod
     assert "2 combinations of process states, but the set of messages keeps growing" in describe(result)
 
 
-@pytest.mark.parametrize("mode", [thorough("bfs"), "reference"])
+@pytest.mark.parametrize("mode", sized(["reference"], plus=["bfs"]))
 def test_a_network_that_grows_long_but_not_for_ever_is_explored(mode: Mode) -> None:
     def split(state: int, input: Deliver) -> Step:
         return Step(0, [Send(0, input.message - 1)] * 2 if input.message > 0 else [])
@@ -144,7 +143,7 @@ def test_a_long_chain_of_replies_is_left_to_the_next_search(monkeypatch: pytest.
     assert (result.verdict, result.mode) == ("holds", "reference")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_queue_that_grows_without_a_loop() -> None:
     echo = Mine(
         lambda _, input: Step(0, [Send(0, m) for m in {"a": "ab", "b": "a"}[input.message]]),
@@ -168,7 +167,7 @@ def test_messages_of_the_start_arrive_in_every_engine() -> None:
     assert {result.counterexample.length for result in results} == {1}
 
 
-@settings(max_examples=cases(300, part=30))
+@settings(max_examples=sized(10, 300))
 @given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties())
 def test_interpreted_kernels_have_the_results_of_machine_code(system: System, properties: Any) -> None:
     def run() -> Any:

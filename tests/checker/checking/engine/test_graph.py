@@ -43,9 +43,9 @@ from raftproof.checking.report import PlainLabels, dot, graphml
 from raftproof.checking.report.labels import messages_in_flight
 from raftproof.common.errors import ModelError, UsageError
 from raftproof.model import PropertyKind
-from tests.conftest import cases
 from tests.support.models import tables
 from tests.support.models.token_ring import PROPERTIES, token_ring
+from tests.support.sizes import sized
 
 LIMIT = 500
 
@@ -59,8 +59,8 @@ def graph_within_limit(system: System, properties: list[Property], symmetry: boo
         return None
 
 
-@pytest.mark.thorough
-@settings(max_examples=cases(200, part=20))
+@pytest.mark.slow
+@settings(max_examples=sized(10, 200))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_as_many_nodes_and_edges_as_the_explorer_counts(
     system: System, properties: list[Property], symmetry: bool
@@ -95,7 +95,7 @@ def obvious_edges(system: System) -> Counter[Any]:
     return edges
 
 
-@settings(max_examples=cases(100))
+@settings(max_examples=sized(10, 100))
 @given(networks.flatmap(tables.systems))
 def test_without_symmetry_it_is_the_obvious_graph(system: System) -> None:
     graph = graph_within_limit(system, [], symmetry=False)
@@ -122,7 +122,7 @@ def orbit_of(system: System, state: GlobalState) -> Iterator[GlobalState]:
         yield GlobalState(tuple(processes[pid] for pid in sorted(processes)), network, ghost)
 
 
-@settings(max_examples=cases(100))
+@settings(max_examples=sized(10, 100))
 @given(networks.flatmap(tables.systems))
 def test_with_symmetry_it_is_the_quotient(system: System) -> None:
     graph = graph_within_limit(system, [], symmetry=True)
@@ -143,7 +143,7 @@ def test_with_symmetry_it_is_the_quotient(system: System) -> None:
     assert found == set(graph)
 
 
-@settings(max_examples=cases(200, part=20))
+@settings(max_examples=sized(10, 200))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_violating_states_are_marked(system: System, properties: list[Property], symmetry: bool) -> None:
     graph = graph_within_limit(system, properties, symmetry)
@@ -210,7 +210,7 @@ def test_too_many_states_are_refused_not_cut_off(symmetry: bool) -> None:
     assert (raised.value.states, isinstance(raised.value, UsageError)) == (states, True)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_limit_can_be_omitted() -> None:
     system = System([Walker(101)] * 2)
     assert len(state_graph(system, max_states=None)) == 101 * 101
@@ -346,7 +346,7 @@ def as_shown(label: str) -> list[str]:
     return html.unescape(shown).removesuffix("\n").split("\n")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_dot_is_read_by_another_program() -> None:
     graph = nasty_graph()
     read = drawn(graph)
@@ -364,7 +364,7 @@ def test_dot_is_read_by_another_program() -> None:
     assert '\\"' in dot(graph)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_dot_colours_violating_states_and_marks_the_start() -> None:
     graph = nasty_graph()
     nodes = [node for node in drawn(graph).get_nodes() if node.get_name().isdigit()]
@@ -376,7 +376,7 @@ def test_dot_colours_violating_states_and_marks_the_start() -> None:
     assert [node.get_name() for node in nodes if node.get("peripheries") == "2"] == ["0"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("symmetry", [False, True])
 def test_the_drawing_says_how_much_it_shows(symmetry: bool) -> None:
     graph = state_graph(raft_system(Bounds(servers=2, terms=1)), symmetry=symmetry)
@@ -396,7 +396,7 @@ def test_graphml_is_read_back(model: str, tmp_path: Path) -> None:
         assert {name: read.graph[name] for name in graph.graph} == graph.graph
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_graph_needs_no_compiler() -> None:
     program = (
         "import sys; sys.modules['numba'] = None; from raftproof import Bounds, state_graph;"
@@ -443,7 +443,7 @@ def test_messages_in_flight_in_words(network: Network, contents: set[Any], texts
     assert messages_in_flight(network, GlobalState((), frozenset(contents), None), PlainLabels()) == texts
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_different_servers_have_different_texts() -> None:
     bounds = Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, reads=1, network=Network.FIFO)
     states = state_graph(raft_system(bounds), max_states=50_000).states
@@ -478,7 +478,7 @@ for network in Network:
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_files_do_not_depend_on_hashes(capsys: pytest.CaptureFixture[str]) -> None:
     """Texts have other hashes in another process, and sets of them another order."""
     exec(PROGRAM, {"__name__": "program"})

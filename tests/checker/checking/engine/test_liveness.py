@@ -27,8 +27,8 @@ from raftproof.checking.engine import liveness
 from raftproof.common.errors import UsageError
 from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind
 from tests.checker.proving.export.test_tlc import needs_tlc
-from tests.conftest import cases
 from tests.support.models.small import LookupProcess
+from tests.support.sizes import sized
 
 
 class RandomProcess:
@@ -92,7 +92,7 @@ RING_PROPERTIES = {
 
 
 @needs_tlc
-@pytest.mark.parametrize("seed", range(cases(30)))
+@pytest.mark.parametrize("seed", range(sized(3, 30)))
 def test_tlc_has_the_same_verdicts(seed: int, tmp_path: Path) -> None:
     random = Random(seed)
     processes = [RandomProcess(random, pid) for pid in range(2)]
@@ -182,7 +182,7 @@ WAKES = [
 ]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["bfs", "reference"])
 @pytest.mark.parametrize("checked", WAKES)
 def test_progress_does_not_rely_on_a_duplicate(checked: Any, mode: Any) -> None:
@@ -218,8 +218,8 @@ def test_resending_forever_neither_avoids_an_input_nor_ends_a_deadlock() -> None
     assert check(stubborn, [WAKES[0]]).verdict == "violated"
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("seed", range(cases(300, part=30)))
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(sized(10, 300)))
 def test_a_violation_on_a_perfect_network_is_one_on_the_default_network(seed: int) -> None:
     random = Random(seed)
     processes = [RandomProcess(random, pid) for pid in range(2)]

@@ -8,7 +8,7 @@ import pytest
 
 from raftproof import Deliver, Send, Step, System, check
 from raftproof.checking.engine import Mode
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 class Late:
@@ -48,7 +48,7 @@ def kept() -> set[int]:
 
 
 @pytest.mark.parametrize("mode", ["reference", "bfs", "abstraction"])
-@pytest.mark.parametrize(("process", "verdict"), [thorough(Late(), "holds"), (Broken(), "violated")])
+@pytest.mark.parametrize(("process", "verdict"), sized([(Broken(), "violated")], plus=[(Late(), "holds")]))
 def test_no_traceback_outlives_an_exploration(process: Late, verdict: str, mode: Mode) -> None:
     system = System([process] * 2)
     assert check(system, [], mode=mode, workers=1).verdict == verdict  # loads and compiles

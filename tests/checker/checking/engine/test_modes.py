@@ -32,16 +32,17 @@ from raftproof.checking.engine.bfs.search import ANNOUNCEMENT
 from raftproof.checking.engine.interface import SearchAborted
 from raftproof.checking.engine.jit.cache import cache_directory, claim_first_use
 from raftproof.checking.engine.reference_search import STATES_PER_BUDGET_CHECK
-from tests.conftest import ROOT, cases
+from tests.conftest import ROOT
 from tests.support.models import tables
 from tests.support.models.small import PROCESS_MODES, FunctionConstraint, LookupProcess, run
+from tests.support.sizes import sized
 
 CLOCK = shared_variables(0, {"tick": lambda hour: (hour + 1) % 12})
 TWO_CLOCKS = replace(CLOCK, processes=[*CLOCK.processes] * 2)
 WITH_KEY = replace(TWO_CLOCKS, abstraction_key=lambda _, hour: hour)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("system", "properties", "small", "large"),
     [
@@ -92,8 +93,8 @@ def test_a_violation_at_the_depth_limit_is_found(mode: Mode) -> None:
     assert result.counterexample.length == 4
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(300))
+@pytest.mark.slow
+@settings(max_examples=sized(30, 300))
 @given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties(), st.integers(1, 40))
 def test_the_moment_of_giving_up_changes_no_verdict(system: System, properties: Any, events: int) -> None:
     reference = check(system, properties, mode="reference", max_states=200)
@@ -173,13 +174,13 @@ print({call}.verdict, "numba" in sys.modules)
     return done.stdout, done.stderr
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", ["two_phase_commit(3), []", "raft_system(bounds), raft_properties(bounds)"])
 def test_small_models_and_raft_need_no_compiler(arguments: str, tmp_path: Path) -> None:
     assert on_a_new_machine(f"check({arguments})", tmp_path) == ("holds False\n", "")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_large_model_announces_the_compiler_once(tmp_path: Path) -> None:
     call = "check(two_phase_commit(8), [], mode='bfs', symmetry=False)"
     assert on_a_new_machine(call, tmp_path) == ("holds True\n", f"raftproof: {ANNOUNCEMENT}\n")

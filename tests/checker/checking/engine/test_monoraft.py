@@ -8,12 +8,13 @@ import pytest
 
 from raftproof import check
 from tests.support.models.monoraft import monoraft
+from tests.support.sizes import sized
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("restarts", "generated", "distinct", "depth"),
-    [(False, 90_871, 33_422, 26), (True, 239_098, 65_610, 27)],
+    sized([(False, 90_871, 33_422, 26)], plus=[(True, 239_098, 65_610, 27)]),
 )
 def test_reference_mode_has_the_counts_of_tlc(restarts: bool, generated: int, distinct: int, depth: int) -> None:
     result = check(monoraft(restarts=restarts), [], mode="reference")

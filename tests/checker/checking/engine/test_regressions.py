@@ -7,7 +7,7 @@ import pytest
 from raftproof import FORBID, Deliver, Send, Step, System, always, always_step, check, sometimes
 from raftproof.common.errors import ModelError, UsageError
 from tests.support.exact import abstract_vectors, reachable_vectors
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 MODES = ["reference", "abstraction"]
 
@@ -111,8 +111,8 @@ class OnlyOne:
         return (pid,) if ghost in {("nobody",), (pid,)} else FORBID
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("processes", [2, 3, 4, thorough(5)])
+@pytest.mark.slow
+@pytest.mark.parametrize("processes", sized([2, 3, 4], plus=[5]))
 @pytest.mark.parametrize("pid", [0, 1, 2, 3, 4])
 def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> None:
     if pid >= processes:
@@ -135,7 +135,7 @@ def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> N
     assert check(system, [seen], mode="abstraction").verdict == "holds"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("processes", [3, 4, 5, 6])
 def test_one_process_that_differs_is_no_symmetry(processes: int) -> None:
     for odd in range(processes):
@@ -238,7 +238,7 @@ class Limited:
         return ghost + 1 if ghost < self.sends else FORBID
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_each_of_many_networks_of_one_vector_is_explored() -> None:
     """After 3 of 6 messages there are 20 networks for one vector; each leads somewhere else."""
     system = System([Sender()] * 2, constraint=Limited(3))

@@ -5,15 +5,15 @@ import pytest
 from examples import two_phase_commit as commit
 from raftproof import Network, check
 from raftproof.checking.engine import Mode
-from tests.support.marks import thorough
 from tests.support.models import token_ring as ring
+from tests.support.sizes import sized
 
 EVERY_STATE: list[Mode] = ["reference", "bfs"]
 MODES: list[Mode] = [*EVERY_STATE, "abstraction"]
 
 
 @pytest.mark.parametrize("mode", EVERY_STATE)
-@pytest.mark.parametrize(("resources", "states"), [(3, 288), thorough(5, 8_832)])
+@pytest.mark.parametrize(("resources", "states"), sized([(3, 288)], plus=[(5, 8_832)]))
 def test_two_phase_commit_has_the_states_that_stateright_and_tlc_count(resources: int, states: int, mode: Mode) -> None:
     result = check(commit.two_phase_commit(resources), commit.PROPERTIES, mode=mode)
     assert (result.verdict, result.all_states) == ("holds", states)

@@ -21,10 +21,10 @@ from raftproof.checking.engine.subsumption.outcomes import OutcomeTable
 from raftproof.checking.engine.subsumption.relevance import Relevance
 from raftproof.checking.engine.symmetry import Symmetry
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
-from tests.conftest import cases
 from tests.support.exact import reachable_vectors
 from tests.support.models import tables
 from tests.support.models.small import FunctionConstraint
+from tests.support.sizes import sized
 
 
 def check_by_subsumption(system: System, properties: list[Property], **options: Any) -> Result:
@@ -51,8 +51,8 @@ def forward_system(seed: int) -> System:
 systems = tables.systems() | st.integers(0, 10**6).map(forward_system)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(400, part=20))
+@pytest.mark.slow
+@settings(max_examples=sized(20, 400))
 @given(systems, st.booleans())
 def test_exactly_the_reachable_vectors_are_checked(system: System, symmetry: bool) -> None:
     seen = set()
@@ -65,8 +65,8 @@ def test_exactly_the_reachable_vectors_are_checked(system: System, symmetry: boo
     assert seen == reachable_vectors(system)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(400, part=20))
+@pytest.mark.slow
+@settings(max_examples=sized(20, 400))
 @given(systems, tables.properties(), st.booleans())
 def test_verdicts_are_those_of_reference_mode(system: System, properties: list[Property], symmetry: bool) -> None:
     reference = check(system, properties, mode="reference", max_states=1_000)
@@ -166,7 +166,7 @@ def test_a_wrong_symmetry_is_refused(method: str) -> None:
         check_by_subsumption(System([process] * 3, permute=tables.permute), [], mode="reference")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_raft_holds_and_a_mutant_does_not() -> None:
     bounds = Bounds(terms=1, writes=1, crashes=1)
     result = check_by_subsumption(raft_system(bounds), list(raft_properties(bounds)))
@@ -177,7 +177,7 @@ def test_raft_holds_and_a_mutant_does_not() -> None:
     assert (result.verdict, result.mode) == ("violated", "subsumption")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_paxos_is_decided_and_its_states_are_called_abstract() -> None:
     with patch.object(modes, "MAX_REFERENCE_EVENTS", 1):
         result = check(paxos_plain.paxos(2), paxos_plain.PROPERTIES)

@@ -125,7 +125,7 @@ def test_elect_commit_go_back_branch_and_reload(page: Page, url: str) -> None:
     expect(committed).to_have_count(2)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_keyboard_alone_is_enough_and_each_step_is_announced(page: Page, url: str) -> None:
     page.goto(url)
     page.keyboard.press("ArrowDown")
@@ -141,7 +141,7 @@ def test_the_keyboard_alone_is_enough_and_each_step_is_announced(page: Page, url
     expect(page.locator("#answer")).to_contain_text("step 1 of the behaviour is not possible")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_server_that_is_down_and_a_cut_link_bind_clicks_play_and_the_search(page: Page, url: str) -> None:
     page.goto(url)
     expect(page.get_by_label("Legend")).to_contain_text("a message arrives")
@@ -166,7 +166,7 @@ def test_a_server_that_is_down_and_a_cut_link_bind_clicks_play_and_the_search(pa
     assert "a shortest path" in search(page, "s0 is leader")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_play_replaces_a_leader_that_is_down_and_commits_a_write(page: Page) -> None:
     with served() as unbounded:
         page.goto(f"{unbounded}#0i1.m0.m2.m4.m5")
@@ -196,7 +196,7 @@ def test_an_embedded_report_can_be_stepped_through_without_disturbing_its_parent
     assert page.evaluate("[scrollY, document.activeElement.tagName, history.length]") == [0, "BODY", entries]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_loop_is_drawn_and_reopens_in_the_explorer(
     page: Page, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -211,7 +211,7 @@ def test_a_loop_is_drawn_and_reopens_in_the_explorer(
             assert_fits(page, name)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_two_leaders_are_found_in_a_mutant_and_not_in_raft(page: Page, url: str) -> None:
     page.goto(url)
     assert "no path leads there" in search(page, "two leaders")
@@ -224,7 +224,7 @@ def test_two_leaders_are_found_in_a_mutant_and_not_in_raft(page: Page, url: str)
         expect(page.locator("#answer")).to_be_empty()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_long_search_can_be_stopped(page: Page) -> None:
     with served("--servers 5 --terms 5") as large:
         page.goto(large)
@@ -236,7 +236,7 @@ def test_a_long_search_can_be_stopped(page: Page) -> None:
         click(page, *ELECTION[:1])
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_figure_8_by_clicks_and_as_a_report(page: Page, tmp_path: Path) -> None:
     options = "--mutant commit-old-terms --terms 4 --writes 0 --crashes 0 --batch 1"
     report = tmp_path / "report.html"
@@ -257,7 +257,7 @@ def test_figure_8_by_clicks_and_as_a_report(page: Page, tmp_path: Path) -> None:
     assert requests == [report.as_uri()]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_saved_counterexample_opens_and_can_be_left(page: Page, tmp_path: Path) -> None:
     assert main(["mutants", "half-rounded-down", "--save", str(tmp_path)]) == 0
     saved = tmp_path / "half-rounded-down-election-safety"
@@ -269,7 +269,7 @@ def test_a_saved_counterexample_opens_and_can_be_left(page: Page, tmp_path: Path
         expect(page.locator("h1")).to_have_text("Explore a cluster")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_five_servers_with_thirty_messages_fit(page: Page) -> None:
     with served("--servers 5 --terms 3 --writes 2") as large:
         page.goto(large)
@@ -279,7 +279,7 @@ def test_five_servers_with_thirty_messages_fit(page: Page) -> None:
         assert_fits(page, "five-servers")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_system_of_ones_own(page: Page) -> None:
     code = "from examples.lease_lock import PROPERTIES, lease_lock; from raftproof import explorer\n"
     code += "explorer(lease_lock(wrong=True), PROPERTIES, browser=False)"
@@ -291,7 +291,7 @@ def test_a_system_of_ones_own(page: Page) -> None:
         assert_fits(page, "own")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "command", "title"),
     [
@@ -341,7 +341,7 @@ def test_only_the_own_page_can_drive_the_server(url: str) -> None:
     assert status("ask", b"", Origin=own, **{"Content-Length": "2000001"}) == 413
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1280, 390])
 def test_a_report_lets_the_reader_choose_a_finding_and_its_steps(page: Page, tmp_path: Path, width: int) -> None:
     save_report(adapter_report(two_leaders()), tmp_path)
@@ -358,7 +358,7 @@ def test_a_report_lets_the_reader_choose_a_finding_and_its_steps(page: Page, tmp
     assert page.evaluate("document.documentElement.scrollWidth") <= width
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_page_of_a_stall_shows_lost_messages_and_servers_that_stay_down(page: Page, tmp_path: Path) -> None:
     adapter = ReferenceAdapter(IgnoresRejections)
     report = adapter_report(replayed(adapter, after(leave_one_behind, adapter, down="2").schedule))

@@ -21,8 +21,9 @@ from raftproof.judging.report.narrators import traces as recordings
 from raftproof.judging.trace.api import judge_trace
 from raftproof.narration.html_page import Page, html
 from tests.conftest import ROOT
-from tests.support.marks import thorough_except
+from tests.support.detectors import one_per_property
 from tests.support.models import tables
+from tests.support.sizes import sized
 
 TRACES = ROOT / "tests/data/traces/cases"
 
@@ -46,8 +47,8 @@ def test_an_address_is_the_behaviour_and_a_search_continues_it(system: System, s
     assert successors == {(each.event, each.step, each.after) for each in cursor.options().values()}
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("mutant", thorough_except([None, *MUTANTS], "snapshot-one-too-late"))
+@pytest.mark.slow
+@pytest.mark.parametrize("mutant", sized(["snapshot-one-too-late"], [None, *one_per_property(MUTANTS)]))
 def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
     counts = dict.fromkeys(["writes", "crashes", "reads", "heartbeats", "compactions", "transfers", "changes"], 2)
     for seed in range(4):
@@ -58,7 +59,7 @@ def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
         assert mutant or not any(step.notes for step in (*page.narration.steps, *page.options.values()))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("condition", "answer"),
     [
@@ -82,7 +83,7 @@ def test_a_typing_error_is_not_answered_with_no(condition: str) -> None:
         goal_search.find(RaftExplorer(Bounds()), "", condition)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_values_of_own_systems_are_compared_as_values_or_refused() -> None:
     explorer = Explorer(lease_lock.lease_lock(), [])
     for condition in ("p0.is_held == True", "p1.value > 0.5", "p1.value == 2.0", "p2.state == written"):
@@ -99,7 +100,7 @@ def test_a_condition_about_steps_is_true_where_it_was_found() -> None:
     assert "already" in goal_search.find(explorer, goal_search.find(explorer, "", condition).address, condition).text
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_search_reports_the_effect_of_its_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     explorer = RaftExplorer(Bounds(servers=2, terms=1))
     monkeypatch.setattr(goal_search, "QUICK_STATES", 1)

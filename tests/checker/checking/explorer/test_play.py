@@ -20,7 +20,7 @@ from raftproof.judging.report.library_explorer import LibraryExplorer
 from raftproof.narration.html_page import Page, to_json
 from raftproof.narration.sequence_diagram import LANE_STYLES, Diagram
 from tests.checker.narration.counterexamples import BOUNDS, WRONG_VOTE, lost_entry
-from tests.support.marks import thorough_except
+from tests.support.sizes import sized
 
 FIRST_COMMIT = "0i1.m0.m2.m4.m5"
 """The five steps of the tutorial: s0 is elected and commits its no-op."""
@@ -47,7 +47,7 @@ def take(explorer: Explorer, page: Page, text: str) -> Page:
     return explorer.page(".".join([*page.ids, id]))
 
 
-@pytest.mark.parametrize("seed", thorough_except(range(10), 0))
+@pytest.mark.parametrize("seed", sized([0], range(10)))
 def test_play_elects_a_leader_and_commits_writes_while_the_old_leader_is_down(seed: int) -> None:
     page = play(RaftExplorer(BOUNDS), f"{FIRST_COMMIT}.d0", 150, seed, commits=4)
     assert committed(page) >= 4
@@ -128,7 +128,7 @@ def test_an_impossible_address_is_refused(address: str) -> None:
         RaftExplorer(BOUNDS).page(address)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_long_behaviour_needs_no_more_work_per_step(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(behaviour_cache, "MAX_SHOWN_STEPS", 5)
     monkeypatch.setattr(behaviour_cache, "MAX_SHOWN_ENTRIES", 2)

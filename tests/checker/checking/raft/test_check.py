@@ -19,9 +19,8 @@ from raftproof.checking.raft.bounds import ALWAYS_SAVED
 from raftproof.checking.raft.properties.reachability import REACHABILITY
 from raftproof.checking.raft.system import permute_raft
 from raftproof.common.errors import UsageError
-from tests.conftest import cases
 from tests.support.exact import reachable_vectors
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 ALL_THREE = Bounds(servers=2, terms=2, writes=0, compactions=1, transfers=1, quorum_timeouts=1)
 
@@ -51,13 +50,9 @@ COUNTS: list[tuple[Bounds, int, int, int]] = [
 """A change of these numbers is a change of the implementation's behaviour: look at it before you write it here."""
 
 
-def longer_if(is_long: bool, value: Any) -> Any:
-    return pytest.param(value, marks=pytest.mark.thorough if is_long else ())
-
-
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    "row", [longer_if(row[1] > 100, row) for row in COUNTS], ids=lambda row: row[0].in_words()[:70]
+    "row", sized([row for row in COUNTS if row[1] <= 100], COUNTS), ids=lambda row: row[0].in_words()[:70]
 )
 def test_pinned_counts(row: tuple[Bounds, int, int, int]) -> None:
     bounds, states, transitions, tuples = row
@@ -77,19 +72,21 @@ def test_leadership_is_not_transferred_to_learners() -> None:
 
 @pytest.mark.parametrize(
     "bounds",
-    [
-        longer_if(True, Bounds(servers=3, terms=2, writes=0, crashes=1)),
-        longer_if(True, Bounds(servers=3, terms=1, writes=1, reads=1)),
-        thorough(Bounds(servers=2, terms=2, writes=1, crashes=1, crash_points=True)),
-        longer_if(True, Bounds(servers=4, terms=1, writes=0)),
-        longer_if(True, Bounds(servers=2, terms=2, writes=1, reads=1, forwarding=True)),
-        Bounds(servers=3, terms=1, writes=0, heartbeats=1),
-        longer_if(True, Bounds(servers=3, terms=2, writes=0, compactions=1, transfers=1, quorum_timeouts=1)),
-        longer_if(True, Bounds(servers=3, terms=1, writes=1, crashes=1, compactions=1)),
-        longer_if(True, Bounds(servers=2, terms=2, writes=1, crashes=1, compactions=1, crash_points=True)),
-        longer_if(True, Bounds(servers=2, terms=2, writes=1, reads=1, compactions=1, transfers=1, forwarding=True)),
-        thorough(Bounds(servers=2, terms=1, writes=1, reads=1, compactions=1, transfers=1, forwarding=True)),
-    ],
+    sized(
+        [Bounds(servers=3, terms=1, writes=0, heartbeats=1)],
+        plus=[
+            Bounds(servers=3, terms=2, writes=0, crashes=1),
+            Bounds(servers=3, terms=1, writes=1, reads=1),
+            Bounds(servers=2, terms=2, writes=1, crashes=1, crash_points=True),
+            Bounds(servers=4, terms=1, writes=0),
+            Bounds(servers=2, terms=2, writes=1, reads=1, forwarding=True),
+            Bounds(servers=3, terms=2, writes=0, compactions=1, transfers=1, quorum_timeouts=1),
+            Bounds(servers=3, terms=1, writes=1, crashes=1, compactions=1),
+            Bounds(servers=2, terms=2, writes=1, crashes=1, compactions=1, crash_points=True),
+            Bounds(servers=2, terms=2, writes=1, reads=1, compactions=1, transfers=1, forwarding=True),
+            Bounds(servers=2, terms=1, writes=1, reads=1, compactions=1, transfers=1, forwarding=True),
+        ],
+    ),
     ids=lambda bounds: bounds.in_words()[:60],
 )
 def test_every_property_holds_and_every_situation_is_reached(bounds: Bounds) -> None:
@@ -99,9 +96,9 @@ def test_every_property_holds_and_every_situation_is_reached(bounds: Bounds) -> 
     assert {checked.name for checked in SAFETY} - names == (set() if bounds.reads else {"Linearizable Reads"})
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("network", [thorough(Network.UNORDERED), Network.FIFO])
-@pytest.mark.parametrize("lossy", [True, thorough(False)])
+@pytest.mark.slow
+@pytest.mark.parametrize("network", sized([Network.FIFO], plus=[Network.UNORDERED]))
+@pytest.mark.parametrize("lossy", sized([True], plus=[False]))
 def test_other_networks(network: Network, lossy: bool) -> None:
     bounds = Bounds(servers=2, terms=2, writes=1, network=network, lossy=lossy)
     assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="bfs"))
@@ -139,10 +136,10 @@ def test_every_reachability_property_is_expected_somewhere() -> None:
     assert all(any(each.possible(bounds) for bounds in SITUATION_BOUNDS) for each in REACHABILITY)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "bounds",
-    [longer_if(bounds.servers * bounds.terms > 2, bounds) for bounds in SITUATION_BOUNDS],
+    sized([bounds for bounds in SITUATION_BOUNDS if bounds.servers * bounds.terms <= 2], SITUATION_BOUNDS),
     ids=lambda bounds: bounds.in_words()[:90],
 )
 def test_situations_are_reached_where_they_are_expected(bounds: Bounds) -> None:
@@ -221,8 +218,8 @@ FIVE = Bounds(
 )  # fmt: skip
 
 
-@pytest.mark.thorough
-@settings(max_examples=cases(100, part=20))
+@pytest.mark.slow
+@settings(max_examples=sized(5, 100))
 @given(st.lists(st.integers(0, 10**6), min_size=40, max_size=120))
 def test_random_schedules_on_five_servers_keep_every_property(choices: list[int]) -> None:
     monitor = Monitor(safety(FIVE))
@@ -235,8 +232,8 @@ def test_random_schedules_on_five_servers_keep_every_property(choices: list[int]
     walk(FIVE, choices, visit)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(30, part=3))
+@pytest.mark.slow
+@settings(max_examples=sized(10, 30))
 @given(st.lists(st.integers(0, 10**6), min_size=30, max_size=60), st.sampled_from(list(permutations(range(5)))[1:]))
 def test_the_model_treats_all_servers_alike(choices: list[int], p: tuple[int, ...]) -> None:
     system = raft_system(FIVE)

@@ -21,7 +21,7 @@ class AsInEtcd(Raft):
         return sum(index > state.commit_index for index in state.log.changes) < 2 and super().may_campaign(state)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_entry_on_a_majority_of_the_outgoing_voters_is_not_lost() -> None:
     options = ["--rules", f"{__name__}:AsInEtcd", "--exploration", "script: joint consensus", "--workers", "1", "-v"]
     command = [sys.executable, "-m", "raftproof", "check", *options]

@@ -10,7 +10,7 @@ from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.mutants.contract import without
 from raftproof.checking.raft.properties import property_named
 from tests.checker.proving.liveness.stuck_rules import AnswersTheNextRound, SaysNoConflict
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 class AppliesTwice(Raft):
@@ -104,34 +104,36 @@ ONE_THEN_OTHER = {1: 0, 2: 1}
 TIMER = "Election Timer Is Reset Correctly"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variant", "name", "bounds"),
-    [
-        (AppliesTwice, "Applies Committed Entries in Order", TWO),
-        thorough(
-            AnswersBeforeApplying,
-            "Linearizable Reads",
-            Bounds(terms=1, writes=0, reads=1, forwarding=True),
-        ),
-        (SnapshotHasCurrentTerm, "Snapshots Match Their Entries", Bounds(servers=2, writes=0, compactions=1)),
-        (VoteKeepsTimer, TIMER, TWO),
-        (ElectionKeepsTimer, TIMER, TWO),
-        (RefusalResetsTimer, TIMER, TWO),
-        (ForgetsItsLeader, TIMER, TWO),
-        (NeverSticky, "No Disruptive Election", Bounds(servers=2, terms=1, writes=0, pre_vote=True)),
-        (SkipsPreVote, "No Disruptive Election", Bounds(servers=2, terms=1, writes=0, pre_vote=True)),
-        (FollowerSendsHeartbeats, "Refines the Specification", Bounds(servers=2, terms=1, writes=0, heartbeats=1)),
-        (CandidateAppends, "Refines the Specification", Bounds(servers=2, terms=1)),
-        (DropsCommand, "Requests Are Executed Faithfully", Bounds(servers=2, terms=1)),
-        (SaysNoConflict, "Messages Keep Their Limits", TWO),
-        (AnswersTheNextRound, "Messages Keep Their Limits", TWO),
-        (NeverUpdatesMembers, "Liveness Under Synchrony", TWO),
-        thorough(
-            IgnoresOldSnapshot, "Liveness Under Synchrony", Bounds(writes=0, compactions=1, candidates=ONE_THEN_OTHER)
-        ),
-        (NeverTransfers, "Liveness Under Synchrony", TWO),
-    ],
+    sized(
+        [
+            (AppliesTwice, "Applies Committed Entries in Order", TWO),
+            (SnapshotHasCurrentTerm, "Snapshots Match Their Entries", Bounds(servers=2, writes=0, compactions=1)),
+            (VoteKeepsTimer, TIMER, TWO),
+            (ElectionKeepsTimer, TIMER, TWO),
+            (RefusalResetsTimer, TIMER, TWO),
+            (ForgetsItsLeader, TIMER, TWO),
+            (NeverSticky, "No Disruptive Election", Bounds(servers=2, terms=1, writes=0, pre_vote=True)),
+            (SkipsPreVote, "No Disruptive Election", Bounds(servers=2, terms=1, writes=0, pre_vote=True)),
+            (FollowerSendsHeartbeats, "Refines the Specification", Bounds(servers=2, terms=1, writes=0, heartbeats=1)),
+            (CandidateAppends, "Refines the Specification", Bounds(servers=2, terms=1)),
+            (DropsCommand, "Requests Are Executed Faithfully", Bounds(servers=2, terms=1)),
+            (SaysNoConflict, "Messages Keep Their Limits", TWO),
+            (AnswersTheNextRound, "Messages Keep Their Limits", TWO),
+            (NeverUpdatesMembers, "Liveness Under Synchrony", TWO),
+            (NeverTransfers, "Liveness Under Synchrony", TWO),
+        ],
+        plus=[
+            (AnswersBeforeApplying, "Linearizable Reads", Bounds(terms=1, writes=0, reads=1, forwarding=True)),
+            (
+                IgnoresOldSnapshot,
+                "Liveness Under Synchrony",
+                Bounds(writes=0, compactions=1, candidates=ONE_THEN_OTHER),
+            ),
+        ],
+    ),
     ids=lambda value: getattr(value, "__name__", ""),
 )
 def test_a_breach_violates_its_property_and_raft_does_not(variant: type[Raft], name: str, bounds: Bounds) -> None:

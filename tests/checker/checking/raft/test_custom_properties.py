@@ -20,7 +20,7 @@ from raftproof import (
     state_graph,
 )
 from raftproof.checking.raft import mutant_named
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 SMALL = Bounds(servers=2, terms=1, writes=0)
 COMMITS_ITS_LOG = always("Commits its log", lambda node: node.server.commit_index <= node.server.log.last_index)
@@ -30,14 +30,13 @@ def avoids(vector: Any) -> Property:
     return always("Avoids a state", lambda nodes, history: (nodes, history) != vector, over="cluster")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bounds", "stride"),
-    [
-        (Bounds(servers=2, terms=1, writes=0, crashes=1), 9),
-        thorough(Bounds(servers=2, terms=2, writes=0, crashes=1), 23),
-        thorough(Bounds(servers=3, terms=1, writes=0), 7),
-    ],
+    sized(
+        [(Bounds(servers=2, terms=1, writes=0, crashes=1), 9)],
+        plus=[(Bounds(servers=2, terms=2, writes=0, crashes=1), 23), (Bounds(servers=3, terms=1, writes=0), 7)],
+    ),
 )
 def test_a_predicate_can_single_out_any_reachable_state(bounds: Bounds, stride: int) -> None:
     """Such a predicate is not symmetric, and reads every field that a search might merge or record differently."""

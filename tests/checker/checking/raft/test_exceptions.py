@@ -15,7 +15,7 @@ class FailsToLeaveJoint(Raft):
         return super().handle_heartbeat_timeout(state)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_heartbeat_that_ends_joint_consensus_needs_no_bound() -> None:
     bounds = Bounds(terms=1, writes=0, changes=1, joint=True, candidates={1: 0})
     assert check(raft_system(bounds, FailsToLeaveJoint), []).verdict == "violated"

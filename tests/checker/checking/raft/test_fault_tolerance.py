@@ -60,8 +60,8 @@ from raftproof.model import Deliver
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
 from tests.support.exact import reachable_vectors
-from tests.support.marks import thorough
 from tests.support.screens import assert_fits_the_screen, run_on_screen
+from tests.support.sizes import sized
 
 RIGHT = {
     1: ["yes", "no"],
@@ -83,7 +83,7 @@ def answers(table: FailureTable) -> dict[int, list[str]]:
     return {row.bounds.servers: [cell.answer for cell in row.cells] for row in table.rows}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_table_for_up_to_five_servers(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """The whole command, as docs/guides/fault-tolerance.md shows it: one test, for it takes the longest."""
     file = tmp_path / "table.json"
@@ -105,7 +105,7 @@ def test_the_table_for_up_to_five_servers(tmp_path: Path, capsys: pytest.Capture
         assert (cell["impossible_example"] is None) == (cell["answer"] == "yes")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_each_row_is_printed_before_the_next_one_begins(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -121,7 +121,7 @@ def test_each_row_is_printed_before_the_next_one_begins(
     assert re.findall(r"^ +(\d) +off/on +(?:yes|\?)", capsys.readouterr().out, re.MULTILINE) == ["2"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_workers_compute_the_same_row(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RowBuilder, "_confirm", lambda _, row, cell, symmetry: cell)  # it searches in this process
     [alone] = explore_failures([3], HalfRoundedDown, runs=SMALL).rows
@@ -156,17 +156,19 @@ class AllElectAndCommit(Raft):
         return voters
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variant", "differing"),
-    [
-        (HalfRoundedUp, {2: ["yes", "yes", "no"]}),
-        thorough(HalfRoundedDown, {2: ["yes", "yes", "no"], 3: ["yes", "yes", "yes", "no"]}),
-        thorough(CountOldVotes, {2: ["some", "no", "no"]}),
-        thorough(OneCommits, {2: ["yes", "some", "no"], 3: ["yes", "yes", "some", "no"]}),
-        thorough(AllElect, {3: ["yes", "some", "no", "no"]}),
-        thorough(AllElectAndCommit, {3: ["yes", "no", "no", "no"]}),
-    ],
+    sized(
+        [(HalfRoundedUp, {2: ["yes", "yes", "no"]})],
+        plus=[
+            (HalfRoundedDown, {2: ["yes", "yes", "no"], 3: ["yes", "yes", "yes", "no"]}),
+            (CountOldVotes, {2: ["some", "no", "no"]}),
+            (OneCommits, {2: ["yes", "some", "no"], 3: ["yes", "yes", "some", "no"]}),
+            (AllElect, {3: ["yes", "some", "no", "no"]}),
+            (AllElectAndCommit, {3: ["yes", "no", "no", "no"]}),
+        ],
+    ),
     ids=lambda value: value.__name__ if isinstance(value, type) else "",
 )
 def test_other_rules_give_another_table(variant: type[Raft], differing: dict[int, list[str]]) -> None:
@@ -182,8 +184,8 @@ def test_other_rules_give_another_table(variant: type[Raft], differing: dict[int
         assert ("No behaviour of these servers commits a new write." in text) == (not can_continue)
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(("variant", "answer"), [(Raft, "yes"), (LearnerRefusesVote, "some")])
+@pytest.mark.slow
+@pytest.mark.parametrize(("variant", "answer"), sized([(Raft, "yes")], plus=[(LearnerRefusesVote, "some")]))
 def test_any_majority_continues_after_membership_changes(variant: type[Raft], answer: str) -> None:
     table = explore_failures((1, 2), variant, runs=runs_with_changes(2))
     assert table.limit is None
@@ -193,22 +195,22 @@ def test_any_majority_continues_after_membership_changes(variant: type[Raft], an
         assert "the cluster may be unable to commit a write" in render(example_blocks(row, cell, example))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_leader_that_commits_nothing_is_found() -> None:
     table = explore_failures((1, 2), CommitScanStops, runs={n: Bounds(servers=n, terms=2, writes=0) for n in (1, 2)})
     assert answers(table) == {1: ["yes", "no"], 2: ["some", "no", "no"]}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    ("variant", "answer"), [(Raft, "yes"), (PreVoteKeepsTerm, "some"), (StaysWithDeadLeader, "some")]
+    ("variant", "answer"), sized([(Raft, "yes")], plus=[(PreVoteKeepsTerm, "some"), (StaysWithDeadLeader, "some")])
 )
 def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type[Raft], answer: str) -> None:
     table = explore_failures((1, 2, 3), variant, runs={**SMALL, 3: Bounds(terms=2, writes=0)}, pre_votes=[True])
     assert answers(table)[3] == ["yes", answer, "no", "no"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 class FirstIsStubbornLater(Raft):
     """One server ignores better candidates, but only in terms that the run before the failures never reaches."""
 
@@ -224,7 +226,7 @@ class SecondIsStubbornLater(FirstIsStubbornLater):
     stubborn = 1
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", [FirstIsStubbornLater, SecondIsStubbornLater])
 def test_symmetry_hides_no_server_that_differs_only_after_the_failure(variant: type[Raft]) -> None:
     assert explore_failures([2], variant, runs={2: Bounds(servers=2, terms=2, writes=0)}).wrong_cells
@@ -240,7 +242,7 @@ class SinglesOutThree(Raft):
         return super().step(state, input)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_run_of_five_servers_is_audited_under_all_permutations() -> None:
     with pytest.raises(AsymmetryError):
         RowBuilder(SinglesOutThree, None, None, Tasks())._run(RUNS[5], symmetry=True)
@@ -253,7 +255,7 @@ class AlwaysVotesForTheFirst(Raft):
         return super().handle_request_vote(state, candidate, request)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_rules_that_are_unsafe_and_asymmetric_get_a_verdict() -> None:
     table = explore_failures([3], AlwaysVotesForTheFirst, runs={3: Bounds(servers=3, terms=2, writes=0)})
     assert table.verdict == "violated"
@@ -299,19 +301,21 @@ class ResetsItsTimerOften(Raft):
         return Step(after, (*outputs, ResetElectionTimer()))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rules", "options", "code"),
-    [
-        (GrantsNoPreVote, "--servers 1", 4),
-        (GrantsNoPreVote, "--down 2 --no-pre-vote --runs 1", 4),
-        (OnlyAddsAField, "--down 2 --no-pre-vote --runs 1", 4),
-        (NeverStepsDown, "--servers 1", 4),
-        (NeverStepsDown, "--down 2 --no-pre-vote --runs 1", 4),
-        thorough(NeverStepsDown, "--cut 0-1,0-2 --pre-vote --runs 1", 0),
-        (ResetsItsTimerOften, "--servers 1", 0),
-        (ResetsItsTimerOften, "--down 2 --no-pre-vote --runs 1", 0),
-    ],
+    sized(
+        [
+            (GrantsNoPreVote, "--servers 1", 4),
+            (GrantsNoPreVote, "--down 2 --no-pre-vote --runs 1", 4),
+            (OnlyAddsAField, "--down 2 --no-pre-vote --runs 1", 4),
+            (NeverStepsDown, "--servers 1", 4),
+            (NeverStepsDown, "--down 2 --no-pre-vote --runs 1", 4),
+            (ResetsItsTimerOften, "--servers 1", 0),
+            (ResetsItsTimerOften, "--down 2 --no-pre-vote --runs 1", 0),
+        ],
+        plus=[(NeverStepsDown, "--cut 0-1,0-2 --pre-vote --runs 1", 0)],
+    ),
 )
 def test_changed_rules_must_have_an_effect(
     rules: type[Raft], options: str, code: int, capsys: pytest.CaptureFixture[str]
@@ -320,7 +324,7 @@ def test_changed_rules_must_have_an_effect(
     assert capsys.readouterr().out.startswith("VACUOUS") == (code == 4)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_messages_in_flight_are_lost() -> None:
     """Where a leader commits alone, a single survivor goes on only if it leads: the votes of the others are lost."""
     table = explore_failures((1, 2, 3), OneCommits, runs=SMALL)
@@ -362,7 +366,7 @@ def replay(situation: Situation, found: Counterexample, variant: type[Raft]) -> 
     assert NEW_WRITE in [output.entry.command for output in outputs if isinstance(output, Apply)]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_every_yes_is_a_behaviour_of_the_core() -> None:
     bounds = Bounds(servers=3, terms=1, writes=1)
     continuations = Continuations(bounds, Raft, lambda: None)
@@ -376,9 +380,9 @@ def test_every_yes_is_a_behaviour_of_the_core() -> None:
     assert possible > 400
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("variant", [Raft, OneCommits, AllElect, CountOldVotes])
-@pytest.mark.parametrize("bounds", [SMALL[2], SMALL[3]], ids=["2", "3"])
+@pytest.mark.slow
+@pytest.mark.parametrize("variant", sized([Raft], plus=[OneCommits, AllElect, CountOldVotes]))
+@pytest.mark.parametrize("bounds", sized([SMALL[2]], plus=[SMALL[3]]), ids=sized(["2"], plus=["3"]))
 def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raft]) -> None:
     """Each situation by itself, explored by the engine: the goal is a property that must be violated."""
     process = Survivor(bounds.raft(variant), bounds)
@@ -396,7 +400,7 @@ def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raf
         assert (continuations.search(situation) is not None) == (result.verdict == "violated"), situation
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", [Raft, OneCommits])
 @pytest.mark.parametrize("pre_vote", [False, True])
 def test_the_shortcuts_change_no_answer(variant: type[Raft], pre_vote: bool, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -413,7 +417,7 @@ def test_the_shortcuts_change_no_answer(variant: type[Raft], pre_vote: bool, mon
         assert search_all() == expected
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_order_of_the_search_changes_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     """A bad order leads into dead ends; the search must come back out of them."""
     bounds = SMALL[2]
@@ -426,7 +430,7 @@ def test_the_order_of_the_search_changes_no_answer(monkeypatch: pytest.MonkeyPat
         assert (continuations.search(situation) is not None) == (FAILED not in situation)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_successors_of_a_hopeless_state_are_hopeless(monkeypatch: pytest.MonkeyPatch) -> None:
     """So a search that meets such a state need not go on there."""
     monkeypatch.setattr("raftproof.checking.raft.liveness.survivors.MAX_ESTIMATED_STEPS", 0)
@@ -489,7 +493,7 @@ def test_an_unforeseen_error_is_no_answer() -> None:
     assert table.verdict == "inconclusive"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_unforeseen_error_after_the_failure_is_no_answer() -> None:
     class BreaksLater(Raft):
         def appended_log(self, state: ServerState, entry: Any) -> Any:
@@ -505,7 +509,7 @@ def test_an_unforeseen_error_after_the_failure_is_no_answer() -> None:
     assert table.limit == "a server raised ValueError: a bug"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_ctrl_c_keeps_the_rows_that_are_finished(monkeypatch: pytest.MonkeyPatch) -> None:
     search = Continuations.search
 

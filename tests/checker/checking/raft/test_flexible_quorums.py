@@ -12,18 +12,20 @@ from raftproof.checking.raft.properties import on_request, safety
 from raftproof.proving.flexible_quorums import FlexibleQuorums, flexible_quorums
 from raftspec.quorum import majority
 from tests.checker.proving.code import safe_rules, wrong_extensions
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 @pytest.mark.parametrize(
     ("variant", "servers", "verdict"),
-    [
-        (safe_rules.FlexibleQuorums, 2, "holds"),
-        thorough(safe_rules.AllElectOneCommits, 3, "holds"),
-        (wrong_extensions.LessThanHalfCommits, 3, "violated"),
-        (wrong_extensions.HalfElectsToo, 2, "violated"),
-        (wrong_extensions.HalfCommitsWhileMembersChange, 2, "violated"),
-    ],
+    sized(
+        [
+            (safe_rules.FlexibleQuorums, 2, "holds"),
+            (wrong_extensions.LessThanHalfCommits, 3, "violated"),
+            (wrong_extensions.HalfElectsToo, 2, "violated"),
+            (wrong_extensions.HalfCommitsWhileMembersChange, 2, "violated"),
+        ],
+        plus=[(safe_rules.AllElectOneCommits, 3, "holds")],
+    ),
 )
 def test_an_exploration(variant: type[Raft], servers: int, verdict: str) -> None:
     bounds = Bounds(servers=servers, terms=1, writes=0, reads=1, candidates={1: 0})

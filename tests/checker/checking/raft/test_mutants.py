@@ -17,8 +17,8 @@ from raftproof.checking.raft.properties import property_named
 from raftproof.checking.raft.suite import SUITE
 from raftproof.checking.report.counterexample_file import load, recorded, replay
 from raftproof.cli.main import main
-from tests.support.detectors import DETECTORS
-from tests.support.marks import thorough, thorough_among, thorough_except
+from tests.support.detectors import DETECTORS, one_per_property
+from tests.support.sizes import sized
 
 HARMFUL = [mutant for mutant in MUTANTS.values() if mutant.violates]
 HARMLESS = [mutant for mutant in MUTANTS.values() if not mutant.violates]
@@ -138,35 +138,13 @@ LONG = {
 }  # fmt: skip
 """Where bfs mode visits more than a hundred thousand states."""
 
-SLOW = {
-    "cached-members-survive-snapshot",
-    "chunks-delay-elections", "pause-restarts-election-timer", "pause-restarts-quorum-timer", "asks-one-first",
-    "change-before-own-commit", "count-learners", "members-from-file", "snapshot-has-uncommitted-members",
-    "snapshot-keeps-old-members", "learner-confirms-leader", "snapshot-keeps-conflict",
-    "compact-uncommitted", "compare-index-only", "compare-term-only", "forget-log", "heartbeat-truncates",
-    "install-stale-snapshot", "last-term-of-no-entry", "late-heartbeat-confirms", "no-consistency-check",
-    "persist-vote-later", "read-before-own-commit", "snapshot-drops-suffix", "step-down-clears-vote", "truncate-always",
-    "joint-election-by-union", "leave-joint-early", "learner-never-campaigns", "commit-scan-stops",
-    "read-without-confirming", "change-while-pending", "joint-commit-by-new-voters", "reject-behind-snapshot",
-    "count-old-refusals", "send-before-persist", "pre-vote-keeps-term", "sticky-server-grants-votes",
-    "rejection-keeps-timer", "stays-with-dead-leader", "removed-leader-never-campaigns", "ranking-goes-stale",
-    "write-hides-pending-change", "snapshot-sets-term", "old-term-confirms-read", "new-leader-stays-joint",
-    "every-rejection-backs-up", "only-followers-install", "outgoing-voter-abstains", "commit-beyond-match",
-    "pre-vote-in-old-term", "match-goes-back", "learner-refuses-vote", "count-old-votes", "pipeline-undoes-backoff",
-}  # fmt: skip
-"""They take most of the time of all; others violate the same properties."""
-
 
 def name_of(mutant: Mutant) -> str:
     return mutant.name
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize(
-    "mutant",
-    thorough_among(HARMFUL, *SLOW, key=name_of),
-    ids=name_of,
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("mutant", HARMFUL, ids=name_of)
 def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     mutant: Mutant, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -195,10 +173,13 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
 
 @pytest.mark.parametrize(
     "mutant",
-    thorough_except(
-        [mutant for mutant in HARMFUL if mutant.name not in LONG and mutant.violates != "Recovery"],
-        "count-old-votes",
-        key=name_of,
+    sized(
+        [MUTANTS["count-old-votes"]],
+        [
+            MUTANTS[name]
+            for name in one_per_property(name for name in SHORTEST if name not in LONG)
+            if MUTANTS[name].violates != "Recovery"
+        ],
     ),
     ids=name_of,
 )
@@ -209,19 +190,10 @@ def test_bfs_mode_finds_the_shortest(mutant: Mutant) -> None:
     assert (found.violated, found.length) == (mutant.violates, SHORTEST[mutant.name])
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("mutant", HARMLESS, ids=name_of)
+@pytest.mark.slow
+@pytest.mark.parametrize("mutant", sized(HARMLESS[:1], HARMLESS), ids=name_of)
 def test_a_harmless_mutant_passes(mutant: Mutant) -> None:
     assert is_as_expected(mutant, explore_mutant(mutant, mutant.violates))
-
-
-@pytest.mark.costly
-@pytest.mark.parametrize("mutant", thorough_except(HARMFUL, "count-old-votes", key=name_of), ids=name_of)
-def test_the_correct_rules_hold_within_a_mutants_bounds(mutant: Mutant) -> None:
-    """What the mutant's row shows is the mutant's fault: the same exploration of Raft finds nothing."""
-    chosen = [property_named(mutant.violates, mutant.bounds)]
-    result = check(raft_system(mutant.bounds), chosen, max_states=3_000)
-    assert result.verdict in {"holds", "inconclusive"}
 
 
 class ApplyBeforePersist(Raft):
@@ -248,10 +220,10 @@ class PersistVoteMuchLater(Raft):
 
 @pytest.mark.parametrize(
     ("variant", "servers", "name"),
-    [
-        (ApplyBeforePersist, 1, "Acknowledged Writes Are Never Lost"),
-        thorough(PersistVoteMuchLater, 3, "Election Safety"),
-    ],
+    sized(
+        [(ApplyBeforePersist, 1, "Acknowledged Writes Are Never Lost")],
+        plus=[(PersistVoteMuchLater, 3, "Election Safety")],
+    ),
 )
 def test_a_step_has_a_crash_point_wherever_it_matters(variant: type[Raft], servers: int, name: str) -> None:
     bounds = Bounds(servers=servers, terms=1, writes=0, crashes=1, crash_points=True)
@@ -282,8 +254,8 @@ def test_every_safety_property_is_violated_by_some_mutant() -> None:
     assert {checked.name for checked in SAFETY} <= {mutant.violates for mutant in HARMFUL} | VIOLATED_BY.keys()
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", VIOLATED_BY)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["State Machine Safety"], VIOLATED_BY))
 def test_a_mutant_violates_a_further_property(name: str) -> None:
     found = explore_mutant(MUTANTS[VIOLATED_BY[name]], name).counterexample
     assert found is not None

@@ -55,9 +55,8 @@ from tests.checker.checking.raft.refinement_steps import (
     leader,
     node,
 )
-from tests.conftest import cases
 from tests.impl.core import strategies as s
-from tests.support.marks import thorough, thorough_except
+from tests.support.sizes import sized
 
 
 @pytest.mark.parametrize("name", STEPS)
@@ -153,11 +152,9 @@ def test_a_message_sent_before_its_disk_write_violates_refinement(name: str) -> 
 
 @pytest.mark.parametrize(
     "mutant",
-    thorough_except(
+    sized(
+        [MUTANTS["vote-for-whoever-asks-first"], MUTANTS["half-rounded-down"]],
         [mutant for mutant in MUTANTS.values() if mutant.violates],
-        "vote-for-whoever-asks-first",
-        "half-rounded-down",
-        key=lambda mutant: mutant.name,
     ),
     ids=lambda mutant: mutant.name,
 )
@@ -335,7 +332,7 @@ def broken_system(change: type[Raft] | Change, bounds: Bounds) -> System:
     return System(processes, bounds.network, constraint=BoundsConstraint(bounds), permute=permute_raft)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", BROKEN)
 def test_more_bugs_are_refused(name: str) -> None:
     change, bounds, action, text = BROKEN[name]
@@ -347,15 +344,21 @@ def test_more_bugs_are_refused(name: str) -> None:
 # The implementation
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "bounds",
-    [
-        Bounds(servers=1, terms=2, writes=1, crashes=1, crash_points=True, network=Network.UNORDERED),
-        Bounds(servers=2, terms=2, writes=1, crashes=1),
-        Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, network=Network.FIFO, lossy=False),
-        Bounds(servers=2, terms=2, writes=0, crashes=1, crash_points=True, network=Network.UNORDERED, lossy=False),
-        thorough(
+    sized(
+        [
+            Bounds(servers=1, terms=2, writes=1, crashes=1, crash_points=True, network=Network.UNORDERED),
+            Bounds(servers=2, terms=2, writes=1, crashes=1),
+            Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, network=Network.FIFO, lossy=False),
+            Bounds(servers=2, terms=2, writes=0, crashes=1, crash_points=True, network=Network.UNORDERED, lossy=False),
+            Bounds(servers=2, terms=1, writes=2, forwarding=True, batch=1),
+            Bounds(servers=2, terms=2, writes=0, heartbeats=1, reads=1),
+            Bounds(servers=3, terms=1, writes=1, batch=1),
+            Bounds(servers=4, terms=1, writes=0),
+        ],
+        plus=[
             Bounds(
                 terms=1,
                 writes=0,
@@ -366,14 +369,10 @@ def test_more_bugs_are_refused(name: str) -> None:
                 candidates={1: 0},
                 network=Network.UNORDERED,
                 lossy=False,
-            )
-        ),
-        thorough(Bounds(servers=2, terms=2, writes=1, reads=1, forwarding=True, network=Network.FIFO)),
-        Bounds(servers=2, terms=1, writes=2, forwarding=True, batch=1),
-        Bounds(servers=2, terms=2, writes=0, heartbeats=1, reads=1),
-        Bounds(servers=3, terms=1, writes=1, batch=1),
-        Bounds(servers=4, terms=1, writes=0),
-    ],
+            ),
+            Bounds(servers=2, terms=2, writes=1, reads=1, forwarding=True, network=Network.FIFO),
+        ],
+    ),
     ids=lambda bounds: bounds.in_words()[:90],
 )
 def test_every_step_of_the_implementation_is_the_specifications(bounds: Bounds) -> None:
@@ -381,7 +380,7 @@ def test_every_step_of_the_implementation_is_the_specifications(bounds: Bounds) 
     assert (result.verdict, result.complete) == ("holds", True)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_crash_points_are_among_them() -> None:
     crashed: list[Step] = []
 
@@ -404,8 +403,8 @@ PROCESS = RaftProcess(s.CLUSTER, RELIABLE)
 JUDGE = Refinement(s.SERVERS)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(500))
+@pytest.mark.slow
+@settings(max_examples=sized(50, 500))
 @given(s.servers_and_inputs())
 @example((ServerState(0, 1, log=Log((Entry(1),)), commit_index=1), Compact(1, b"")))
 def test_every_step_of_any_server_is_the_specifications(server_and_input: tuple[ServerState, Any]) -> None:
@@ -419,8 +418,8 @@ def test_every_step_of_any_server_is_the_specifications(server_and_input: tuple[
     assert JUDGE.holds(before, model_input(given_), step)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(300))
+@pytest.mark.slow
+@settings(max_examples=sized(30, 300))
 @given(s.servers_and_inputs(), st.integers(1, 5))
 def test_every_crash_point_of_any_server_is_the_specifications(
     server_and_input: tuple[ServerState, Any], outputs: int
@@ -463,8 +462,8 @@ def steps(draw: st.DrawFn) -> tuple[ModelNode, Any, Step]:
     return before, input, step._replace(state=server_changed, sends=sends)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(300))
+@pytest.mark.slow
+@settings(max_examples=sized(30, 300))
 @given(steps())
 def test_the_verdict_does_not_depend_on_names(judged: tuple[ModelNode, Any, Step]) -> None:
     assert JUDGE.holds(*judged) == (JUDGE.explanation(*judged) is None)

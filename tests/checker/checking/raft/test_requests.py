@@ -16,7 +16,7 @@ from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.checking.raft.properties import safety
 from raftproof.cli.main import main
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 ONE_TERM = Bounds(servers=2, terms=1, writes=0)
 ONE_CHANGE = replace_bounds(ONE_TERM, changes=1)
@@ -99,8 +99,8 @@ class IgnoresForwardedChange(Raft):
         return super().handle_client_request(state, replace(request, change=None) if is_forwarded else request)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("mode", ["reference", thorough(None)])
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", sized(["reference"], plus=[None]))
 @pytest.mark.parametrize(
     ("variant", "bounds", "fault"),
     [
@@ -129,10 +129,10 @@ def test_only_an_extra_request_reveals_the_mistake(
 
 @pytest.mark.parametrize(
     ("variant", "bounds"),
-    [
-        (CommitsRedundantChangeAlone, ONE_CHANGE),
-        thorough(IgnoresForwardedChange, replace_bounds(ONE_CHANGE, writes=1, forwarding=True)),
-    ],
+    sized(
+        [(CommitsRedundantChangeAlone, ONE_CHANGE)],
+        plus=[(IgnoresForwardedChange, replace_bounds(ONE_CHANGE, writes=1, forwarding=True))],
+    ),
 )
 def test_all_properties_judge_redundant_and_forwarded_changes(variant: type[Raft], bounds: Bounds) -> None:
     assert check(raft_system(bounds, variant), safety(bounds)).verdict == "holds"
@@ -141,7 +141,7 @@ def test_all_properties_judge_redundant_and_forwarded_changes(variant: type[Raft
     assert check(raft_system(bounds), safety(bounds)).verdict == "holds"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", [CommitsRedundantChangeAlone, IgnoresForwardedChange])
 def test_a_tour_contains_redundant_and_forwarded_changes(variant: type[Raft]) -> None:
     tour = TOURS["busy leader"]

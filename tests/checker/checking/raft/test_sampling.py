@@ -16,6 +16,7 @@ from raftproof.common.randomness import Rng
 from tests.checker.checking.raft import combination_bugs
 from tests.checker.cli.test_cli import run
 from tests.checker.proving.code import safe_rules
+from tests.support.sizes import sized
 
 SEEDS = range(SAMPLED[0].seeds.start, SAMPLED[-1].seeds.stop)
 
@@ -34,13 +35,13 @@ def test_the_suite_draws_every_value_of_every_bound() -> None:
         assert {getattr(bounds, name) for bounds in drawn} == set(values), name
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_only_changed_rules_get_sampled_runs_and_they_come_last() -> None:
     assert select_explorations(()) == list(SUITE)
     assert select_explorations((), has_changed_rules=True) == [*SUITE, *SAMPLED]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_report_calls_the_runs_sampled(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr("raftproof.checking.raft.suite.selection.SAMPLED", [SAMPLED[0]._replace(seeds=range(5, 7))])
     code, out, _ = run(["check", "--exploration", SAMPLED[0].name, "--workers", "1"], capsys)
@@ -54,7 +55,7 @@ def test_a_limit_makes_the_runs_inconclusive(limit: str) -> None:
     assert sample(None, range(5, 9), **{limit: 1}).verdict == "inconclusive"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_sampled_liveness_violation_is_shrunk_and_replays() -> None:
     variant = f"{combination_bugs.__name__}:LearnerThatIsFarBehindGetsNothing"
     result = sample(variant)
@@ -64,13 +65,13 @@ def test_a_sampled_liveness_violation_is_shrunk_and_replays() -> None:
     assert replay(msgspec.convert(saved, Recorded), variant).violated == found.violated
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_same_seeds_give_the_same_runs() -> None:
-    first, second = (replace(sample(None, range(20)), seconds=0) for _ in range(2))
+    first, second = (replace(sample(None, range(sized(5, 20))), seconds=0) for _ in range(2))
     assert first == second
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_our_rules_pass_all_runs() -> None:
     result = sample(None)
     assert (result.verdict, result.sampled_runs) == ("not violated", len(SEEDS))
@@ -88,13 +89,15 @@ FOUND = (
 """These bugs are found early, so they do not depend on one lucky seed."""
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", FOUND)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["OversizedEntryAfterSnapshotIsNeverSent"], FOUND))
 def test_a_bug_that_needs_an_odd_combination_is_found(name: str) -> None:
     assert sample(f"{combination_bugs.__name__}:{name}").verdict == "violated"
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", ["FlexibleQuorums", "WaitsItsTurn", "VotesByPriority", "OnlyLeadersHaveFields"])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name", sized(["FlexibleQuorums"], plus=["WaitsItsTurn", "VotesByPriority", "OnlyLeadersHaveFields"])
+)
 def test_safe_rules_raise_no_false_alarm(name: str) -> None:
-    assert sample(f"{safe_rules.__name__}:{name}", range(50)).verdict == "not violated"
+    assert sample(f"{safe_rules.__name__}:{name}", range(sized(10, 50))).verdict == "not violated"

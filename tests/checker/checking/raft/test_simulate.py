@@ -13,9 +13,8 @@ from raftproof.checking.raft.walk_setup import RATES, SHARES, budgets, statistic
 from raftproof.checking.report import result_document, result_text
 from raftproof.checking.report.labels import PlainLabels
 from raftproof.cli.main import main
-from tests.conftest import cases
-from tests.support.marks import thorough, thorough_except
 from tests.support.seeds import discover, first_run_seed
+from tests.support.sizes import sized
 
 FOUND = {
     "vote-for-whoever-asks-first": (["--property", "Leader Completeness"], "Leader Completeness"),
@@ -43,7 +42,7 @@ MOST_STEPS = 40
 """A longer counterexample counts as a miss. For comparison, the paper's Figure 8 takes about thirty steps."""
 
 
-@pytest.mark.parametrize("name", thorough_except(FOUND, "overwrite-uncommitted"))
+@pytest.mark.parametrize("name", sized(["overwrite-uncommitted"], FOUND))
 def test_a_mutant_is_found_and_its_short_counterexample_replays(
     name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -64,28 +63,32 @@ def test_a_mutant_is_found_and_its_short_counterexample_replays(
     assert f"{violated} is violated after {document['counterexample']['length']} step" in capsys.readouterr().out
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.violates is None])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name", sized(["vote-only-once"], [name for name, mutant in MUTANTS.items() if mutant.violates is None])
+)
 def test_a_harmless_mutant_is_not_blamed(name: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["simulate", "--mutant", name, "--seed", "2", "--walks", "20"]) == 0
+    assert main(["simulate", "--mutant", name, "--seed", "2", "--walks", sized("3", "20")]) == 0
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options",
-    [
-        thorough([]),
-        thorough(["--servers", "7", "--steps", "6000", "--walks", "1"]),
-        thorough(["--servers", "3", "--forwarding", "--batch", "1"]),
-        thorough(["--servers", "4", "--crash-points", "--forwarding"]),
-        thorough(["--network", "unordered"]),
-        ["--network", "fifo", "--no-lossy"],
-        thorough(["--servers", "1"]),
-    ],
+    sized(
+        [["--network", "fifo", "--no-lossy"]],
+        plus=[
+            [],
+            ["--servers", "7", "--steps", "6000", "--walks", "1"],
+            ["--servers", "3", "--forwarding", "--batch", "1"],
+            ["--servers", "4", "--crash-points", "--forwarding"],
+            ["--network", "unordered"],
+            ["--servers", "1"],
+        ],
+    ),
     ids=" ".join,
 )
 def test_raft_is_not_violated(options: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["simulate", "--seed", "3", "--walks", str(cases(12, part=6)), "--json", "-", *options]) == 0
+    assert main(["simulate", "--seed", "3", "--walks", str(sized(2, 12)), "--json", "-", *options]) == 0
     document = json.loads(capsys.readouterr().out)
     assert (document["verdict"], document["exhaustive"], document["counterexample"]) == ("not violated", False, None)
     assert document["changes"] > 1_000
@@ -93,7 +96,7 @@ def test_raft_is_not_violated(options: list[str], capsys: pytest.CaptureFixture[
     assert document["statistics"]["crashes"]["total"] > 10
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_walks_meet_every_reachability_property_and_many_terms() -> None:
     """Progress: almost every walk elects leaders and commits, and a few walks together see all that may happen."""
     steps = 1_000
@@ -112,7 +115,7 @@ def test_walks_meet_every_reachability_property_and_many_terms() -> None:
     assert found.statistics["terms"].greatest > 20
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_walks_stay_within_the_bounds() -> None:
     """All that walks of a small cluster count is within what the exploration of it finds."""
     bounds = Bounds(servers=2, terms=2, writes=1, crashes=1)

@@ -73,7 +73,7 @@ def test_no_exploration_contains_another() -> None:
     assert [(large.name, small.name) for large, small in permutations(exhaustive, 2) if contains(large, small)] == []
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_tours_give_each_role_each_input_except_the_unreachable_ones() -> None:
     """Unlike an abstraction, a tour takes only real steps."""
     covered = {each for name, tour in TOURS.items() for each in explored(tour.bounds, tour=name).covered}
@@ -101,7 +101,7 @@ def test_features_meet_by_their_steps_and_not_by_their_bounds() -> None:
     assert "writes with CheckQuorum" not in explored(replace(bounds, servers=2, cut=())).covered
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("bound", "message"), [("reads", "ReadIndexRequest"), ("writes", "ForwardedRequest")])
 def test_a_bound_of_one_never_handles_a_request_twice(bound: str, message: str) -> None:
     small: dict[str, Any] = {"servers": 2, "terms": 1, "writes": 0, "forwarding": True, "candidates": {1: 0}}

@@ -21,9 +21,9 @@ from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.symmetry import permute_entries, permute_node
 from raftproof.checking.raft.term_by_term import by_terms
 from raftspec.properties import REFINES_THE_SPECIFICATION
-from tests.support.detectors import TERMS, mutants_detected_by
+from tests.support.detectors import TERMS, mutants_detected_by, one_per_property
 from tests.support.exact import abstract_vectors, reachable_vectors
-from tests.support.marks import thorough, thorough_except
+from tests.support.sizes import sized
 
 NO_WRITE = Bounds(writes=0)
 
@@ -57,8 +57,8 @@ FEATURES = {
 }
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("feature", thorough_except(list(FEATURES), "crashes"))
+@pytest.mark.slow
+@pytest.mark.parametrize("feature", sized(["crashes"], list(FEATURES)))
 def test_raft_holds_by_terms_under_all_permutations(feature: str, monkeypatch: pytest.MonkeyPatch) -> None:
     bounds = with_fields(NO_WRITE, **FEATURES[feature])
     monkeypatch.setattr(
@@ -68,7 +68,7 @@ def test_raft_holds_by_terms_under_all_permutations(feature: str, monkeypatch: p
     assert (result.verdict, result.by_epochs, result.clock_failure) == ("holds", True, None)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_audited_core_is_the_current_one() -> None:
     assert core_digest() == AUDITED_CORE, "update the constant once the test above passes with all features"
 
@@ -94,11 +94,17 @@ def reached_by_terms(bounds: Bounds, case: Case = WHOLE) -> tuple[set[Any], set[
 
 @pytest.mark.parametrize(
     "options",
-    [
-        {"servers": 2, "crashes": 1},
-        *(thorough(options) for name, options in FEATURES.items() if name not in ("five servers", "three terms")),
-        *map(thorough, ({"terms": 3}, {"servers": 4}, {"writes": 2})),
-    ],
+    sized(
+        [
+            {"servers": 2, "crashes": 1},
+        ],
+        plus=[
+            {"terms": 3},
+            {"servers": 4},
+            {"writes": 2},
+            *(options for name, options in FEATURES.items() if name not in ("five servers", "three terms")),
+        ],
+    ),
     ids=str,
 )
 def test_it_reaches_all_logs_and_server_states_of_the_real_system(options: dict[str, Any]) -> None:
@@ -112,8 +118,10 @@ def test_it_reaches_all_logs_and_server_states_of_the_real_system(options: dict[
         assert nodes.issuperset(vector)
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("bounds", [Bounds(servers=2, writes=2), Bounds(writes=0, changes=2)], ids=Bounds.in_brief)
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "bounds", sized([Bounds(servers=2, writes=2)], plus=[Bounds(writes=0, changes=2)]), ids=Bounds.in_brief
+)
 def test_the_cases_together_reach_all_logs(bounds: Bounds) -> None:
     whole, _ = reached_by_terms(bounds)
     parts = [reached_by_terms(bounds, case)[0] for case in problem_of(bounds).parts(WHOLE)]
@@ -121,7 +129,7 @@ def test_the_cases_together_reach_all_logs(bounds: Bounds) -> None:
     assert set().union(*parts) == whole
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("servers", [3, 5])
 def test_figure_8_needs_no_hints(servers: int) -> None:
     result = problem_of(Bounds(servers, terms=4, writes=0, batch=1), "commit-old-terms").check(WHOLE)
@@ -129,7 +137,7 @@ def test_figure_8_needs_no_hints(servers: int) -> None:
     assert_replays(result, "commit-old-terms")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_membership_bug_of_2015_needs_no_hints() -> None:
     bounds = Bounds(servers=4, terms=3, writes=0, changes=2)
     result = problem_of(bounds, "change-before-own-commit", "Leader Completeness").check(WHOLE)
@@ -140,7 +148,7 @@ def without_hints(name: str) -> Bounds:
     return with_fields(MUTANTS[name].bounds, candidates={}, cut=())
 
 
-@pytest.mark.parametrize("name", thorough_except(mutants_detected_by(TERMS), "count-old-votes"))
+@pytest.mark.parametrize("name", sized(["count-old-votes"], one_per_property(mutants_detected_by(TERMS))))
 def test_each_mutant_is_caught_by_terms_without_hints(name: str) -> None:
     result = problem_of(without_hints(name), name).search(WHOLE)
     assert result.verdict == "violated"
@@ -228,8 +236,8 @@ ATTACKS = {
 }
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("rules", thorough_except(list(ATTACKS), "OneServerObeysAStaleMessage"))
+@pytest.mark.slow
+@pytest.mark.parametrize("rules", sized(["OneServerObeysAStaleMessage"], list(ATTACKS)))
 def test_a_sceptic_gets_no_wrong_holds(rules: str) -> None:
     bounds, name = ATTACKS[rules]
     variant = f"{__name__}:{rules}"
@@ -240,7 +248,7 @@ def test_a_sceptic_gets_no_wrong_holds(rules: str) -> None:
     assert_replays(result, variant)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_walks_find_the_violation_that_a_runaway_counter_causes() -> None:
     """The next search would need minutes and gigabytes to notice that next_index falls without end."""
     mutant = MUTANTS["every-rejection-backs-up"]
@@ -257,7 +265,7 @@ class CountsHeartbeats(Raft):
 ONE_HEARTBEAT = "all properties are true with at most 1 heartbeat"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_rules_that_count_an_unlimited_event_fall_back() -> None:
     bounds = Bounds(servers=2, terms=1, writes=0, heartbeats=1)
     result = problem_of(bounds, f"{__name__}:CountsHeartbeats", "Election Safety").search(WHOLE)
@@ -274,7 +282,7 @@ class ForgetsItsLeaderForANewerCandidate(Raft):
         return super().handle_message(state, input)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("crashes", "verdict"), [(0, "holds"), (1, "inconclusive")])
 def test_a_fallback_holds_only_if_it_covers_the_announced_bounds(crashes: int, verdict: str) -> None:
     bounds = Bounds(servers=2, writes=0, crashes=crashes)

@@ -22,7 +22,7 @@ from raftproof.checking.raft.suite.sampling import SampledCheck
 from raftproof.common.worker_pool import Tasks
 from tests.checker.cli.test_cli import run
 from tests.checker.proving.code import safe_rules
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 Capture = pytest.CaptureFixture[str]
 
@@ -67,8 +67,8 @@ def answer(command: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
     return code, json.loads(out)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("network", ["duplicating", thorough("fifo"), thorough("unordered")])
+@pytest.mark.slow
+@pytest.mark.parametrize("network", sized(["duplicating"], plus=["fifo", "unordered"]))
 def test_the_harm_is_found_beyond_the_bounds_and_replays(network: str, tmp_path: Path, capsys: Capture) -> None:
     options = f"--mutant read-without-confirming {SMALL} --servers 3 --reads 1 --network {network} --save {tmp_path}"
     code, document = answer(f"check {options}", capsys)
@@ -79,7 +79,7 @@ def test_the_harm_is_found_beyond_the_bounds_and_replays(network: str, tmp_path:
     assert run(["replay", str(tmp_path / "read-without-confirming-linearizable-reads.json")], capsys)[0] == 1
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_message_with_custom_fields_is_no_violation_and_replays(capsys: Capture) -> None:
     assert answer(f"check {SMALL} --rules different:VotesByPriority", capsys)[0] == 0
     wrong = f"check {SMALL} --servers 3 --terms 2 --candidates 1:0,2:1 --rules different:CustomMessageAndNoLogCheck"
@@ -88,23 +88,24 @@ def test_a_message_with_custom_fields_is_no_violation_and_replays(capsys: Captur
     assert run(shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0]), capsys)[0] == 1
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_harm_within_the_bounds_needs_no_luck(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
     monkeypatch.setattr("raftproof.checking.raft.stages.pipeline.consequence_of", lambda *_: None)
     code, document = answer("check --mutant count-old-votes --writes 0 --crashes 0", capsys)
     assert (code, document["counterexample"]["property"]) == (1, "Election Safety")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.usefixtures("few_continuations")
 @pytest.mark.parametrize(
     "command",
-    [
-        f"check {SMALL}",
-        "simulate --servers 2 --seed 1 --steps 60 --walks 1",
-        thorough(f"check {SMALL} --terms 2 --writes 1 --cases 2"),
-        thorough("check --exploration 'one server' --exploration 'script: voter' --exploration 'reads and crashes'"),
-    ],
+    sized(
+        [f"check {SMALL}", "simulate --servers 2 --seed 1 --steps 60 --walks 1"],
+        plus=[
+            f"check {SMALL} --terms 2 --writes 1 --cases 2",
+            "check --exploration 'one server' --exploration 'script: voter' --exploration 'reads and crashes'",
+        ],
+    ),
 )
 def test_a_harmless_deviation_is_no_violation(command: str, capsys: Capture) -> None:
     code, document = answer(f"{command} {DIFFERENT}", capsys)
@@ -112,7 +113,7 @@ def test_a_harmless_deviation_is_no_violation(command: str, capsys: Capture) -> 
     assert document["deviation"]["property"] == "Refines the Specification"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.usefixtures("few_continuations")
 def test_the_report_of_a_deviation_says_that_the_proof_does_not_apply(tmp_path: Path, capsys: Capture) -> None:
     _, out, _ = run(f"check {SMALL} {DIFFERENT} --save {tmp_path}".split(), capsys)
@@ -151,7 +152,7 @@ def test_followers_that_commit_first_make_the_leaders_reads_stale() -> None:
     assert servers[0].commit_index == 1, "s1 has answered the write, and the later read does not see it"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_members_are_fixed_only_on_purpose(capsys: Capture) -> None:
     assert has_fixed_members(safe_rules.FollowersCommit)
     assert not has_fixed_members(Raft)
@@ -160,13 +161,13 @@ def test_members_are_fixed_only_on_purpose(capsys: Capture) -> None:
     assert answer(f"{live} --rules different:NeverReadyForAChange", capsys)[0] == 1
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_servers_that_let_a_timeout_pass_are_live(capsys: Capture) -> None:
     options = "--exploration 'crashes + transfers' --exploration 'transfers + joint'"
     assert answer(f"check --rules different:WaitsItsTurn {options}", capsys)[0] == 0
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.usefixtures("few_continuations")
 def test_the_suite_follows_up_a_known_deviation_once_for_each_cluster_size(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.checking.raft.suite.runner.WAVE_ENDS", (1,))
@@ -189,7 +190,7 @@ def test_a_deviation_of_another_kind_or_cluster_size_is_not_tolerated() -> None:
     assert kind_of_deviation(other.explanation) != known
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_after_a_deviation_a_false_alarm_about_the_refinement_narrows_no_other_property() -> None:
     (part,) = (each for each in SUITE if each.name == "late transfer")
     problem = new_check(part.bounds, "different:AdoptsTheLeader")
@@ -197,7 +198,7 @@ def test_after_a_deviation_a_false_alarm_about_the_refinement_narrows_no_other_p
     assert not replace(problem, known_deviations=(KnownDeviation("another kind", 2),)).check(()).narrowings
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_sampled_runs_ignore_a_deviation_only_at_its_own_cluster_size() -> None:
     problem = new_check(Bounds(servers=2, terms=1, writes=0), "half-rounded-down", ["refines-the-specification"])
     batch = SampledCheck(**vars(problem), seeds=range(50))

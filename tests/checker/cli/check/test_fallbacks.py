@@ -52,7 +52,7 @@ def checked(options: str, folder: Path, capsys: Capture) -> tuple[int, str, dict
     return code, " ".join(out.split()), json.loads(file.read_bytes())
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_alarm_is_confirmed_with_as_many_events_as_it_needs(tmp_path: Path, capsys: Capture) -> None:
     rules = "--rules undecided:SecondCompactionForgetsMembers"
     bounds = "--servers 2 --terms 2 --writes 0 --crashes 0 --changes 1 --compactions 1"
@@ -62,7 +62,7 @@ def test_an_alarm_is_confirmed_with_as_many_events_as_it_needs(tmp_path: Path, c
     assert run(shlex.split(text.split("To repeat it: raftproof ")[1].split(" VIOLATED")[0]), capsys)[0] == 1
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_smaller_counts_are_inconclusive_and_the_advice_works(tmp_path: Path, capsys: Capture) -> None:
     options = f"{UNSORTABLE} --servers 2 --terms 2 --writes 0 --crashes 1 --property election-safety"
     code, text, document = checked(options, tmp_path, capsys)
@@ -76,7 +76,7 @@ def test_smaller_counts_are_inconclusive_and_the_advice_works(tmp_path: Path, ca
     assert (code, "any number" in text) == (0, False)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_hints_of_a_fallback_make_the_suite_inconclusive(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:

@@ -13,8 +13,8 @@ from raftproof.checking.raft.liveness.forecast import Forecaster
 from raftproof.cli.check.fault_tolerance.scenario import parse_scenario
 from raftproof.cli.main import main
 from tests.support.lasting_faults import TOPOLOGIES, observe
-from tests.support.marks import thorough_except
 from tests.support.screens import assert_fits_the_screen, run_on_screen
+from tests.support.sizes import sized
 
 Capture = pytest.CaptureFixture[str]
 
@@ -45,7 +45,7 @@ def ask(options: str, capsys: Capture) -> tuple[int, str]:
     return code, " ".join(capsys.readouterr().out.split())
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "code", "phrases"),
     [
@@ -161,8 +161,8 @@ def test_rounding_to_ticks_does_not_postpone_an_election_by_a_whole_pause() -> N
     assert forecast.exact_mean == pytest.approx(1.9, abs=0.15)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("pre_vote", thorough_except([True, False], True))
+@pytest.mark.slow
+@pytest.mark.parametrize("pre_vote", sized([True], [True, False]))
 @pytest.mark.parametrize("name", TOPOLOGIES)
 def test_whole_servers_end_as_predicted(name: str, pre_vote: bool) -> None:
     scenario = TOPOLOGIES[name]
@@ -175,8 +175,10 @@ def test_whole_servers_end_as_predicted(name: str, pre_vote: bool) -> None:
         assert observed.serving == forecast.serving[observed.leader]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", ["quorum loss", "bridge", "the leader only sends", "the leader only receives"])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name", sized(["quorum loss"], plus=["bridge", "the leader only sends", "the leader only receives"])
+)
 def test_whole_servers_recover_as_soon_as_predicted(name: str) -> None:
     """Without PreVote, the times vary too much for a few seeds: benchmarks/recovery.py compares those."""
     scenario = TOPOLOGIES[name]

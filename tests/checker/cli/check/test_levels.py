@@ -103,7 +103,7 @@ def test_only_a_search_by_terms_covers_any_number_of_crashes(by_epochs: bool, cr
     assert level_words(LevelResult(bounds, result)).endswith(f", {words} crashes")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_stopped_check_of_five_servers_says_what_holds_and_what_to_try(capsys: Capture) -> None:
     code, out, _ = run(["check", "--servers=5", "--workers=1", "--max-states=100"], capsys)
     assert code == 3
@@ -125,7 +125,7 @@ def test_named_bounds_that_are_too_large_get_smaller_ones_that_run(capsys: Captu
     assert run([*simulate, "--steps=5", "--walks=1", "--seed=1"], capsys)[0] == 0
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_all_levels_share_the_limit_on_states(capsys: Capture) -> None:
     code, document = answer(f"{THREE_LEVELS} --mode reference", capsys)
     assert (code, verdicts(document)) == (0, ["holds"] * 3)
@@ -157,7 +157,7 @@ def test_memory_is_limited_by_default(monkeypatch: pytest.MonkeyPatch, capsys: C
     assert answer(THREE_LEVELS, capsys)[1]["limit"] == "max_memory=1"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.usefixtures("cases_in_this_process")
 @pytest.mark.parametrize("writes", [0, 1])
 @pytest.mark.parametrize(
@@ -184,14 +184,14 @@ def test_a_violation_in_a_small_level_ends_the_check(capsys: Capture) -> None:
     assert (code, verdicts(document)) == (1, ["violated"])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_violation_beyond_a_level_is_not_attributed_to_that_level(capsys: Capture) -> None:
     code, out, _ = run(["check", "--servers=3", "--crashes=0", "--mutant=vote-for-whoever-asks-first"], capsys)
     assert code == 1
     assert "1 term, 0 writes, 0 crashes: deviates, and is violated with other bounds" in out
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_deviation_is_still_reported_after_a_limit(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
     monkeypatch.setattr("raftproof.checking.raft.stages.pipeline.consequence_of", lambda *_: None)
     fail_at(2, KeyboardInterrupt, monkeypatch)

@@ -157,7 +157,7 @@ def test_the_graph_of_a_model_with_messages(tmp_path: Path, capsys: pytest.Captu
     assert "p1 receives" in (tmp_path / "states.dot").read_text(encoding="utf-8")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "not_covered"),
     [

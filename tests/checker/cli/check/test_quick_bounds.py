@@ -12,6 +12,7 @@ from raftproof.checking.raft import Bounds
 from raftproof.cli.progress import progress_on_stderr
 from tests.checker.cli.check.test_deviations import answer
 from tests.checker.cli.test_cli import run
+from tests.support.sizes import sized
 
 Capture = pytest.CaptureFixture[str]
 
@@ -22,7 +23,7 @@ def announced(options: str, capsys: Capture) -> Bounds:
     return Bounds.from_dict(answer(f"check {options} --max-seconds 0 --workers 1", capsys)[1]["requested_bounds"])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
@@ -57,7 +58,7 @@ def test_a_long_check_says_so_at_once(options: str, is_long: bool, capsys: Captu
     assert ("will probably be long" in out.split("\n\n")[0]) == is_long
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_last_line_is_a_larger_check(capsys: Capture) -> None:
     _, out, _ = run(["check", "--servers=1"], capsys)
     _, *larger = shlex.split(out.splitlines()[-1])
@@ -86,20 +87,22 @@ def test_too_many_servers_are_refused_with_a_command_to_try(capsys: Capture) -> 
     assert "`raftproof simulate --servers 9 --terms 2 --writes 2 --crashes 2`" in " ".join(error.split())
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "bug"),
-    [
-        ("--servers 3", "--mutant compare-term-only"),
-        ("--servers 4", "--mutant half-rounded-up"),
-        ("--servers 5", "--mutant half-rounded-down"),
-        ("--terms 3", "--mutant no-consistency-check"),
-        ("--reads 1", "--mutant read-without-confirming"),
-        ("--changes 1", "--mutant members-from-file"),
-        ("--compactions 1", "--mutant snapshot-one-too-late"),
-        ("--transfers 1", f"--rules {RARE_BUGS}:TransferSkipsLogCheck"),
-        ("--pre-vote", "--mutant sticky-server-grants-votes"),
-    ],
+    sized(
+        [("--servers 3", "--mutant compare-term-only")],
+        plus=[
+            ("--servers 4", "--mutant half-rounded-up"),
+            ("--servers 5", "--mutant half-rounded-down"),
+            ("--terms 3", "--mutant no-consistency-check"),
+            ("--reads 1", "--mutant read-without-confirming"),
+            ("--changes 1", "--mutant members-from-file"),
+            ("--compactions 1", "--mutant snapshot-one-too-late"),
+            ("--transfers 1", f"--rules {RARE_BUGS}:TransferSkipsLogCheck"),
+            ("--pre-vote", "--mutant sticky-server-grants-votes"),
+        ],
+    ),
     ids=lambda text: text.rpartition(":")[2],
 )
 def test_the_chosen_bounds_catch_a_bug_of_the_feature(options: str, bug: str, capsys: Capture) -> None:

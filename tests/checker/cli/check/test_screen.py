@@ -29,7 +29,7 @@ Capture = pytest.CaptureFixture[str]
 SMALL = "check --servers 2 --terms 1 --workers 1"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "verdict"),
     [
@@ -63,7 +63,7 @@ def test_verbose_has_what_the_summary_leaves_out(capsys: Capture) -> None:
     assert too_wide(out) == []
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "verdict"),
     [
@@ -86,7 +86,7 @@ def tiny_suite(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.common.worker_pool.LocalTasks.completed", Tasks.completed)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.usefixtures("tiny_suite")
 def test_the_suite_prints_a_mark_for_each_exploration(capsys: Capture) -> None:
     code, out = run_on_screen("check", capsys)

@@ -12,10 +12,11 @@ from raftproof.checking.raft import MUTANTS, Bounds
 from raftproof.checking.raft.coverage.core_branches import Coverage
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.runner import run_suite
+from raftproof.common.capacity import default_workers
 from raftproof.common.worker_pool import Tasks
 from tests.checker.cli.test_cli import run
 from tests.support.detectors import DETECTORS
-from tests.support.marks import thorough, thorough_except
+from tests.support.sizes import sized
 
 Capture = pytest.CaptureFixture[str]
 
@@ -88,9 +89,9 @@ def checked(options: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
     return code, json.loads(out)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(capsys: Capture) -> None:
-    code, document = checked("", capsys)
+    code, document = checked(f"--workers {default_workers()}", capsys)
     assert (code, document["verdict"], document["complete"]) == (0, "holds", True)
     verdicts = {each["name"]: each["result"]["verdict"] for each in document["explorations"]}
     is_sampled = {part.name: "Recovery" in part.also and not part.tour for part in SUITE}
@@ -104,9 +105,14 @@ def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(cap
     assert [each["holes"] for each in coverage["situations"]] == [[], [], [], []]
 
 
-@pytest.mark.thorough
+WITH_FALLBACK = [part for part in SUITE if part.fallback and part.must_reach]
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    "exploration", [part for part in SUITE if part.fallback and part.must_reach], ids=lambda part: part.name
+    "exploration",
+    sized(WITH_FALLBACK[:1], WITH_FALLBACK),
+    ids=lambda part: part.name,
 )
 def test_fallback_bounds_reach_the_required_situations(exploration: Exploration) -> None:
     ((_, result),) = run_suite([exploration.restricted()], Tasks())
@@ -118,22 +124,34 @@ def rules_option(mutant: str) -> str:
     return f"--rules raftproof.checking.raft.mutants:{MUTANTS[mutant].variant.__name__}"
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("name", thorough_except(DETECTORS, "followers-apply-garbage"))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["followers-apply-garbage"], DETECTORS))
 def test_the_suite_finds_each_harmful_mutant_without_knowing_it(name: str, capsys: Capture) -> None:
     """A violation in any exploration is the verdict of the whole suite, so the declared exploration is enough."""
     code, document = checked(f"{rules_option(name)} --exploration '{DETECTORS[name].exploration}' --workers 1", capsys)
     assert (code, document["verdict"]) == (1, "violated")
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if not mutant.violates])
-def test_the_suite_holds_for_each_harmless_mutant(name: str, capsys: Capture) -> None:
-    code, document = checked(rules_option(name), capsys)
+HARMLESS = {
+    "vote-only-once": ("elections", "script: voter"),
+    "obey-old-timeout-now": ("late transfer", "script: voter"),
+    "transfer-to-anyone": ("late transfer", "script: voter"),
+    "back-up-one-by-one": ("new leader", "script: voter"),
+}
+"""For each harmless mutant, two explorations that use its rule. Without a difference, they would be vacuous."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name", sized(["obey-old-timeout-now"], [name for name, mutant in MUTANTS.items() if not mutant.violates])
+)
+def test_the_likeliest_explorations_hold_for_a_harmless_mutant(name: str, capsys: Capture) -> None:
+    explorations = shlex.join(f"--exploration={exploration}" for exploration in HARMLESS[name])
+    code, document = checked(f"{rules_option(name)} {explorations}", capsys)
     assert (code, document["verdict"]) == (0, "holds")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_suite")
 def test_each_exploration_gets_a_line_before_the_verdict(capsys: Capture) -> None:
     code, out, _ = run(["check", "--verbose"], capsys)
@@ -148,14 +166,13 @@ def test_each_exploration_gets_a_line_before_the_verdict(capsys: Capture) -> Non
 TWO_SERVERS = Exploration("two", Bounds(servers=2, writes=0, crashes=1, candidates={1: 0})).unrestricted()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "ending"),
-    [
-        thorough("", "2 terms, unlimited crashes bounds"),
-        thorough("--mode reference", "2 terms, 1 crash * bounds"),
-        ("--rules theirs:ActsInTheOldTerm --mode reference", "2 terms, 1 crash * bounds"),
-    ],
+    sized(
+        [("--rules theirs:ActsInTheOldTerm --mode reference", "2 terms, 1 crash * bounds")],
+        plus=[("", "2 terms, unlimited crashes bounds"), ("--mode reference", "2 terms, 1 crash * bounds")],
+    ),
 )
 def test_a_line_has_the_bounds_that_were_explored(
     options: str, ending: str, monkeypatch: pytest.MonkeyPatch, capsys: Capture
@@ -174,7 +191,7 @@ def test_figure_8_and_five_servers_need_no_hints(servers: int, terms: int, batch
     assert (servers, terms, batch) in {(bounds.servers, bounds.terms, bounds.batch) for bounds in unrestricted}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_figure_8_is_told_to_its_end(capsys: Capture) -> None:
     rules = "raftproof.checking.raft.mutants:CommitOldTerms"
     code, out, _ = run(["check", "--rules", rules, "--exploration", "Figure 8"], capsys)
@@ -183,7 +200,7 @@ def test_figure_8_is_told_to_its_end(capsys: Capture) -> None:
     assert "Raft forbids step" in out
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "error"),
     [
@@ -198,7 +215,7 @@ def test_an_invalid_exploration_gets_one_line(options: str, error: str, capsys: 
     assert (code, error in err) == (2, True)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_suite")
 def test_a_counterexample_of_the_suite_replays(capsys: Capture) -> None:
     code, out, _ = run(["check", "--rules", "theirs:OnlyServerZeroVotesTwice", "--save", "found"], capsys)
@@ -206,19 +223,25 @@ def test_a_counterexample_of_the_suite_replays(capsys: Capture) -> None:
     assert run(shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0]), capsys)[0] == 1
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_suite")
 @pytest.mark.parametrize(
     ("options", "code", "verdict"),
-    [
-        thorough("--rules theirs:Renamed", 4, "vacuous"),
-        (f"--rules theirs:BrokenFromSevenServers {SMALL}", 4, "vacuous"),
-        (f"--mutant read-without-confirming {SMALL}", 4, "vacuous"),
-        thorough(
-            "--rules theirs:ServerZeroVotesOnlyOnce", 0, "holds"
-        ),  # it differs in only one exploration, without symmetry
-        ("--max-states 30", 3, "inconclusive"),
-    ],
+    sized(
+        [
+            (f"--rules theirs:BrokenFromSevenServers {SMALL}", 4, "vacuous"),
+            (f"--mutant read-without-confirming {SMALL}", 4, "vacuous"),
+            ("--max-states 30", 3, "inconclusive"),
+        ],
+        plus=[
+            ("--rules theirs:Renamed", 4, "vacuous"),
+            (
+                "--rules theirs:ServerZeroVotesOnlyOnce",
+                0,
+                "holds",
+            ),  # it differs in only one exploration, without symmetry
+        ],
+    ),
 )
 def test_holds_needs_a_difference_and_complete_explorations(
     options: str, code: int, verdict: str, capsys: Capture
@@ -242,13 +265,13 @@ def test_changed_code_that_never_ran_gets_a_warning(capsys: Capture) -> None:
     assert "AlsoChangesSnapshots.installs_snapshot" in document["warning"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_limit_of_time_ends_a_rule_that_never_returns(capsys: Capture) -> None:
     code, document = checked("--rules theirs:Loops --max-seconds 2", capsys)
     assert (code, document["limit"]) == (3, "max_seconds=2")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_rules_that_refuse_a_cluster_get_one_line(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
     one_server = next(part for part in SUITE if part.bounds.servers == 1)
     monkeypatch.setattr("raftproof.checking.raft.suite.selection.SUITE", [one_server])
@@ -256,10 +279,10 @@ def test_rules_that_refuse_a_cluster_get_one_line(monkeypatch: pytest.MonkeyPatc
     assert (code, "cannot create NeedsThree for --servers 1" in err.splitlines()[-1]) == (2, True)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "rule",
-    [thorough("is_read_confirmed"), thorough("handle_request_pre_vote"), "handle_compact", thorough("may_take_over")],
+    sized(["handle_compact"], plus=["is_read_confirmed", "handle_request_pre_vote", "may_take_over"]),
 )
 def test_the_suggested_options_reach_a_rule_that_never_ran(rule: str, capsys: Capture) -> None:
     def missing(options: str) -> dict[str, str]:
@@ -269,7 +292,7 @@ def test_the_suggested_options_reach_a_rule_that_never_ran(rule: str, capsys: Ca
     assert rule not in missing(missing("")[rule])
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_list_has_a_command_for_each_exploration(capsys: Capture) -> None:
     _, out, _ = run(["check", "--list"], capsys)
     commands = [line for line in out.splitlines() if not line.startswith("#")]
@@ -306,22 +329,24 @@ class LargeEntryIsNeverSent(Raft):
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "exploration"),
-    [
-        ("OnlyVoterConfirmsAtOnce", "reads of a removed leader"),
-        ("DeposedLeaderAnswers", "reads of a deposed leader"),
-        ("SnapshotReleasesReads", "reads behind a snapshot"),
-        ("LargeEntryIsNeverSent", "new leader"),
-    ],
+    sized(
+        [("OnlyVoterConfirmsAtOnce", "reads of a removed leader")],
+        plus=[
+            ("DeposedLeaderAnswers", "reads of a deposed leader"),
+            ("SnapshotReleasesReads", "reads behind a snapshot"),
+            ("LargeEntryIsNeverSent", "new leader"),
+        ],
+    ),
 )
 def test_the_suite_finds_bugs_that_need_a_combination_of_events(name: str, exploration: str, capsys: Capture) -> None:
     Path("theirs.py").write_text(GAPS)
     assert checked(f"--rules theirs:{name} --exploration '{exploration}'", capsys)[1]["verdict"] == "violated"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("gaps", "measured"), [((), [True, False]), (("a gap",), [True, True])])
 def test_coverage_is_measured_until_it_has_no_gap(
     gaps: tuple[Any, ...], measured: list[bool], monkeypatch: pytest.MonkeyPatch
@@ -345,16 +370,19 @@ FOUND_BY_TOUR = {
 }
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "exploration", "code"),
-    [
-        *((name, f"script: {tour}", 1) for tour, names in FOUND_BY_TOUR.items() for name in names.split()),
-        ("HeartbeatsNameReadsById", "a duplicated read", 1),
-        ("JointAddsOnlyMembers", "joint consensus", 1),
-        ("PreCandidateHidesItsSnapshot", "snapshots + PreVote", 5),
-        ("PreVotesSurviveAsVotes", "script: learner", 5),
-    ],
+    sized(
+        [("PreCandidateVotesAgain", "script: voter", 1)],
+        [
+            *((name, f"script: {tour}", 1) for tour, names in FOUND_BY_TOUR.items() for name in names.split()),
+            ("HeartbeatsNameReadsById", "a duplicated read", 1),
+            ("JointAddsOnlyMembers", "joint consensus", 1),
+            ("PreCandidateHidesItsSnapshot", "snapshots + PreVote", 5),
+            ("PreVotesSurviveAsVotes", "script: learner", 5),
+        ],
+    ),
 )
 def test_a_bug_of_a_rare_situation_is_found(name: str, exploration: str, code: int, capsys: Capture) -> None:
     Path("theirs.py").write_text(Path(__file__).with_name("rare_bugs.py").read_text())

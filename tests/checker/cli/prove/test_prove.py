@@ -10,7 +10,7 @@ from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.cli.main import main
 from raftproof.proving import QuorumProof, TheoremResult, check_quorum_rule, z3_queries
 from raftproof.proving.quorum.size_rule_tolerance import Availability
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 def run(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[int, str, str]:
@@ -24,7 +24,7 @@ def document(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[
     return code, json.loads(out)
 
 
-@pytest.mark.parametrize("what", [thorough([]), ["quorum"], thorough(["raft", "--cold"]), thorough(["raft"])])
+@pytest.mark.parametrize("what", sized([["quorum"]], plus=[[], ["raft", "--cold"], ["raft"]]))
 def test_the_theorems(what: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = run([*what, "--verbose"], capsys)
     assert code == 0
@@ -74,7 +74,7 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
     assert found["tolerance"] is None
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "expected", "says"),
     [
@@ -206,7 +206,7 @@ def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert out.splitlines()[-1] == verdict
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_code_that_deviates(capsys: pytest.CaptureFixture[str]) -> None:
     rules = "tests.checker.proving.code.safe_rules:NoEntryAtElection"
     code, out, _ = run(["code", "--rules", rules], capsys)
@@ -219,7 +219,7 @@ def test_quorums_that_do_not_overlap_are_refuted_before_the_code(capsys: pytest.
     assert (code, "when s1 joins a cluster of 1 server" in " ".join(out.split())) == (1, True)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_refuted_step_lemma(capsys: pytest.CaptureFixture[str]) -> None:
     rules = "tests.checker.proving.liveness.stuck_rules:RestartsWithALeader"
     code, out, _ = run(["liveness", "--rules", rules, "--workers", "1"], capsys)

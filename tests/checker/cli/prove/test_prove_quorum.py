@@ -11,8 +11,8 @@ from xml.etree import ElementTree
 import pytest
 
 from raftproof.cli.main import main
-from tests.support.marks import thorough
 from tests.support.screens import assert_fits_the_screen, last_screen, run_on_screen, too_wide
+from tests.support.sizes import sized
 
 REGIONS = "majority(z0), majority(z1), majority(z2)"
 ROWS = "any(all(a,b,c), all(d,e,f), all(g,h,i))"
@@ -119,30 +119,34 @@ QUESTIONS = {
         ),
     ],
     "Fast Paxos": [("--fast-rule (3*n+3)//4", 0, ["PROVED"]), ("--fast-rule 2*n//3+1", 1, ["of 7 servers"])],
-    "Others": [
-        ("--smallest --survive zone+server --max-zones 3", 0, ["has 9 servers (per zone: 3,3,3)"]),
-        ("--smallest --survive zone --max-zones 2", 1, ["impossible with any number of servers"]),
-        ("--zones 1,1,1 --server-failure 1%", 0, ["Availability: 99.9702%", "2.61 hours per year"]),
-        ("--zones 1,1,1 --server-failure s0=1,0.5 --zone-failure z1=0", 0, ["Availability: 25%"]),
-        ("--zones 2,2 --learner s3 --weights 2,1,2,1", 0, ["majority(2*s0, s1, 2*s2)"]),
-        ("--zones us-1a=2,us-1b=1 --rule \"any('us-1a') and s2\"", 1, ["all(any(s0, s1), s2)"]),
-        ("--rule 'majority(a,b,c)' --to-rule 'majority(a,b,c,d,e)' --no-joint", 0, ["✓ one at a time"]),
-        ("--rule 'majority(a,b,c)' --replace a --no-joint", 0, ["✓ add first"]),
-        ("--zones 1,1,1 --to 2,2,1 --to-rule n//2+1 --no-joint --survive server", 0, ["✓ one at a time"]),
-        ("--zones 1,1,1,1 --rule 'majority(s0,s1,s2,s3)' --replace s0 --no-joint", 0, ["1. add s4"]),
-        ("--rule 'all(any(a,b),c)' --replace a --no-joint", 3, ["the quorums in between are unknown"]),
-        thorough("--zones 9,9,9,9,9 --to a=9,b=9,c=9,d=9,e=9", 0, ["✓ add first"]),
-        ("--zones 2,2 --to 2,2,1 --witness s4", 0, ["1. add s4"]),
-        ("--zones 1,1,1,1 --learner s3 --promote s3", 0, ["1. promote s3"]),
-        ("--zones 2,0,1 --to 2,1,1", 0, ["1. add s3"]),
-        ("--zones 2,1 --witness s2 --election-rule 'all(s0,s1)' --commit-rule 1 --survive 0", 0, ["PROVED"]),
-        thorough("--zones 9,9,9,9,9 --server-failure 1e-99", 0, ["PROVED"]),
-        ("--zones 3 --rule majority", 0, ["majority(s0, s1, s2)"]),
-        ("--zones 3 --to 3,3,3 --survive zone", 1, ["✗ the first deployment"]),
-        ("--rule 'majority(a,b,c)' --to-rule 'majority(b,c,d)'", 0, ["✗ in one step", "✓ add first"]),
-        ("--rule 'majority(a,b,c)' --replace a", 0, ["2. remove a: majority(b, c, s0)"]),
-        ("--zones 9,9,9,9,9 --survive 2zones+4servers", 0, ["failures tolerated 22 22 22"]),
-    ],
+    "Others": sized(
+        [
+            ("--smallest --survive zone+server --max-zones 3", 0, ["has 9 servers (per zone: 3,3,3)"]),
+            ("--smallest --survive zone --max-zones 2", 1, ["impossible with any number of servers"]),
+            ("--zones 1,1,1 --server-failure 1%", 0, ["Availability: 99.9702%", "2.61 hours per year"]),
+            ("--zones 1,1,1 --server-failure s0=1,0.5 --zone-failure z1=0", 0, ["Availability: 25%"]),
+            ("--zones 2,2 --learner s3 --weights 2,1,2,1", 0, ["majority(2*s0, s1, 2*s2)"]),
+            ("--zones us-1a=2,us-1b=1 --rule \"any('us-1a') and s2\"", 1, ["all(any(s0, s1), s2)"]),
+            ("--rule 'majority(a,b,c)' --to-rule 'majority(a,b,c,d,e)' --no-joint", 0, ["✓ one at a time"]),
+            ("--rule 'majority(a,b,c)' --replace a --no-joint", 0, ["✓ add first"]),
+            ("--zones 1,1,1 --to 2,2,1 --to-rule n//2+1 --no-joint --survive server", 0, ["✓ one at a time"]),
+            ("--zones 1,1,1,1 --rule 'majority(s0,s1,s2,s3)' --replace s0 --no-joint", 0, ["1. add s4"]),
+            ("--rule 'all(any(a,b),c)' --replace a --no-joint", 3, ["the quorums in between are unknown"]),
+            ("--zones 2,2 --to 2,2,1 --witness s4", 0, ["1. add s4"]),
+            ("--zones 1,1,1,1 --learner s3 --promote s3", 0, ["1. promote s3"]),
+            ("--zones 2,0,1 --to 2,1,1", 0, ["1. add s3"]),
+            ("--zones 2,1 --witness s2 --election-rule 'all(s0,s1)' --commit-rule 1 --survive 0", 0, ["PROVED"]),
+            ("--zones 3 --rule majority", 0, ["majority(s0, s1, s2)"]),
+            ("--zones 3 --to 3,3,3 --survive zone", 1, ["✗ the first deployment"]),
+            ("--rule 'majority(a,b,c)' --to-rule 'majority(b,c,d)'", 0, ["✗ in one step", "✓ add first"]),
+            ("--rule 'majority(a,b,c)' --replace a", 0, ["2. remove a: majority(b, c, s0)"]),
+            ("--zones 9,9,9,9,9 --survive 2zones+4servers", 0, ["failures tolerated 22 22 22"]),
+        ],
+        plus=[
+            ("--zones 9,9,9,9,9 --to a=9,b=9,c=9,d=9,e=9", 0, ["✓ add first"]),
+            ("--zones 9,9,9,9,9 --server-failure 1e-99", 0, ["PROVED"]),
+        ],
+    ),
 }
 
 
@@ -151,7 +155,7 @@ def run(options: str, capsys: pytest.CaptureFixture[str]) -> tuple[int, str, str
     return code, *capsys.readouterr()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("options", "code", "says"), [each for commands in QUESTIONS.values() for each in commands])
 def test_a_question(options: str, code: int, says: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     found, out, err = run(f"{options} --verbose", capsys)
@@ -309,23 +313,28 @@ def test_invalid_input_gets_one_line(options: str, says: str, capsys: pytest.Cap
     assert says in err
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "violated"),
-    [
-        ("--rule (n+1)//2", "Election Safety"),
-        thorough("--rule 0", "Election Safety"),
-        thorough("--rule 'n//2+1 if n<8 else 4'", "Election Safety"),
-        ("--commit-rule (n+1)//2", "Leader Completeness"),
-        thorough("--commit-rule '(n+1)//2 if n>=4 else n//2+1'", "Leader Completeness"),
-        thorough("--commit-rule 1", "Leader Completeness"),
-        thorough("--election-rule n-1 --commit-rule 1 --fixed-members", "Election Safety"),
-        ("--weights 3,1,1,1 --rule n//2", "Election Safety"),
-        thorough(f"--election-rule '{ROWS}' --commit-rule '{COLUMNS}'", "Election Safety"),
-        thorough(
-            f"--zones 3,3,3 --commit-rule 'any({REGIONS})' --election-rule 'majority({REGIONS})'", "Leader Completeness"
-        ),
-    ],
+    sized(
+        [
+            ("--rule (n+1)//2", "Election Safety"),
+            ("--commit-rule (n+1)//2", "Leader Completeness"),
+            ("--weights 3,1,1,1 --rule n//2", "Election Safety"),
+        ],
+        plus=[
+            ("--rule 0", "Election Safety"),
+            ("--rule 'n//2+1 if n<8 else 4'", "Election Safety"),
+            ("--commit-rule '(n+1)//2 if n>=4 else n//2+1'", "Leader Completeness"),
+            ("--commit-rule 1", "Leader Completeness"),
+            ("--election-rule n-1 --commit-rule 1 --fixed-members", "Election Safety"),
+            (f"--election-rule '{ROWS}' --commit-rule '{COLUMNS}'", "Election Safety"),
+            (
+                f"--zones 3,3,3 --commit-rule 'any({REGIONS})' --election-rule 'majority({REGIONS})'",
+                "Leader Completeness",
+            ),
+        ],
+    ),
 )
 def test_the_printed_command_shows_the_harm(
     options: str, violated: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -358,7 +367,7 @@ def test_the_commands_of_a_plan(options: str, commands: list[str] | None, capsys
     assert (found and [" ".join(each) for each in found]) == commands
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_safe_rules_hold_in_the_core(capsys: pytest.CaptureFixture[str]) -> None:
     bounds = ["--terms", "1", "--writes", "0", "--crashes", "0"]
     assert main(["check", *bounds, "--election-rule", "n", "--commit-rule", "any(s0, s1)"]) == 0
@@ -372,7 +381,7 @@ def test_a_picture_shows_the_cause(options: str, tmp_path: Path, capsys: pytest.
     assert texts & {"✗ z0", "quorum 2"}
 
 
-@pytest.mark.thorough  # it starts a new interpreter
+@pytest.mark.slow  # it starts a new interpreter
 def test_a_question_about_a_deployment_loads_no_prover_of_the_code() -> None:
     code = "import sys, raftproof.cli; raftproof.cli.main(['prove', 'quorum', '--servers', '3']); print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()

@@ -29,8 +29,8 @@ from raftproof.proving.safety.portfolio import Certificate
 from raftproof.proving.z3_queries import Query, Theorem, answer_of, ask
 from raftspec.logic import Specification
 from raftspec.proof import RAFT
-from tests.support.marks import thorough
 from tests.support.screens import assert_fits_the_screen, last_screen, run_on_screen
+from tests.support.sizes import sized
 
 Capture = pytest.CaptureFixture[str]
 
@@ -92,15 +92,19 @@ def verdict_paragraph(text: str) -> str:
 # The screen
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.usefixtures("provers")
 @pytest.mark.parametrize(
     "arguments",
-    [
-        *("", "quorum", "raft", "code", "liveness"),
-        *("election-safety", "linearizable-reads", "commits-agree --mutant vote-only-once"),
-        thorough("leadership-transfers-complete"),  # it builds the formulas of a hundred lemmas
-    ],
+    sized(
+        [
+            *("", "quorum", "raft", "code", "liveness"),
+            *("election-safety", "linearizable-reads", "commits-agree --mutant vote-only-once"),
+        ],
+        plus=[
+            "leadership-transfers-complete",  # it builds the formulas of a hundred lemmas
+        ],
+    ),
 )
 def test_a_successful_proof_fits_the_screen_and_ends_with_its_verdict(arguments: str, capsys: Capture) -> None:
     code, out = run_on_screen(f"prove {arguments}", capsys)
@@ -123,7 +127,7 @@ def test_assumptions_are_summarized_and_verbose_has_them_all(subject: str, capsy
     assert len(json.loads(run_on_screen(f"prove {subject} --json -", capsys)[1])["assumptions"]) == full.count("\n- ")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.usefixtures("provers")
 @pytest.mark.parametrize(
     "subject", ["raft", "election-safety", "election-safety --mutant forget-log", "every-read-is-answered"]
@@ -224,7 +228,7 @@ def test_ctrl_c_in_a_finalizer_is_not_lost() -> None:
     assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
 
 
-@pytest.mark.thorough  # it really proves the specification first, which takes five seconds
+@pytest.mark.slow  # it really proves the specification first, which takes five seconds
 @pytest.mark.usefixtures("ctrl_c")
 def test_one_real_ctrl_c_keeps_the_quorum_theorems() -> None:
     command = [sys.executable, "-m", "raftproof", "prove", "--workers", "1"]
@@ -264,7 +268,7 @@ def test_election_safety_shows_its_statement_and_its_closest_lemmas(provers: Fak
     assert all(f"✓ {lemma['name']}" in words(full) for lemma in described["lemmas"])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "failing"),
     [
@@ -286,7 +290,7 @@ def test_a_broken_argument_neither_proves_nor_refutes_a_property(
     assert ("proof rests on" in out) == (failing == "Compact"), "only a failure of the code leaves the lemmas proved"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_refuted_step_points_to_the_model_checker(capsys: Capture) -> None:
     code, out = run_on_screen("prove terms-never-go-back --mutant forget-snapshot --workers 1", capsys)
     assert code == 3
@@ -314,12 +318,7 @@ def test_an_interrupted_property_has_no_proved_lemmas(provers: FakeProvers, caps
 
 @pytest.mark.parametrize(
     "name",
-    [
-        "terms-never-go-back",
-        thorough("election-safety"),
-        thorough("linearizable-reads"),
-        thorough("no-learner-is-ahead-of-all-voters"),
-    ],
+    sized(["terms-never-go-back"], plus=["election-safety", "linearizable-reads", "no-learner-is-ahead-of-all-voters"]),
 )
 def test_a_property_is_really_proved_and_exported(name: str, tmp_path: Path, capsys: Capture) -> None:
     code, out = run_on_screen(f"prove {name} --smtlib {tmp_path} --json -", capsys)

@@ -53,7 +53,7 @@ def test_a_mistyped_command_is_one_line() -> None:
     assert done.stderr.count("\n") == 1
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_commands_that_need_the_extra_say_how_to_install_it() -> None:
     done = run("torture", "torture --simulated", "serve", "cluster", "snapshot status backup.db", "data inspect a")
     assert done.returncode == 2
@@ -64,7 +64,7 @@ def test_commands_that_need_the_extra_say_how_to_install_it() -> None:
         assert error.endswith(": in your clone of raftproof, run pip install '.[server]'")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_help_of_a_command_needs_no_extra() -> None:
     done = run("torture --help", "serve --help", "cluster --help")
     assert (done.returncode, done.stderr) == (0, "")
@@ -72,7 +72,7 @@ def test_help_of_a_command_needs_no_extra() -> None:
     assert usages == ["torture", "serve", "cluster"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_command_is_loaded_alone() -> None:
     done = run("spec")
     assert done.returncode == 0
@@ -81,7 +81,7 @@ def test_a_command_is_loaded_alone() -> None:
     assert modules.intersection(loaded) == {"prove.spec"}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_commands_that_use_the_code_of_the_library_need_no_extra() -> None:
     done = run("prove --help", "fault-tolerance --servers 3 --down 2 --pre-vote --runs 1")
     assert done.returncode == 0, done.stderr

@@ -96,13 +96,13 @@ def test_an_allowed_deviation_does_not_excuse_an_adapter_that_does_nothing() -> 
     assert not sampled(Changed(skip_terms), allow=["skip-terms"]).is_accepted
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_harm_of_an_allowed_deviation_is_found() -> None:
     buggy = mutant("vote-for-whoever-asks-first")
     discover(lambda seed: sampled(buggy, 20_000, seed=seed, allow=["no-up-to-date-check"], fail_fast=True), is_rejected)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_written_baseline_accepts_the_same_runs_and_a_narrower_one_does_not(tmp_path: Path) -> None:
     file = tmp_path / "baseline.toml"
     judge = partial(sampled, mutant("match-goes-back"), 5_000)
@@ -115,7 +115,7 @@ def test_a_written_baseline_accepts_the_same_runs_and_a_narrower_one_does_not(tm
     assert judge(seed=seed, baseline=file).findings
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_command_adds_entries_to_a_baseline(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     reviewed = AcceptedDeviation("skip-terms", reason="reviewed")
     file = baseline_with(tmp_path, reviewed)
@@ -190,7 +190,7 @@ def test_a_replay_whose_liveness_test_is_abandoned_is_inconclusive() -> None:
     assert (judgement.verdict, "could not be finished" in judgement.inconclusive_reason) == ("inconclusive", True)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_suite_whose_runs_are_abandoned_is_inconclusive() -> None:
     judgement = judge_adapter(losing_track_after(3), only=["scripts"], servers=5, allow=UNKNOWN_LOG)
     assert judgement.verdict == "inconclusive"

@@ -18,6 +18,7 @@ from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.trace.api import judge_trace
 from tests.checker.judging.adapter.adapters import REFERENCE, mutant, two_leaders
 from tests.conftest import ROOT
+from tests.support.sizes import sized
 
 Capture = pytest.CaptureFixture[str]
 
@@ -26,7 +27,7 @@ def judge(*arguments: str) -> int:
     return main(["judge", "adapter", *arguments])
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_correct_adapter_is_accepted(capsys: Capture) -> None:
     assert judge(REFERENCE, "--effort", "0.002", "--servers", "1", "--workers", "1", "--json", "-") == 0
     document = json.loads(capsys.readouterr().out)
@@ -34,7 +35,7 @@ def test_a_correct_adapter_is_accepted(capsys: Capture) -> None:
     assert all(document["details"][part] for part in ("questions", "sampled", "skipped"))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_finding_is_saved_and_replayed(tmp_path: Path, capsys: Capture) -> None:
     directory = tmp_path / "new" / "found"
     options = ["--only", "scripts", "--servers", "4", "--workers", "1", "--junit", str(tmp_path / "junit.xml")]
@@ -50,8 +51,10 @@ def test_a_finding_is_saved_and_replayed(tmp_path: Path, capsys: Capture) -> Non
     assert steps.findall(out) == steps.findall(again)
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(("workers", "stop"), [("1", signal.SIGINT), ("2", signal.SIGINT), ("2", signal.SIGTERM)])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("workers", "stop"), sized([("1", signal.SIGINT)], plus=[("2", signal.SIGINT), ("2", signal.SIGTERM)])
+)
 def test_ctrl_c_keeps_the_findings(workers: str, stop: signal.Signals, tmp_path: Path) -> None:
     """The budget is far too large to end by itself."""
     options = ["--effort", "1000", "--workers", workers, "--save", str(tmp_path)]
@@ -118,7 +121,7 @@ def test_a_bad_file_gets_one_line(text: str | None, complaint: str, tmp_path: Pa
     assert complaint in line
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "complaint"),
     [

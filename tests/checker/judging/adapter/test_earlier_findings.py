@@ -53,7 +53,7 @@ def files_in(folder: Path) -> list[str]:
     return [path.name.partition("-")[0] for path in read_earlier_findings(folder)]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("fail_fast", [False, True])
 def test_a_finding_stays_until_it_is_fixed(folder: Path, fail_fast: bool) -> None:
     for _ in range(2):
@@ -61,7 +61,7 @@ def test_a_finding_stays_until_it_is_fixed(folder: Path, fail_fast: bool) -> Non
     assert (run_again(ReferenceAdapter(), folder).verdict, files_in(folder)) == ("accept", [])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_finding_that_has_become_known_is_kept(folder: Path) -> None:
     write_baseline(buggy(), replayed(buggy(), RARE), folder / "baseline.toml")
     assert run_again(buggy(), folder, baseline=folder / "baseline.toml").is_accepted

@@ -146,12 +146,11 @@ def test_a_repeatable_reproduction_is_the_main_one() -> None:
     assert finding.requirement == "B"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "bugs",
     [
         ("compare-term-only",),
-        ("half-rounded-down",),
         pytest.param(
             ("forget-log",),
             marks=pytest.mark.xfail(reason="a crash within a step shows the lost log as a second cause", strict=True),
@@ -168,6 +167,18 @@ def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
     # A seed may miss a bug, but it must not report one twice.
     kinds = discover(find_kinds, lambda kinds: kinds.count("safety") >= len(bugs))
     assert kinds == ["safety"] * len(bugs)
+
+
+@pytest.mark.slow
+def test_a_wrong_quorum_has_one_finding_for_elections_and_one_for_reads() -> None:
+    def find(seed: int) -> list[Any]:
+        findings = sampled(with_bugs("half-rounded-down"), 20_000, seed=seed).findings
+        return [finding for finding in findings if finding.kind != "deviation" or finding.is_unsafe]
+
+    election, read = discover(find, lambda findings: len(findings) >= 2)
+    assert (election.kind, read.kind, read.requirement) == ("safety", "safety", "Linearizable Reads")
+    assert "lead-without-a-quorum" in election.main.guards
+    assert "read-without-a-quorum" in read.main.guards
 
 
 def test_the_title_of_a_liveness_violation_does_not_depend_on_its_reason() -> None:

@@ -191,7 +191,7 @@ def test_a_failure_whose_words_differ_in_each_replay_gets_no_entry(file: Path) -
     assert write_baseline(moody, replayed(moody, requests("read")), file) == 0
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_known_finding_does_not_fail_the_self_check(file: Path) -> None:
     buggy = responding("restart", {"error": "boom"})
     write_baseline(buggy, replayed(buggy, requests("crash", "restart")), file)
@@ -261,7 +261,7 @@ def only_a_liveness_test(servers: int, ticks: bool = False) -> Schedule:
     return Schedule(ClusterSetup(options=ClusterOptions(ticks=ticks)).resized(servers), (), down=())
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("ticks", [False, True])
 def test_a_known_stall_serves_runs_with_and_without_ticks(ticks: bool, file: Path) -> None:
     deaf = dropping({2: "RequestVote"})
@@ -269,7 +269,7 @@ def test_a_known_stall_serves_runs_with_and_without_ticks(ticks: bool, file: Pat
     assert replay_schedule(deaf, saved(deaf, only_a_liveness_test(2, not ticks)), baseline=file).is_accepted
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_stall_with_another_obstacle_is_new(file: Path) -> None:
     both = dropping({3: "RequestVote", 2: "RequestVoteResponse"})
     write_baseline(both, replayed(both, only_a_liveness_test(3)), file)
@@ -278,7 +278,7 @@ def test_a_stall_with_another_obstacle_is_new(file: Path) -> None:
     assert "with this symptom has another cause" in brief(judgement)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_stall_that_does_not_repeat_is_an_open_condition() -> None:
     sizes = {3: "RequestVote"}
     deaf, seeds = dropping(sizes), []
@@ -315,7 +315,7 @@ def test_the_suite_neither_shrinks_a_known_finding_nor_stops_at_it(file: Path, m
     assert "known findings ended" in judgement.headline
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_suite_is_green_for_the_old_release_and_red_for_the_new_one(file: Path) -> None:
     old, new = ReferenceAdapter(LosesReadsOfTwoVoters), ReferenceAdapter(LosesAllReads)
     assert write_baseline(old, by_scripts(old, 2, effort=0.05), file)
@@ -326,7 +326,7 @@ def test_the_suite_is_green_for_the_old_release_and_red_for_the_new_one(file: Pa
     )
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_effort_bounds_the_requests_for_a_library_that_is_full_of_bugs() -> None:
     buggy = dropping({2: "RequestVote", 3: "AppendEntries", 4: "RequestVoteResponse", 5: "AppendEntriesResponse"})
     asked = []

@@ -34,6 +34,7 @@ from tests.checker.judging.adapter.adapters import (
     sampled,
     schedule_of,
 )
+from tests.support.sizes import sized
 
 Script = Callable[[ScriptedCluster], object]
 
@@ -115,7 +116,7 @@ STALLS: dict[str, tuple[Callable[[], FinishedRun], str, str]] = {
 }
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("goal", STALLS)
 def test_each_goal_can_be_missed(goal: str) -> None:
     run, rule, reason = STALLS[goal]
@@ -153,7 +154,6 @@ def test_a_stall_may_need_a_server_that_is_down() -> None:
     assert replay(ReferenceAdapter(WaitsForAll), IDLE._replace(down=("2",))).stall.down == ("2",)
 
 
-@pytest.mark.thorough
 class StopsApplying(ReferenceServer):
     def applied(self) -> list[dict[str, Any]]:
         return list(super().applied())[:1]
@@ -164,12 +164,12 @@ class ReadsWaitForAll(Raft):
         return all(state.acked_round[peer] >= read.read_round for peer in self.peers(state))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_state_machine_that_gets_no_entries_is_a_stall() -> None:
     assert replay(Cluster("", partial(StopsApplying, Raft)), IDLE).stall.goal == "apply"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_reads_must_be_answered_while_a_minority_is_down() -> None:
     assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE).stall is None
     assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE._replace(down=("3",))).stall.goal == "read"
@@ -180,7 +180,7 @@ def test_a_replay_without_heartbeats_is_no_accept() -> None:
     assert replayed(responding("heartbeat", {"unsupported": "no"}), schedule).verdict == "inconclusive"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_suite_tries_liveness_tests_without_a_minority() -> None:
     judgement = sampled(ReferenceAdapter(WaitsForAll), 20_000, fail_fast=True)
     assert judgement.findings[0].kind == "stall"
@@ -231,7 +231,7 @@ def test_the_backlog_of_a_hanging_disk_is_no_flood(monkeypatch: pytest.MonkeyPat
     assert run_liveness_test(cluster, down=["3"], patience=1) is None
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_saved_stall_is_repeated_and_drawn_with_its_loop(tmp_path: Path) -> None:
     adapter = ReferenceAdapter(IgnoresRejections)
     file = tmp_path / "found.json"
@@ -246,7 +246,7 @@ def test_a_saved_stall_is_repeated_and_drawn_with_its_loop(tmp_path: Path) -> No
     assert replay_schedule(ReferenceAdapter(), file).is_accepted
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_stall_is_shrunk() -> None:
     adapter = ReferenceAdapter(IgnoresRejections)
     run = after(leave_one_behind, adapter)
@@ -313,7 +313,7 @@ HABITS: dict[str, Callable[[Host], ReferenceServer]] = {
 }
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("down", ["", "1", "2"])
 @pytest.mark.parametrize("script", [leave_one_behind, leave_two_leaders])
 @pytest.mark.parametrize("habit", HABITS)
@@ -382,7 +382,7 @@ class ResendsOnlyAfterAWrite(ReferenceServer):
             super().receive(sender, message)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_follower_must_catch_up_without_a_new_write() -> None:
     assert after(leave_one_behind, Cluster("lazy", partial(ResendsOnlyAfterAWrite, Raft))).stall.goal == "catch-up"
 
@@ -397,11 +397,11 @@ def test_a_sticky_leader_of_an_old_term_gets_heartbeats() -> None:
     assert cluster.states["1"].term == cluster.states["3"].term > 1
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("habit", HABITS)
+@pytest.mark.slow
+@pytest.mark.parametrize("habit", sized(["resends rarely"], HABITS))
 def test_the_suite_accepts_a_habit(habit: str) -> None:
     slow = ["back-off", "replicate-in-time"] if "resends rarely" in habit else []
-    judgement = sampled(Cluster(habit, HABITS[habit]), 25_000, servers=None, allow=slow)
+    judgement = sampled(Cluster(habit, HABITS[habit]), sized(4_000, 25_000), servers=None, allow=slow)
     assert judgement.is_accepted, report_text(adapter_report(judgement))
 
 
@@ -417,7 +417,7 @@ class FloodingServer(ReferenceServer):
         pass
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_flood_of_messages_ends_a_liveness_test_early() -> None:
     cluster = AdapterCluster(Cluster("flood", partial(FloodingServer, Raft)), ClusterSetup(), "properties")
     assert run_liveness_test(cluster, patience=2)

@@ -7,10 +7,9 @@ from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter import AdapterJudgement, judge_adapter, replay_schedule
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from tests.checker.judging.adapter.adapters import by_scripts, discover_rejection, is_rejected, lying, mutant, sampled
-from tests.conftest import cases
 from tests.support.detectors import ADAPTER_JUDGE, mutants_detected_by
-from tests.support.marks import thorough_except
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 HARMLESS = [name for name, each in MUTANTS.items() if each.violates is None]
 
@@ -27,41 +26,41 @@ def assert_rejected(name: str, judgement: AdapterJudgement) -> None:
     assert replay_schedule(ReferenceAdapter(), found.saved).findings == ()
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", mutants_detected_by(ADAPTER_JUDGE))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["vote-for-whoever-asks-first"], mutants_detected_by(ADAPTER_JUDGE)))
 def test_a_mutant_is_rejected(name: str) -> None:
     assert_rejected(name, discover_rejection(mutant(name)))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_script_rejects_a_deep_bug() -> None:
     name = "change-before-own-commit"
     assert_rejected(name, by_scripts(mutant(name), 4, fail_fast=True))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_script_rejects_a_learner_that_blocks_all_elections() -> None:
     name = "learner-never-campaigns"
     assert_rejected(name, by_scripts(mutant(name), 3, effort=0.001, fail_fast=True))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["forget-log", "never-persist-vote"])
 def test_a_few_random_runs_reject_a_shallow_bug(name: str) -> None:
     assert_rejected(name, discover(lambda seed: sampled(mutant(name), 5_000, seed=seed, fail_fast=True), is_rejected))
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", HARMLESS)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["vote-only-once"], HARMLESS))
 def test_a_harmless_mutant_is_not_rejected(name: str) -> None:
-    judgement = judge_adapter(mutant(name), effort=0.1)
+    judgement = judge_adapter(mutant(name), effort=sized(0.005, 0.1))
     assert judgement.verdict in ("accept", "deviates"), str(judgement)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fault",
-    thorough_except([fault for fault in FAULTS if fault != "double-vote"], "drop-vote", "lose-entry-on-restart"),
+    sized(["drop-vote", "lose-entry-on-restart"], [fault for fault in FAULTS if fault != "double-vote"]),
 )
 def test_a_lying_adapter_is_found(fault: str) -> None:
     """Without "double-vote": it changes responses that the reference does not send."""
@@ -69,5 +68,4 @@ def test_a_lying_adapter_is_found(fault: str) -> None:
     discover(
         lambda seed: sampled(lying(fault), 3_000, seed=seed, fail_fast=True),
         lambda judgement: judgement.verdict in verdicts,
-        at_least=cases(2),
     )

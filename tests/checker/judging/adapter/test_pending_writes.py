@@ -22,6 +22,7 @@ from raftproof.judging.trace.api import judge_trace
 from raftproof.kit import Cluster
 from raftproof.oracle.errors import InconclusiveError
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 PENDING = ClusterOptions(pending_writes=True)
 
@@ -155,7 +156,7 @@ class HidesItsDisk(QueuedServer):
         return {"term": 0, "vote": None, "log": []}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_self_check_notices_an_adapter_that_reports_no_disk() -> None:
     judgement = judge_adapter(Cluster("test", partial(HidesItsDisk, Raft)), only=["self-check"])
     assert [each.name for each in judgement.questions if each.answer == "no"] == ["pending"]
@@ -172,7 +173,7 @@ def test_the_self_check_notices_an_adapter_whose_crash_loses_nothing() -> None:
     assert [each.name for each in judgement.questions if each.answer == "no"] == ["unsynced", "pending"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_scripts_find_an_entry_that_returns() -> None:
     [finding] = judge_adapter(queued_adapter("trust-returned-entries"), only=["scripts"], servers=5).findings
     assert finding.requirement == "Acknowledged Entries Stay"
@@ -180,8 +181,8 @@ def test_the_scripts_find_an_entry_that_returns() -> None:
     assert replay_schedule(queued_adapter(), finding.main.saved).violation is None
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("mutant", WRITE_MUTANTS)
+@pytest.mark.slow
+@pytest.mark.parametrize("mutant", sized(["acknowledge-before-the-write"], WRITE_MUTANTS))
 def test_each_mutant_is_found_with_the_defaults(mutant: str) -> None:
     """The first violation of a seed may have no false guard before it, and so no named cause."""
     discover(
@@ -194,8 +195,8 @@ def test_each_mutant_is_found_with_the_defaults(mutant: str) -> None:
 # The verdict and the protocol
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("effort", [0.005, pytest.param(0.3, marks=pytest.mark.thorough)])
+@pytest.mark.slow
+@pytest.mark.parametrize("effort", sized([0.005], plus=[0.3]))
 def test_the_correct_server_is_accepted_and_the_verdict_says_by_what(effort: float) -> None:
     judgement = judge_adapter(queued_adapter(), effort=effort, only=["random"])
     assert judgement.is_accepted, str(judgement)

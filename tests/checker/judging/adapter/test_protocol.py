@@ -52,7 +52,7 @@ BAD_PROCESSES = {
 }
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "complaint"), BAD_PROCESSES.values(), ids=BAD_PROCESSES)
 def test_a_bad_adapter(text: str, complaint: str) -> None:
     with pytest.raises(AdapterError, match=complaint):
@@ -79,7 +79,7 @@ STOPPING_PROCESSES = {
 }
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "reason"), STOPPING_PROCESSES.values(), ids=STOPPING_PROCESSES)
 def test_an_implementation_that_stops_is_rejected(text: str, reason: str) -> None:
     with closing(AdapterProcess(program(text))) as adapter:
@@ -108,7 +108,7 @@ class Impatient(AdapterProcess):
         return answer
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("answers", [0, 1])
 def test_silence_is_inconclusive(answers: int) -> None:
     """The adapter may be slow or blocked; the judge cannot know."""
@@ -162,7 +162,7 @@ def test_an_adapter_that_ends_between_runs_is_a_bad_one() -> None:
             AdapterCluster(adapter, ClusterSetup(("1",)))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_rejection_stands_when_the_adapter_fails_afterwards() -> None:
     """Then the violation cannot be reproduced, and the schedule cannot be shrunk."""
     failed = []
@@ -298,7 +298,7 @@ def test_a_bad_answer(change: Any, complaint: str) -> None:
         elect_and_restart()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", list(BAD_ANSWERS)[list(BAD_ANSWERS).index("cannot begin") + 1 :])
 def test_a_bad_answer_after_the_start_gives_no_verdict_about_the_library(name: str) -> None:
     adapter = Changed(BAD_ANSWERS[name][0])
@@ -327,7 +327,7 @@ def test_unsupported_events_are_skipped_and_reported() -> None:
     assert "restarts" not in judgement.statistics
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_crashes_within_steps_are_asked_only_if_declared() -> None:
     asked: list[Mapping[str, Any]] = []
 
@@ -342,7 +342,7 @@ def test_crashes_within_steps_are_asked_only_if_declared() -> None:
     assert any("crash_after" in request for request in asked)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_command_line_of_the_reference_adapter() -> None:
     with scripted([*COMMAND, "--mutant", "half-rounded-up"], "1234") as cluster:
         two_halves(cluster)

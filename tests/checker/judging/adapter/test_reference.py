@@ -12,20 +12,20 @@ from raftproof.judging.adapter.reference.write_queue import queued_adapter
 from raftproof.judging.adapter.suite.run_statistics import NEEDED_REQUESTS
 from raftproof.model import Network
 from tests.checker.judging.adapter.adapters import COMMAND, Ask, Changed, sampled
-from tests.support.marks import thorough, thorough_except
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("network", thorough_except(Network, Network.DUPLICATING))
-@pytest.mark.parametrize("servers", [thorough(1), thorough(2), 3, thorough(5)])
+@pytest.mark.slow
+@pytest.mark.parametrize("network", sized([Network.DUPLICATING], Network))
+@pytest.mark.parametrize("servers", sized([3], plus=[1, 2, 5]))
 def test_the_reference_is_accepted(network: Network, servers: int) -> None:
     judgement = sampled(ReferenceAdapter(), 1_500, servers=servers, network=network)
     assert judgement.is_accepted, str(judgement)
     assert judgement.checked > 300
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("is_queued", [False, True])
 def test_every_activity_occurs(is_queued: bool) -> None:
     def find_missing(seed: int) -> set[str]:
@@ -50,7 +50,7 @@ def test_the_same_seed_asks_for_the_same() -> None:
     assert asked(1) == asked(1) != asked(2)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_in_a_process_it_is_the_same_as_in_this_one() -> None:
     judgement = sampled(COMMAND, 100)
     here = sampled(ReferenceAdapter(), 100)
@@ -68,7 +68,7 @@ def busy(request: Mapping[str, Any], ask: Ask) -> Any:
     return {"steps": []} if request["do"] == "propose" else ask(request)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("change", "goal"), [(lazy, "election"), (busy, "commit")])
 def test_an_adapter_that_does_nothing_is_rejected(change: Any, goal: str) -> None:
     judgement = sampled(Changed(change), 100, fail_fast=True)

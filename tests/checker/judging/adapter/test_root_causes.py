@@ -227,7 +227,7 @@ def test_the_self_check_says_where_an_exception_was_raised() -> None:
     assert re.search(r"raised in the adapter, at test_root_causes.py:\d+", " ".join(brief(judgement).split()))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_liveness_finding_shows_the_step_that_goes_wrong() -> None:
     saved = read_schedule(ROOT / "tests/data/schedules/stall.json")
     judgement = replayed(mutant("follows-only-its-candidate"), saved.schedule)
@@ -247,7 +247,7 @@ class Diskless(Forgetful):
     unsupported: ClassVar[Mapping[str, str]] = {"crash": "the library has no disk"}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_advice_for_a_library_without_a_disk_works() -> None:
     advice = " ".join(brief(judge_adapter(adapter_of(Forgetful), only=["self-check"])).split())
     assert 'unsupported = {"crash": "the library has no disk"}' in advice
@@ -262,7 +262,7 @@ def test_two_leaders_come_before_a_commit_index_that_goes_back() -> None:
     assert [finding.requirement for finding in findings] == ["Election Safety", "Commit Index Never Goes Back"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_nine_findings_fit_in_eighty_lines(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     judgement = by_scripts(mutant("commit-old-terms"), 5, fail_fast=True)

@@ -133,7 +133,7 @@ def test_each_question_has_a_mistake() -> None:
     assert {*FOUND_BY.values(), "pending", "clock"} == set(BY_SCRIPT)  # see test_pending_writes.py and test_ticks.py
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("mistake", FOUND_BY)
 def test_the_first_advice_is_about_the_mistake(mistake: str) -> None:
     judgement = checked(Mistaken(mistake))
@@ -150,20 +150,20 @@ def test_the_first_failed_question_shows_its_schedule() -> None:
     assert "restarts: goes back to term" in schedule.splitlines()[-1]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["forget-vote", "forget-term", "lose-entry-on-restart"])
 def test_each_part_of_the_disk_is_checked(fault: str) -> None:
     assert answers_of(checked(lying(fault)))["durable"] == "no"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_questions_that_need_a_working_cluster_are_not_asked() -> None:
     answers = answers_of(checked(Mistaken("delivers nothing")))
     answered = {"begin_again": "yes", "committed": "no", "pending": "not_applicable", "spare": "yes"}
     assert answers == dict.fromkeys(BY_SCRIPT, "not_asked") | answered
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("error", [InconclusiveError, NoResponseError])
 def test_a_question_that_was_not_asked_is_no_pass(error: type[Exception]) -> None:
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
@@ -179,13 +179,13 @@ def test_an_adapter_without_restarts_is_told_so() -> None:
     assert [answers_of(judgement)[name] for name in ("durable", "volatile")] == ["not_applicable"] * 2
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_question_about_another_network_does_not_apply() -> None:
     judgement = checked(Mistaken("deletes messages"), network="unordered")
     assert (judgement.verdict, answers_of(judgement)["duplicate"]) == ("accept", "not_applicable")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:
     command = ["judge", "adapter", "--only", "self-check"]
     assert main([*command, REFERENCE, "--json", "-"]) == 0

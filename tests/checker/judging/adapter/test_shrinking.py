@@ -25,7 +25,7 @@ from tests.checker.judging.adapter.adapters import (
     responding,
     sampled,
 )
-from tests.support.marks import thorough_except
+from tests.support.sizes import sized
 
 MAX_LENGTHS = {
     "compare-term-only": 15,
@@ -50,10 +50,8 @@ def first_fault(name: str) -> tuple[FinishedRun, Symptom]:
     pytest.fail("no run has a fault")
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize(
-    "name", thorough_except(MAX_LENGTHS, "compare-term-only", "forget-log", "read-locally-without-leader")
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["compare-term-only", "forget-log", "read-locally-without-leader"], MAX_LENGTHS))
 def test_no_event_of_a_shrunk_schedule_can_be_omitted(name: str) -> None:
     run, symptom = first_fault(name)
     found = reproduce(mutant(name), run, symptom)

@@ -27,12 +27,13 @@ from tests.checker.judging.adapter.adapters import (
     sampled,
 )
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("servers", [None, 1, 2, 3])
+@pytest.mark.slow
+@pytest.mark.parametrize("servers", sized([None], plus=[1, 2, 3]))
 def test_the_reference_is_accepted(servers: int | None) -> None:
-    judgement = judge_adapter(ReferenceAdapter(), effort=0.02, servers=servers)
+    judgement = judge_adapter(ReferenceAdapter(), effort=sized(0.005, 0.02), servers=servers)
     assert judgement.is_accepted, str(judgement)
     assert not any("script" in line for line in map(str, judgement.skipped))
 
@@ -46,7 +47,7 @@ def plain(request: Mapping[str, Any], ask: Ask) -> Any:
     return ask(request) | ({"can": []} if request["do"] == "begin" else {})
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_report_names_missing_capabilities() -> None:
     judgement = sampled(Changed(plain), only=())
     assert judgement.is_accepted, str(judgement)
@@ -56,10 +57,10 @@ def test_the_report_names_missing_capabilities() -> None:
         assert caveat in judgement.headline
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ignored", "reason"),
-    [("read", "answers no read"), ("change", "membership changes: 0"), ("propose", "commits no write")],
+    sized([("read", "answers no read")], plus=[("change", "membership changes: 0"), ("propose", "commits no write")]),
 )
 def test_an_adapter_that_ignores_a_request_is_not_accepted(
     ignored: str, reason: str, monkeypatch: pytest.MonkeyPatch
@@ -85,7 +86,7 @@ def failing_once(do: str, failure: Any) -> Changed:
     return Changed(change)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "failure",
     [
@@ -109,7 +110,7 @@ def test_a_script_that_the_library_cannot_follow_is_named(monkeypatch: pytest.Mo
     assert any("script figure-8: server 2 acknowledges no old entry" in line for line in map(str, judgement.skipped))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_panic_in_an_undeclared_change_is_rejected() -> None:
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
         assert request.get("to") != "learner"
@@ -121,7 +122,7 @@ def test_a_panic_in_an_undeclared_change_is_rejected() -> None:
     assert violation.reason == "boom"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("has_bug", [True, False])
 def test_a_size_that_cannot_begin_is_skipped(has_bug: bool) -> None:
     def only_three(request: Mapping[str, Any], ask: Ask) -> Any:
@@ -147,7 +148,7 @@ for request in map(json.loads, sys.stdin):
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_an_adapter_that_ends_after_an_error_is_started_again() -> None:
     with closing(AdapterProcess([sys.executable, "-c", ENDS_AFTER_AN_ERROR])) as adapter:
         for _ in range(2):
@@ -162,7 +163,7 @@ def test_no_time_is_no_accept() -> None:
     assert "time limit" in judgement.inconclusive_reason
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_workers_change_no_result() -> None:
     buggy = [*COMMAND, "--mutant", "compare-term-only"]
     seed, one = discover(lambda seed: (seed, sampled(buggy, 3_000, seed=seed)), lambda result: result[1].violation)
@@ -192,7 +193,7 @@ def test_ctrl_c_keeps_a_violation_that_is_not_shrunk_yet() -> None:
     assert sampled(Changed(change)).verdict == "reject"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_suite_goes_on_after_an_invalid_response() -> None:
     judgement = sampled(failing_once("propose", {"nonsense": 1}))
     assert (judgement.verdict, [each.kind for each in judgement.findings]) == ("inconclusive", ["adapter"])
@@ -200,14 +201,14 @@ def test_the_suite_goes_on_after_an_invalid_response() -> None:
     assert len(judgement.sampled) == len(sampled(ReferenceAdapter(), 10).sampled)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_fixture_fails_on_an_invalid_response_even_if_inconclusive_is_allowed(judge: Judge) -> None:
     broken = failing_once("propose", {"nonsense": 1})
     with pytest.raises(pytest.fail.Exception, match=r"INCONCLUSIVE.*nonsense"):
         judge.adapter(broken, allow_inconclusive=True, only=["random"], servers=1, effort=0.001, workers=1)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_invalid_response_hides_no_violation() -> None:
     responses = {"compact": {"nonsense": 1}, "read": {"error": "boom"}}
     judgement = sampled(Changed(lambda request, ask: responses.get(request["do"]) or ask(request)), 2_000)
@@ -225,7 +226,7 @@ for request in map(json.loads, sys.stdin):
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_suite_goes_on_after_the_adapter_has_crashed() -> None:
     judgement = sampled([sys.executable, "-c", EXITS_AT_A_READ], 10, servers=1)
     (finding,) = judgement.findings

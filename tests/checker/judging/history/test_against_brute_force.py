@@ -11,15 +11,15 @@ from raftproof.judging.history import ClientCall, HistoryJudgement, Model, judge
 from raftproof.judging.history.events import UNKNOWN, ClientEvent, cut, forgotten
 from tests.checker.judging.history.brute import answer_without_violation, is_legal, is_linearizable
 from tests.checker.judging.history.simulated import WORLDS, calls_of, faulty, simulated
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 SEEDS = st.integers(0, 2**32 - 1)
 NAMES = sorted(WORLDS)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
-@settings(max_examples=cases(100, part=4))
+@settings(max_examples=sized(25, 100))
 @given(SEEDS, st.integers(1, 60), st.integers(1, 6), st.booleans())
 def test_histories_of_a_correct_store_are_accepted(
     name: str, seed: int, operations: int, processes: int, crashes: bool
@@ -43,9 +43,9 @@ def require_linearization(model: Model, calls: tuple[ClientCall, ...], order: tu
             assert later.completed is None or later.completed > earlier.invoked
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
-@settings(max_examples=cases(400, part=4))
+@settings(max_examples=sized(100, 400))
 @given(SEEDS, st.integers(2, 6), st.integers(1, 4))
 def test_the_verdict_is_that_of_trying_everything(name: str, seed: int, operations: int, processes: int) -> None:
     world = WORLDS[name]
@@ -74,9 +74,9 @@ def rejected(
     return (judgement, events) if judgement.explanation else None
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
-@settings(max_examples=cases(200, part=4))
+@settings(max_examples=sized(50, 200))
 @given(SEEDS, st.integers(2, 6), st.integers(1, 4))
 def test_the_first_impossible_event_is_the_first(name: str, seed: int, operations: int, processes: int) -> None:
     found = rejected(name, seed, operations, processes)
@@ -94,9 +94,9 @@ def test_the_first_impossible_event_is_the_first(name: str, seed: int, operation
     assert is_legal(judgement.model, impossible.found.order)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
-@settings(max_examples=cases(200, part=4))
+@settings(max_examples=sized(50, 200))
 @given(SEEDS, st.integers(2, 6), st.integers(1, 4))
 def test_no_outcome_that_is_needed_can_be_omitted(name: str, seed: int, operations: int, processes: int) -> None:
     found = rejected(name, seed, operations, processes)
@@ -118,7 +118,7 @@ def without_all_but(calls: list[ClientCall], needed: set[int]) -> list[ClientCal
 
 
 @pytest.mark.parametrize("name", NAMES)
-@settings(max_examples=cases(40, part=4))
+@settings(max_examples=sized(10, 40))
 @given(SEEDS, st.integers(2, 12), st.integers(1, 5))
 @example(0, 3, 2)
 def test_a_history_with_fewer_outcomes_is_no_less_linearizable(

@@ -128,7 +128,7 @@ def test_a_folder_of_runs(tmp_path: Path, capsys: pytest.CaptureFixture[str]) ->
     assert json.loads(document.read_bytes())["histories"][1]["caveats"] == [caveat]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_pytest_lists_the_caveats_of_passed_tests(pytester: pytest.Pytester) -> None:
     write_run(pytester.path, "ok read nil")
     pytester.makepyfile("def test_store(judge): judge.history('history.edn')\ndef test_other(): pass")

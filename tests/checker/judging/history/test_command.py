@@ -84,7 +84,7 @@ def test_errors_are_one_line(arguments: list[str], words: str, capsys: pytest.Ca
     assert len(err.splitlines()) == 1
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_stdin() -> None:
     done = subprocess.run(
         [*COMMAND, "-", "--format", "jepsen"], input=Path(BAD).read_bytes(), capture_output=True, check=False
@@ -148,7 +148,7 @@ def test_the_command_ends_at_its_limit(
     assert f"{option[2:].replace('-', '_')}={limit}" in out
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_control_c_ends_a_search(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     def press(_: int, frame: FrameType | None) -> None:
         # Python discards an exception in other code that may be running, such as a callback of the garbage collector.
@@ -188,7 +188,7 @@ def test_inconclusive_is_allowed(judge):
 """
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_fixture_fails_a_test_with_the_report(
     pytester: pytest.Pytester, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -206,7 +206,7 @@ def test_the_fixture_fails_a_test_with_the_report(
     )
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_pytest_starts_without_the_engines(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """

@@ -88,7 +88,7 @@ def test_a_limit_of_configurations() -> None:
     assert limited.inconclusive_reason == "max_configurations=1000"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_groups_share_a_limit_of_configurations() -> None:
     """Easy keys are decided, however long the hard ones take."""
     hard = [ClientEvent("invoke", number, "append", key, chr(97 + number % 50)) for key in "ab" for number in range(12)]

@@ -17,8 +17,7 @@ from raftproof.judging.history.models.workloads import Queue
 from tests.checker.judging.history.brute import is_legal, is_linearizable
 from tests.checker.judging.history.long_histories import Shape
 from tests.checker.judging.history.simulated import WORLDS, World, calls_of, faulty
-from tests.conftest import cases
-from tests.support.marks import thorough, thorough_among
+from tests.support.sizes import sized
 
 KINDS = [
     "register",
@@ -36,18 +35,16 @@ KINDS = [
 SEEDS = st.integers(0, 2**32)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("kind", thorough_among(KINDS, "bank", "counter"))
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", sized([case for case in KINDS if case not in ("bank", "counter")], KINDS))
 def test_a_valid_history_needs_few_configurations(kind: str, tmp_path: Path) -> None:
     shape = Shape(kind, 2_000, clients=10, timeouts=0.02)
     (tmp_path / "history").write_text(shape.text())
     assert judge_history(tmp_path / "history", model=shape.model, max_configurations=60_000).verdict == "accept"
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize(
-    "kind", ["register", thorough("unique"), thorough("unique-cas"), "counter", "queue", thorough("bank")]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", sized(["register", "counter", "queue"], plus=["unique", "unique-cas", "bank"]))
 def test_a_late_fault_is_found(kind: str, tmp_path: Path) -> None:
     shape = Shape(kind, 2_000, clients=10, timeouts=0.02, fault=0.9)
     (tmp_path / "history").write_text(shape.text())
@@ -108,9 +105,9 @@ def faulty_calls(kind: str, seed: int, size: int) -> list[ClientCall]:
     return calls_of(faulty(world_of(kind), Random(seed), size, processes=3))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["register", "unique", "unique-cas", "keyvalue", "etcd", "queue"])
-@settings(max_examples=cases(2_000, part=25))
+@settings(max_examples=sized(80, 2_000))
 @given(SEEDS, st.integers(3, 6))
 def test_the_verdict_is_that_of_brute_force(kind: str, seed: int, size: int) -> None:
     """With a first turn of no size, the shortcuts are asked after a few configurations."""
@@ -125,8 +122,8 @@ def test_the_verdict_is_that_of_brute_force(kind: str, seed: int, size: int) -> 
     assert (judgement.verdict != "reject") == all(is_linearizable(model, each) for each in calls)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(3_000, part=10))
+@pytest.mark.slow
+@settings(max_examples=sized(300, 3_000))
 @given(SEEDS, st.integers(3, 7))
 def test_unique_values(seed: int, size: int) -> None:
     calls = faulty_calls("unique", seed, size)
@@ -143,9 +140,9 @@ def test_unique_values(seed: int, size: int) -> None:
         assert not any(b.completed and b.end < a.invoked for at, a in enumerate(order) for b in order[at:])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["register", "unique-cas"])
-@settings(max_examples=cases(3_000, part=10))
+@settings(max_examples=sized(300, 3_000))
 @given(SEEDS)
 def test_a_plainly_stale_read_has_no_linearization(kind: str, seed: int) -> None:
     calls = faulty_calls(kind, seed, 6)
@@ -154,8 +151,8 @@ def test_a_plainly_stale_read_has_no_linearization(kind: str, seed: int) -> None
         assert not is_linearizable(Register(), calls)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(3_000, part=10))
+@pytest.mark.slow
+@settings(max_examples=sized(300, 3_000))
 @given(SEEDS, st.integers(6, 14))
 def test_a_queue_without_a_search_agrees_with_the_search(seed: int, size: int) -> None:
     class Searched(Queue):

@@ -58,7 +58,7 @@ def test_a_stale_read_in_a_long_history_needs_three_operations(kind: str) -> Non
     assert explanation.is_minimal
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_unseen_writes_change_no_answer(kind: str) -> None:
     answers = set()
@@ -111,7 +111,7 @@ def with_few_values(functions: list[str], last_result: str | None) -> list[Clien
     return [*events[:-2], *timeouts, *events[-2:]]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("functions", [["read", "write", "cas"], ["read", "cas"]])
 @pytest.mark.parametrize(("last_result", "size"), [(None, 2), ("old", 3)])
 @pytest.mark.parametrize("initial", [None, ARBITRARY])
@@ -132,7 +132,7 @@ def test_many_refused_writes_of_a_value_are_not_needed() -> None:
     assert len(judge_history(events).explanation.needed) == 1
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WORLDS)
 def test_the_shortcuts_of_a_trial_change_no_answer(name: str) -> None:
     budget = Budget(SearchLimits(), None)

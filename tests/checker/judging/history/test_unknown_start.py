@@ -9,6 +9,7 @@ import pytest
 from raftproof.cli.main import main
 from raftproof.judging.history import ARBITRARY, ClientEvent, judge_history
 from tests.checker.judging.history.test_caveats import write_run
+from tests.support.sizes import sized
 
 TEXTS = [None, "", "a", "b", "aa", "ab", "ba"]
 CANDIDATES = [*TEXTS, "other", 0]
@@ -55,8 +56,8 @@ def random_history(random: Random) -> list[ClientEvent]:
     return events
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("histories", [60, pytest.param(5_000, marks=pytest.mark.thorough)])
+@pytest.mark.slow
+@pytest.mark.parametrize("histories", sized([60], plus=[5_000]))
 @pytest.mark.parametrize("consistency", ["linearizable", "sequential"])
 def test_the_verdict_agrees_with_trying_every_initial_value(consistency: str, histories: int) -> None:
     def is_rejected(events: list[ClientEvent], initial: Any) -> bool:

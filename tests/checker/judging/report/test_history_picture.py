@@ -104,7 +104,7 @@ def rectangles(svg: str) -> dict[str, dict[str, float]]:
     }
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CONTRADICTIONS)
 def test_the_whole_contradiction_is_on_the_first_screen(name: str) -> None:
     judgement = CONTRADICTIONS[name]()

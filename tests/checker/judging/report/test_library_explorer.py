@@ -14,11 +14,11 @@ from raftproof.judging.adapter.reproductions.saved_schedules import read_schedul
 from raftproof.judging.report.library_explorer import LibraryExplorer
 from tests.checker.judging.adapter.adapters import COMMAND, mutant, sampled
 from tests.conftest import ROOT
-from tests.support.marks import thorough
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_way_is_found_and_no_way_is_audited() -> None:
     explorer = LibraryExplorer(ReferenceAdapter(), Bounds(servers=2, terms=1, writes=0))
     way = find(explorer, "", "2 is leader and 1 votes for 2")
@@ -34,15 +34,10 @@ def test_a_way_is_found_and_no_way_is_audited() -> None:
     assert "steps were audited" in none.text
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
-    [
-        thorough("compare-term-only"),
-        "never-persist-vote",
-        thorough("persist-vote-later"),
-        thorough("read-locally-without-leader"),
-    ],
+    sized(["never-persist-vote"], plus=["compare-term-only", "persist-vote-later", "read-locally-without-leader"]),
 )
 def test_a_schedule_can_be_continued_in_other_ways(name: str, tmp_path: Path, request: pytest.FixtureRequest) -> None:
     file = ROOT / f"tests/data/schedules/{name}.json"

@@ -80,7 +80,7 @@ def test_the_log_has_the_programs_own_output_in_its_place() -> None:
     assert lines == ["[  0.000000] s2 starts", "mine", "[  1.500000] s0 crashes"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_recording_is_that_of_the_simulation(tmp_path: Path, request: pytest.FixtureRequest) -> None:
     supported_go()
     program = build_lab(lab_with(tmp_path / "copy", BUGS["figure-8"].changes), tmp_path)

@@ -22,7 +22,7 @@ def template_with(directory: Path, old: str, new: str) -> Path:
     return source.parent
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_sleep_under_the_lock_is_accepted(tmp_path: Path) -> None:
     slow = template_with(tmp_path, "\tr.commit(min(", "\ttime.Sleep(2 * time.Millisecond)\n\tr.commit(min(")
     for folder in (TEMPLATE, slow):
@@ -31,7 +31,7 @@ def test_a_sleep_under_the_lock_is_accepted(tmp_path: Path) -> None:
         assert judgement.statistics["commits"] == judgement.statistics["commits found on disks"] > 1_000
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_race_between_two_critical_sections_is_found(tmp_path: Path) -> None:
     folder = template_with(tmp_path, "\t\tr.countVote(votes)\n\t}\n}\n\nfunc (r *Raft) send", RACE)
     found = discover(
@@ -46,7 +46,7 @@ def test_a_race_between_two_critical_sections_is_found(tmp_path: Path) -> None:
 RACE = "\t\tr.mu.Unlock()\n\t\tr.mu.Lock()\n\t\tr.countVote(votes)\n\t}\n}\n\nfunc (r *Raft) send"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_vote_that_returns_in_a_later_election_is_found(tmp_path: Path) -> None:
     """The classic bug of this style: the state is not checked again after a blocking call."""
     folder = template_with(tmp_path, '"candidate" && r.CurrentTerm == args.Term', '"candidate"')

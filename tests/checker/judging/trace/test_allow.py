@@ -216,7 +216,7 @@ STEPS: dict[str, tuple[list[Record], list[str]]] = {
 """Traces that violate no property, and all guards from which they deviate."""
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("what", STEPS)
 def test_each_false_guard_must_be_allowed(what: str, tmp_path: Path) -> None:
     records, names = STEPS[what]
@@ -229,7 +229,7 @@ def test_each_false_guard_must_be_allowed(what: str, tmp_path: Path) -> None:
         assert judged(tmp_path, records, allow=others, strict=True).verdict == "reject", name
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("what", STEPS)
 def test_actions_stand_for_their_harmless_guards(what: str, tmp_path: Path) -> None:
     records, names = STEPS[what]

@@ -20,13 +20,13 @@ from raftproof.judging.trace.api import judge_trace
 from tests.checker.judging.trace.corruptions import KINDS, Corruption, Trace, corruptions, why_legal
 from tests.checker.judging.trace.invariants import BEGINNINGS, Broken, first_broken
 from tests.checker.judging.trace.shown import Event
-from tests.conftest import ROOT, cases
-from tests.support.marks import thorough_except
+from tests.conftest import ROOT
+from tests.support.sizes import sized
 
 EXAMPLE = ROOT.parent / "shared" / "data" / "etcd-raft" / "example.ndjson"
 """A trace of the project that the tracer comes from: etcd-io/raft, tla/example.ndjson."""
 
-EACH = 50
+EACH = sized(5, 50)
 """Corruptions of one seed; the seeds are judged in parallel."""
 
 Class = Literal["impossible", "legal", "begins late", "undetermined"]
@@ -67,7 +67,7 @@ def lines() -> dict[int, str]:
     return {id(event): json.dumps({"tag": "trace", "event": event}) for event in example().events}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_example_is_legal_and_breaks_no_invariant() -> None:
     assert first_broken(example().events) is None
     judgement = judge_trace(EXAMPLE, "etcd")
@@ -75,11 +75,11 @@ def test_the_example_is_legal_and_breaks_no_invariant() -> None:
     assert judgement.checked == len(example().events)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("seed", thorough_except([*range(10), 100], 0))
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", sized([0], [*range(10), 100]))
 def test_impossible_corruptions_are_rejected_in_time_and_legal_ones_accepted(seed: int, tmp_path: Path) -> None:
     """500 corruptions with the seeds 0 to 9, 50 with another; a tenth of all if there is little time."""
-    for corruption in islice(corruptions(example(), seed), cases(EACH)):
+    for corruption in islice(corruptions(example(), seed), EACH):
         kind, broken = class_of(corruption)
         judgement = judged(tmp_path, corruption, broken)
         context = f"{corruption}, {kind} by {broken}:\n{judgement}"
@@ -92,9 +92,9 @@ def test_impossible_corruptions_are_rejected_in_time_and_legal_ones_accepted(see
             assert not judgement.is_accepted, context
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_few_corruptions_are_undetermined_and_all_kinds_occur() -> None:
-    each = cases(EACH)
+    each = 50  # fewer would not include the rarest kind
     found = Counter[tuple[str, Class]]()
     for seed in range(10):
         for corruption in islice(corruptions(example(), seed), each):

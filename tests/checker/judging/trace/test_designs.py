@@ -44,7 +44,7 @@ from tests.checker.judging.trace.sample_traces import (
 from tests.checker.judging.trace.test_steps import judged
 from tests.checker.proving.safety.controls.changing import with_assignments, without_assignment, without_guard
 from tests.checker.proving.safety.test_controls import portfolio_with
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 # Traces by hand
 
@@ -323,15 +323,15 @@ def run_of(new_server: Callable[[Host], Server], voters: int, seed: int) -> Adap
     return random_run(Cluster("variant", new_server), ClusterSetup(seed=seed).resized(voters, 4 - voters), 300)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", VARIANTS)
 def test_random_runs_of_a_design_do_not_deviate(name: str) -> None:
-    for seed in range(cases(8, part=4)):
+    for seed in range(sized(2, 8)):
         run = run_of(*VARIANTS[name], seed)
         assert (run.violation, run.validator.deviations) == (None, {}), seed
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "guard"),
     [

@@ -27,6 +27,7 @@ from tests.checker.judging.trace.sample_traces import (
     success,
 )
 from tests.checker.judging.trace.test_steps import judged
+from tests.support.sizes import sized
 
 
 class OneByOne(ReferenceServer):
@@ -101,10 +102,10 @@ def test_an_entry_that_nobody_sent_is_still_unsafe(tmp_path):
     assert [deviation.guard for deviation in judged(tmp_path, records).deviations] == ["log-changes-without-entries"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_random_runs_and_explorations_accept_separate_writes():
     bounds = Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, heartbeats=1, batch=2)
-    for result in (sampled(one_by_one(), 30_000), check_adapter(one_by_one(), bounds)):
+    for result in (sampled(one_by_one(), sized(3_000, 30_000)), check_adapter(one_by_one(), bounds)):
         assert result, str(result)
 
 
@@ -119,7 +120,7 @@ def test_a_follower_need_not_commit_a_snapshot_whose_entries_it_has(tmp_path):
     assert judged(tmp_path, records).verdict == "accept"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("do", ["begin", "timeout"])
 def test_an_entry_of_term_0_is_blamed_on_the_library(do):
     def lead_unelected(request, ask):
@@ -156,7 +157,7 @@ def test_a_new_leader_may_crash_between_its_first_entries():
     assert crash_within_next_message(cluster, "2", "1", 1) == [1]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("servers", [1, 2])
 def test_explorations_accept_a_crash_between_the_first_entries_of_a_leader(servers):
     bounds = Bounds(servers=servers, terms=1, writes=0, crashes=1, crash_points=True)

@@ -24,7 +24,7 @@ class OfFew(DuplicatingNetwork):
         super().__init__(max_remembered=200)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_memory_does_not_grow_with_the_trace(monkeypatch: pytest.MonkeyPatch) -> None:
     """For a million events see benchmarks/traces.py: there the messages that are remembered take most of it."""
     monkeypatch.setitem(NETWORKS, Network.DUPLICATING, OfFew)

@@ -305,7 +305,7 @@ def resuming_restart() -> Action:
     return replace(restart, guard={**restart.guard, **may_campaign})
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("action", [truncation_action(), resuming_restart()], ids=["truncation", "resume"])
 def test_a_design_keeps_the_invariant(action: Action) -> None:
     changed = [obligation for obligation in obligations(RAFT.with_action(action)) if obligation.part_of == action.name]

@@ -39,7 +39,7 @@ from tests.checker.judging.trace.sample_traces import (
     vote,
 )
 from tests.conftest import ROOT
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 DROPPED = object()
 
@@ -163,7 +163,7 @@ CHANGES = [
 ]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "place", "path", "value", "rule", "answer"), CHANGES)
 def test_a_change_breaks_a_rule(
     name: str, place: int, path: str, value: Any, rule: str, answer: str, tmp_path: Path
@@ -369,8 +369,8 @@ def test_the_example_of_the_document_is_accepted(tmp_path: Path) -> None:
 WALK = ["simulate", "--servers", "3", "--walks", "1", "--steps", "3000"]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("seed", ["1", "2"])
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", sized(["1"], plus=["2"]))
 def test_simulated_traces_are_accepted(seed: str, tmp_path: Path) -> None:
     file = tmp_path / "walk.jsonl"
     assert main([*WALK, "--seed", seed, "--trace", str(file)]) == 0
@@ -379,20 +379,24 @@ def test_simulated_traces_are_accepted(seed: str, tmp_path: Path) -> None:
     assert judgement.checked > 3_000
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "rule"),
-    [
-        thorough("vote-for-whoever-asks-first", "HandleRequestVote"),
-        ("step-down-clears-vote", UNCHANGED),
-        thorough("count-old-votes", "BecomeLeader"),
-        ("half-rounded-down", "BecomeLeader"),
-        thorough("truncate-always", "HandleAppendEntries"),
-        thorough("no-consistency-check", "HandleAppendEntries"),
-        thorough("commit-beyond-match", "HandleAppendEntries"),
-        ("commit-goes-back", "HandleAppendEntries"),
-        ("match-goes-back", "HandleAcknowledgement"),
-    ],
+    sized(
+        [
+            ("step-down-clears-vote", UNCHANGED),
+            ("half-rounded-down", "BecomeLeader"),
+            ("commit-goes-back", "HandleAppendEntries"),
+            ("match-goes-back", "HandleAcknowledgement"),
+        ],
+        plus=[
+            ("vote-for-whoever-asks-first", "HandleRequestVote"),
+            ("count-old-votes", "BecomeLeader"),
+            ("truncate-always", "HandleAppendEntries"),
+            ("no-consistency-check", "HandleAppendEntries"),
+            ("commit-beyond-match", "HandleAppendEntries"),
+        ],
+    ),
 )
 def test_traces_of_mutants_are_not_accepted(mutant: str, rule: str, tmp_path: Path) -> None:
     file = tmp_path / "walk.jsonl"

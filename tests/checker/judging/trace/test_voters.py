@@ -184,7 +184,7 @@ REJECTED = {
 }  # fmt: skip
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("what", REJECTED)
 def test_a_violated_property_is_rejected_even_if_all_guards_are_waived(what: str, mode: str, tmp_path: Path) -> None:

@@ -24,6 +24,7 @@ from raftproof.kit import Cluster, EventLoopServer, LibraryTiming
 from raftproof.kit.projects import TEMPLATES
 from tests.checker.judging.adapter.adapters import is_rejected, sampled
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 TEMPLATE = TEMPLATES / "python_event_loop"
 Raft = runpy.run_path(str(TEMPLATE / "raft.py"))["Raft"]
@@ -150,7 +151,7 @@ def failed_questions(judgement: AdapterJudgement) -> list[str]:
     return [f"{each.name}: {each.reason}" for each in judgement.questions if each.answer in ("no", "not_asked")]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("library", DESIGNS)
 def test_a_design_passes_the_self_check(library: type, cluster_of: Callable[..., Cluster]) -> None:
     judgement = judge_adapter(cluster_of(library), only=["self-check"])
@@ -158,10 +159,10 @@ def test_a_design_passes_the_self_check(library: type, cluster_of: Callable[...,
     assert "tick" in judgement.capabilities.can
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("library", DESIGNS)
+@pytest.mark.slow
+@pytest.mark.parametrize("library", sized(list(DESIGNS)[:1], DESIGNS))
 def test_a_design_gives_no_false_alarm(library: type, cluster_of: Callable[..., Cluster]) -> None:
-    judgement = judge_adapter(cluster_of(library), effort=0.04, workers=1)
+    judgement = judge_adapter(cluster_of(library), effort=sized(0.004, 0.04), workers=1)
     assert judgement.is_accepted, str(judgement)
 
 
@@ -201,7 +202,7 @@ def test_a_follower_that_has_answered_is_owed_heartbeats(
     assert neglected == {forgotten} - {None}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_reads_can_be_limited_to_runs_with_ticks() -> None:
     class HasALease(CoreOnALoop):
         def start(self) -> None:
@@ -321,15 +322,15 @@ class CoreOnALoop(ReferenceServer, EventLoopServer):
         raise AttributeError
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_snapshots_reads_and_changes_work_on_the_loop() -> None:
     judgement = sampled(Cluster("", partial(CoreOnALoop, Core)), 4_000)
     assert judgement.is_accepted, str(judgement)
     assert all(judgement.statistics[name] for name in ("snapshots installed", "reads answered", "membership changes"))
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", ["read-without-confirming", "change-before-own-commit"])
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["read-without-confirming"], plus=["change-before-own-commit"]))
 def test_bugs_of_other_features_are_found_on_the_loop(name: str) -> None:
     cluster = Cluster("", partial(CoreOnALoop, MUTANTS[name].variant))
     discover(lambda seed: judge_adapter(cluster, effort=0.1, seed=seed, fail_fast=True), is_rejected, of=3)

@@ -2,6 +2,7 @@
 
 import ast
 import inspect
+from pathlib import Path
 
 import pytest
 
@@ -10,7 +11,9 @@ from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries, Persist, ServerState
 from raftproof.checking.raft.mutants import MUTANTS
-from raftproof.proving import CodeOptions, prove_code
+from raftproof.common.capacity import default_workers
+from raftproof.common.worker_pool import tasks_on
+from raftproof.proving import CodeOptions, collect_queries, prove_code
 from raftproof.proving.code import cluster_induction, spec_state
 from raftproof.proving.code.assumptions import OPTIONS, made_with
 from raftproof.proving.code.step_theorem import MEMBERSHIP_QUERIES, SUMMARIES
@@ -22,7 +25,8 @@ from raftproof.proving.interpreter.terms import all_of
 from tests.checker.proving.code.wrong_rules import BROKEN, WRONG
 from tests.conftest import ROOT
 from tests.support.detectors import DETECTORS
-from tests.support.marks import thorough, thorough_except
+from tests.support.second_solver import QUICK, assert_mostly_confirmed
+from tests.support.sizes import sized
 
 THEOREM_OF = {name: detectors.code for name, detectors in DETECTORS.items() if detectors.code}
 INCONCLUSIVE = {"compact-uncommitted", "ranking-goes-stale", "cached-members-survive-snapshot"}
@@ -33,28 +37,30 @@ def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeO
     return prove_theorem(variant, CodeOptions(compare=compare), theorem)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "theorem",
-    [
-        "Start",
-        "Membership queries are pure",
-        thorough("The invariant implies the lemmas"),
-        "The counted quorums overlap",
-        thorough("Other servers are unaffected"),
-        "Executions refine the specification",
-        "The code is safe",
-    ],
+    sized(
+        [
+            "Start",
+            "Membership queries are pure",
+            "The counted quorums overlap",
+            "Executions refine the specification",
+            "The code is safe",
+        ],
+        plus=["The invariant implies the lemmas", "Other servers are unaffected"],
+    ),
 )
 def test_a_part_of_the_proof(theorem: str) -> None:
     result = result_of(Raft, theorem, compare=True)
     assert (result.outcome.verdict, result.outcome.detail, result.examples) == ("proved", "", result.paths)
 
 
-@pytest.mark.thorough
-def test_the_core_is_proved_and_every_statement_is_on_a_path() -> None:
+@pytest.mark.slow
+def test_the_core_is_proved_and_every_statement_is_on_a_path(tmp_path: Path) -> None:
     """Contradictory assumptions would prove everything. Then paths would have no example, or would not exist."""
-    proof = prove_code(options=CodeOptions(compare=True))
+    with tasks_on(default_workers()) as tasks, collect_queries() as queries:
+        proof = prove_code(options=CodeOptions(compare=True), tasks=tasks)
     assert [(each.name, each.detail) for each in proof.outcomes if each.verdict != "proved"] == []
     assert proof.verdict == "proved"
     assert all(result.examples >= result.paths * 2 // 3 for result in proof.results)
@@ -64,10 +70,11 @@ def test_the_core_is_proved_and_every_statement_is_on_a_path() -> None:
         node for each in functions for top in each.body for node in ast.walk(top) if isinstance(node, ast.stmt)
     ]
     assert {type(node) for node in statements if node.lineno not in executed} == {ast.Raise}
+    assert_mostly_confirmed([file.path for file in queries.write(tmp_path)], QUICK)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("name", thorough_except(THEOREM_OF, "read-locally-without-leader", "compact-uncommitted"))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["read-locally-without-leader", "compact-uncommitted"], THEOREM_OF))
 def test_an_unsafe_mutant_has_a_counterexample(name: str) -> None:
     result = result_of(MUTANTS[name].variant, THEOREM_OF[name])
     assert result.outcome.verdict in (["inconclusive"] if name in INCONCLUSIVE else BROKEN), result.outcome.detail
@@ -79,7 +86,7 @@ def test_all_unsafe_mutants_are_tried() -> None:
     assert THEOREM_OF.keys() == unsafe
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "theorem"),
     [
@@ -107,22 +114,28 @@ class SearchesByPosition(Raft):
         return (Persist(after.current_term, after.voted_for, after.log.first_index + equal, new[equal:]),)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_search_by_position_is_proved() -> None:
     assert result_of(SearchesByPosition, "AppendEntries").outcome.verdict == "proved"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "variant",
-    thorough_except(
+    sized(
+        [
+            rules
+            for rules in WRONG
+            if rules.__name__
+            in (
+                "ReturnsAList",
+                "CommitsItsLogAtTheStart",
+                "GarbageAtTheStart",
+                "PatchedInLargeClusters",
+                "InterceptsItsRules",
+            )
+        ],
         WRONG,
-        "ReturnsAList",
-        "CommitsItsLogAtTheStart",
-        "GarbageAtTheStart",
-        "PatchedInLargeClusters",
-        "InterceptsItsRules",
-        key=lambda each: each.__name__,
     ),
     ids=lambda variant: variant.__name__,
 )
@@ -138,7 +151,7 @@ def forgets_to_return(entries: Entries, max_bytes: int) -> None:
     min(len(entries), max_bytes)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_replaced_result_must_keep_its_contract(monkeypatch: pytest.MonkeyPatch) -> None:
     """The proof once replaced any result of `count_within` by an integer, also None."""
     for module in (flow, raft):
@@ -154,8 +167,8 @@ def test_a_comparison_needs_examples(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "no small example" in result_of(Raft, "CheckQuorum", compare=True).outcome.detail
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("compare", [False, thorough(True)])
+@pytest.mark.slow
+@pytest.mark.parametrize("compare", sized([False], plus=[True]))
 def test_contradictory_assumptions_prove_nothing(monkeypatch: pytest.MonkeyPatch, compare: bool) -> None:
     monkeypatch.setattr("raftproof.proving.code.assumptions.MAX_SERVERS", 0)
     outcome = result_of(Raft, "Start", compare).outcome
@@ -168,7 +181,7 @@ def test_the_proof_stops_at_the_first_refutation() -> None:
     assert (proof.verdict, len(proof.results)) == ("refuted", 1)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_server_uses_the_rules_only_as_the_proof_does() -> None:
     trees = [
         ast.parse(file.read_text())
@@ -209,7 +222,7 @@ def test_half_of_the_voters_are_no_quorum() -> None:
     assert not is_proved(lambda: cluster_induction.quorums_intersect(is_half, is_half))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_quorums_of_any_two_configurations_need_not_intersect(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
         cluster_induction, "may_follow", lambda g, h: spec_state.GREATEST_ID(g) <= spec_state.GREATEST_ID(h)
@@ -217,14 +230,14 @@ def test_quorums_of_any_two_configurations_need_not_intersect(monkeypatch: pytes
     assert not is_proved(next(cluster_induction.quorum_parts()))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_other_servers_need_election_safety(monkeypatch: pytest.MonkeyPatch) -> None:
     """A second leader of the term would start heartbeat rounds, too."""
     monkeypatch.setattr(cluster_induction, "assume_safety", lambda *_: None)
     assert not is_proved(lambda: cluster_induction.other_servers_stay_related(leads=True))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_assumptions_of_the_argument_are_consistent(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.proving.interpreter.path.ATTEMPTS", ())
     for part in (

@@ -15,8 +15,7 @@ from raftproof.proving.interpreter.concrete_examples import ExampleSearch
 from raftproof.proving.interpreter.conversion import lifted
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.values import RecordValue
-from tests.conftest import cases
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 class Recording(Raft):
@@ -43,12 +42,14 @@ def assert_same_result(rules: Raft, state: core.ServerState, input: core.Input) 
 
 @pytest.mark.parametrize(
     "bounds",
-    [
-        pytest.param(Bounds(servers=2, terms=1, writes=0, reads=1, forwarding=True), id="reads"),
-        thorough(Bounds(servers=2, terms=2, writes=1, compactions=1), id="snapshots"),
-        thorough(Bounds(servers=2, terms=1, writes=0, changes=1, spares=1, learners=True), id="members"),
-        thorough(Bounds(terms=2, writes=0, pre_vote=True, transfers=1), id="elections"),
-    ],
+    sized(
+        [pytest.param(Bounds(servers=2, terms=1, writes=0, reads=1, forwarding=True), id="reads")],
+        plus=[
+            pytest.param(Bounds(servers=2, terms=2, writes=1, compactions=1), id="snapshots"),
+            pytest.param(Bounds(servers=2, terms=1, writes=0, changes=1, spares=1, learners=True), id="members"),
+            pytest.param(Bounds(terms=2, writes=0, pre_vote=True, transfers=1), id="elections"),
+        ],
+    ),
 )
 def test_transitions_of_each_kind(bounds: Bounds, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.proving.interpreter.path.ATTEMPTS", ())
@@ -60,5 +61,5 @@ def test_transitions_of_each_kind(bounds: Bounds, monkeypatch: pytest.MonkeyPatc
         by_kind[state.role, type(getattr(input, "message", input)), step.state.role, outputs].append((state, input))
     assert len(by_kind) > 10
     for transitions in by_kind.values():
-        for state, input in Random(0).sample(transitions, min(len(transitions), cases(3))):
+        for state, input in Random(0).sample(transitions, min(len(transitions), sized(1, 3))):
             assert_same_result(bounds.raft(Raft), state, input)

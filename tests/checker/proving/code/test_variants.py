@@ -13,24 +13,25 @@ from raftproof.proving.liveness.theorems import prove_theorem as prove_step_lemm
 from tests.checker.proving.code import safe_rules as safe
 from tests.checker.proving.code.test_theorems import is_proved, result_of
 from tests.checker.proving.code.wrong_extensions import WRONG
-from tests.support.marks import thorough, thorough_except
+from tests.support.sizes import sized
 
 name_of = attrgetter("__name__")
 
 
 @pytest.mark.parametrize(
     ("variant", "theorem"),
-    [
-        (safe.WaitsItsTurn, "Start"),
-        (safe.FlexibleQuorums, "The counted quorums overlap"),
-        thorough(safe.HasAnUnusedField, "CheckQuorum"),
-        thorough(safe.OnlyLeadersHaveFields, "CheckQuorum"),
-        thorough(safe.OnlyLeadersHaveFields, "RequestVoteResponse"),
-        thorough(safe.VotesByPriority, "RequestVote"),
-        thorough(safe.VotesByPriority, "ElectionTimeout"),
-        thorough(safe.AllElectOneCommits, "RequestVoteResponse"),
-        thorough(safe.AllElectOneCommits, "AppendEntriesResponse"),
-    ],
+    sized(
+        [(safe.WaitsItsTurn, "Start"), (safe.FlexibleQuorums, "The counted quorums overlap")],
+        plus=[
+            (safe.HasAnUnusedField, "CheckQuorum"),
+            (safe.OnlyLeadersHaveFields, "CheckQuorum"),
+            (safe.OnlyLeadersHaveFields, "RequestVoteResponse"),
+            (safe.VotesByPriority, "RequestVote"),
+            (safe.VotesByPriority, "ElectionTimeout"),
+            (safe.AllElectOneCommits, "RequestVoteResponse"),
+            (safe.AllElectOneCommits, "AppendEntriesResponse"),
+        ],
+    ),
 )
 def test_a_theorem_about_safe_rules(variant: type[Raft], theorem: str) -> None:
     result = result_of(variant, theorem)
@@ -38,7 +39,7 @@ def test_a_theorem_about_safe_rules(variant: type[Raft], theorem: str) -> None:
     assert result.extensions
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_whole_proof_with_flexible_quorums() -> None:
     """The example in docs/guides/change-raft.md runs the whole proof with a custom field and a custom option."""
     proof = prove_code(safe.FlexibleQuorums)
@@ -46,7 +47,7 @@ def test_the_whole_proof_with_flexible_quorums() -> None:
     assert proof.verdict == "proved"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("election", "commit", "fixed_members", "verdict"),
     [
@@ -63,7 +64,7 @@ def test_the_core_with_formulas(election: str, commit: str, fixed_members: bool,
     assert outcome.verdict == verdict, outcome.detail
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variant", "theorem"), [(safe.FollowersCommit, "AppendEntries"), (safe.NoEntryAtElection, "RequestVoteResponse")]
 )
@@ -72,10 +73,17 @@ def test_rules_that_are_safe_for_another_reason_deviate(variant: type[Raft], the
     assert outcome.verdict == "deviates", outcome.detail
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "variant",
-    thorough_except(WRONG, "InheritedOption", "UntypedOption", "OptionInKeywords", "FieldLeavesItsType", key=name_of),
+    sized(
+        [
+            rules
+            for rules in WRONG
+            if rules.__name__ in ("InheritedOption", "UntypedOption", "OptionInKeywords", "FieldLeavesItsType")
+        ],
+        WRONG,
+    ),
 )
 def test_a_wrong_extension_is_not_proved(variant: type[Raft]) -> None:
     theorem, verdict, words = WRONG[variant]
@@ -84,7 +92,7 @@ def test_a_wrong_extension_is_not_proved(variant: type[Raft]) -> None:
     assert words in f"{result.outcome.detail} {result.refutation and result.refutation.replay.options}"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_an_unreachable_value_of_a_field_refutes_nothing() -> None:
     result = result_of(safe.ReliesOnItsField, "CheckQuorum")
     assert result.refutation
@@ -93,19 +101,21 @@ def test_an_unreachable_value_of_a_field_refutes_nothing() -> None:
 
 @pytest.mark.parametrize(
     ("variant", "theorem", "verdict", "words"),
-    [
-        (safe.FlexibleQuorums, "Progress despite failures", "inconclusive", "flexible quorums"),
-        thorough(safe.HasAnUnusedField, "Step lemmas for ElectionTimeout", "proved", ""),
-        thorough(safe.VotesByPriority, "Step lemmas for ElectionTimeout", "proved", ""),
-        thorough(safe.WaitsItsTurn, "Step lemmas for ElectionTimeout", "inconclusive", "PatientState.has_waited"),
-    ],
+    sized(
+        [(safe.FlexibleQuorums, "Progress despite failures", "inconclusive", "flexible quorums")],
+        plus=[
+            (safe.HasAnUnusedField, "Step lemmas for ElectionTimeout", "proved", ""),
+            (safe.VotesByPriority, "Step lemmas for ElectionTimeout", "proved", ""),
+            (safe.WaitsItsTurn, "Step lemmas for ElectionTimeout", "inconclusive", "PatientState.has_waited"),
+        ],
+    ),
 )
 def test_liveness(variant: type[Raft], theorem: str, verdict: str, words: str) -> None:
     outcome = prove_step_lemmas(variant, CodeOptions(), theorem).outcome
     assert (outcome.verdict, words in outcome.detail) == (verdict, True), outcome.detail
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_sizes_for_fixed_voters_need_fixed_voters(monkeypatch: pytest.MonkeyPatch) -> None:
     def overlaps() -> list[bool]:
         spec_state.QUORUMS.set(spec_state.Quorums(spec_state.VOTER_COUNT / 2 + 1, fixed_voters=True))

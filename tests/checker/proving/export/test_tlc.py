@@ -22,6 +22,7 @@ from raftspec.logic import Specification
 from raftspec.logic.evaluator import FormulaEvaluator, State
 from raftspec.proof import RAFT
 from raftspec.universe import cluster
+from tests.support.sizes import sized
 
 FOUND_BY_TLC = {
     "smallest": (TlcModel(servers=2, terms=1, indexes=1, with_changes=False), 1_051, 17),
@@ -87,8 +88,12 @@ class Search:
         return found
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(("model", "states", "depth"), FOUND_BY_TLC.values(), ids=FOUND_BY_TLC)
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("model", "states", "depth"),
+    sized(list(FOUND_BY_TLC.values())[:1], FOUND_BY_TLC.values()),
+    ids=sized(list(FOUND_BY_TLC)[:1], FOUND_BY_TLC),
+)
 def test_the_specification_has_the_states_that_tlc_finds(model: TlcModel, states: int, depth: int) -> None:
     search = Search(model)
     assert (len(search.visited), search.depth) == (states, depth)

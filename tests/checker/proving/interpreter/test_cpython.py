@@ -21,8 +21,7 @@ from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.terms import Term, all_of, any_of, negation
 from raftproof.proving.interpreter.values import Bytes, Items, RecordValue, Set, Union, Value, ranged
 from tests.checker.proving.interpreter import refused, samples
-from tests.conftest import cases
-from tests.support.marks import thorough_except
+from tests.support.sizes import sized
 
 UNIVERSE = range(-3, 9)
 NUMBERS = st.integers(-1, 4)
@@ -115,13 +114,13 @@ def without_long_attempts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.proving.interpreter.path.ATTEMPTS", ())  # most goals here are false
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("function", functions_of(samples))
 def test_the_result_is_that_of_cpython(function: Callable[..., Any]) -> None:
     drawn: list[tuple[Any, ...]] = []
 
     @given(st.tuples(*map(strategy, get_type_hints(function).values())))
-    @settings(max_examples=cases(120, part=20), database=None)
+    @settings(max_examples=sized(6, 120), database=None)
     def draw(arguments: tuple[Any, ...]) -> None:
         drawn.append(arguments)
 
@@ -141,11 +140,9 @@ def takes_a_sequence(function: Callable[..., Any]) -> bool:
 
 @pytest.mark.parametrize(
     "function",
-    thorough_except(
+    sized(
+        [samples.sums, samples.binary_search, samples.binary_search_in_filtered],
         list(filter(takes_a_sequence, functions_of(samples))),
-        samples.sums,
-        samples.binary_search,
-        samples.binary_search_in_filtered,
     ),
 )
 def test_no_axiom_says_anything_about_a_branch_that_is_not_taken(function: Callable[..., Any]) -> None:

@@ -16,7 +16,7 @@ from raftproof.proving.liveness.behaviour import Server, State, server
 from raftproof.proving.liveness.logic import Claim, Lemma, RunFact, fact_of, needed_for
 from raftproof.proving.liveness.step_lemmas import SAFEGUARDS, STEP_LEMMAS
 from raftproof.proving.liveness.theorems import CONCLUSIONS, prove_theorem
-from tests.support.marks import thorough_except
+from tests.support.sizes import sized
 
 ASSUMED = [fact for assumption in assumptions.ASSUMPTIONS for fact in assumption.facts]
 
@@ -38,7 +38,7 @@ def is_proved(lemma: Lemma) -> bool:
     return not [goal for _ in path.explore(lemma.prove) for goal in path.goals]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
@@ -59,14 +59,14 @@ NAMES = [
 ]
 
 
-@pytest.mark.parametrize("name", thorough_except(NAMES, "adopts_newer_term"))
+@pytest.mark.parametrize("name", sized(["adopts_newer_term"], NAMES))
 def test_a_step_lemma_or_an_assumption_is_needed(name: str) -> None:
     (fact,) = (each for each in (*map(fact_of, STEP_LEMMAS), *ASSUMED) if each.name == name)
     users = (lemma for lemma in all_lemmas() if fact in lemma.premises)
     assert any(has_counterexample([*each.hypotheses([fact]), z3.Not(each.proof.formula)]) for each in users)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_no_lemma_has_premises_that_contradict_each_other() -> None:
     contradictory = [
         each.name for each in all_lemmas() if not has_counterexample([*each.hypotheses(), *each.proof.given])
@@ -83,7 +83,7 @@ def test_the_corollary_does_not_assume_what_it_derives() -> None:
     assert not set(used) & {assumptions.quorum_is_live, *tolerance.IMPLIED}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_induction_proves_nothing_false() -> None:
     @Lemma
     def terms_stay(k: State, p: Server) -> Claim:

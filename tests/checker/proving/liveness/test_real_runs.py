@@ -26,7 +26,7 @@ from raftproof.serving.torture.simulated.virtual_time import run
 from tests.checker.proving.liveness.recorded_run import DELAY, HEARTBEAT_INTERVAL, MS, RecordedRun
 from tests.impl.node.driver.cluster import TIMING, Nodes
 from tests.impl.node.driver.virtual_io import MessageConditions
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 SAMPLES = 150
 
@@ -134,7 +134,7 @@ def broken(recording: RecordedRun, facts: list[RunFact]) -> dict[str, tuple[int,
     return {name: cases[0] for name, cases in violations.items() if cases}
 
 
-SEEDS = [1, *map(thorough, range(2, 7))]
+SEEDS = sized([1], plus=[*range(2, 7)])
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -187,7 +187,7 @@ def test_a_candidate_is_lucky_with_its_second_timeout() -> None:
     assert [recording.value(leadership.is_unopposed_winner, k) for k in (first, second)] == [False, True]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_timer_that_expires_too_early_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     def reset_to_half(_: Timers, timers: TimerState, draw: float) -> TimerState:
         return replace(timers, election_in=0.4 + 0.2 * draw)
@@ -196,7 +196,7 @@ def test_a_timer_that_expires_too_early_is_noticed(monkeypatch: pytest.MonkeyPat
     assert broken(recorded.__wrapped__(followers_fail, 1), assumptions.TIMERS.facts).keys() == {"resets_delay_timeouts"}
 
 
-@pytest.mark.parametrize(("servers", "seconds"), [(2, 1_000), thorough(3, 10_000)])
+@pytest.mark.parametrize(("servers", "seconds"), sized([(2, 1_000)], plus=[(3, 10_000)]))
 def test_random_timeouts_give_each_server_two_undisturbed_ones(servers: int, seconds: int) -> None:
     """This is the worst case: no message resets a timer."""
     timeouts: list[tuple[float, int]] = []

@@ -13,6 +13,7 @@ from raftproof.proving.liveness import specification, state_lemmas, state_proofs
 from raftproof.proving.safety.obligations import EncodedObligation
 from raftproof.proving.safety.portfolio import STRATEGIES, Proof, certificate_text, few_hypotheses, load_certificate
 from raftspec.logic import TRUE
+from tests.support.sizes import sized
 
 PATTERNS = [strategy for strategy in STRATEGIES.values() if strategy.patterns]
 
@@ -31,7 +32,7 @@ def small_proof(posed: EncodedObligation, earlier: Proof | None) -> Proof:
     raise AssertionError("no proof found")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_certificate_has_each_query(request: pytest.FixtureRequest) -> None:
     stored = load_certificate(state_proofs.CERTIFICATE)
     if request.config.getoption("--rewrite"):
@@ -48,8 +49,8 @@ def first_failure(statement: object) -> str | None:
     return None
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("action", specification.MORE_GUARDS)
+@pytest.mark.slow
+@pytest.mark.parametrize("action", sized(["ClientRequest", "ChangeConfiguration"], specification.MORE_GUARDS))
 def test_the_invariants_need_each_new_guard(action: str, monkeypatch: pytest.MonkeyPatch) -> None:
     restricted = specification.RESTRICTED
     original = restricted.action(action)
@@ -58,7 +59,7 @@ def test_the_invariants_need_each_new_guard(action: str, monkeypatch: pytest.Mon
     assert f"/{action}/" in (first_failure(None) or "")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_candidate_needs_that_strangers_are_not_ahead(monkeypatch: pytest.MonkeyPatch) -> None:
     restricted = specification.RESTRICTED
     others = tuple(each for each in restricted.invariants if each.name != "Strangers Are Not Ahead")

@@ -1,5 +1,7 @@
 """The core is proved live, and no rules are that can get stuck."""
 
+from pathlib import Path
+
 import pytest
 
 from raftimpl.core import flow, raft
@@ -8,17 +10,21 @@ from raftimpl.core.types import Entries
 from raftimpl.node.driver import message_checks
 from raftimpl.timers import Expiry, Timers, TimerState
 from raftproof.checking.raft.mutants import MUTANTS
-from raftproof.proving import CodeOptions, prove_liveness
+from raftproof.common.capacity import default_workers
+from raftproof.common.worker_pool import tasks_on
+from raftproof.proving import CodeOptions, collect_queries, prove_liveness
 from raftproof.proving.code.theorems import CodeOutcome
 from raftproof.proving.code.theorems import prove_theorem as prove_safety_theorem
 from raftproof.proving.liveness import step_proofs
 from raftproof.proving.liveness.step_lemmas import SAFEGUARDS
-from raftproof.proving.liveness.theorems import prove_theorem
+from raftproof.proving.liveness.theorems import CONCLUSIONS, prove_theorem
 from raftspec import properties
 from tests.checker.proving.liveness import stuck_rules
 from tests.checker.proving.liveness.stuck_rules import STUCK
 from tests.support.detectors import DETECTORS
-from tests.support.marks import thorough_except
+from tests.support.second_solver import BY_PATTERNS, QUICK, assert_mostly_confirmed
+from tests.support.seeds import SEED_OFFSET
+from tests.support.sizes import sized
 
 INPUT_OF = {name: detectors.liveness for name, detectors in DETECTORS.items() if detectors.liveness}
 
@@ -42,25 +48,20 @@ def test_the_core_satisfies_some_step_lemmas(input: str) -> None:
     assert (outcome.verdict, outcome.detail) == ("proved", "")
 
 
-def assert_live(options: CodeOptions) -> None:
-    proof = prove_liveness(options=options)
+@pytest.mark.slow
+def test_the_core_is_live(tmp_path: Path) -> None:
+    """The large size uses another seed of the solver, on which the proof must not depend."""
+    with tasks_on(default_workers()) as tasks, collect_queries() as queries:
+        proof = prove_liveness(options=sized(CodeOptions(), CodeOptions(seed=1 + SEED_OFFSET)), tasks=tasks)
     assert [(each.name, each.detail) for each in proof.outcomes if each.verdict != "proved"] == []
     assert proof.verdict == "proved"
+    files = queries.write(tmp_path)
+    assert_mostly_confirmed([file.path for file in files if file.theorem not in CONCLUSIONS], QUICK)
+    assert_mostly_confirmed([file.path for file in files if file.theorem in CONCLUSIONS], BY_PATTERNS)
 
 
-@pytest.mark.thorough
-def test_the_core_is_live() -> None:
-    assert_live(CodeOptions())
-
-
-@pytest.mark.thorough
-@pytest.mark.parametrize("seed", range(1, 5))
-def test_the_proof_succeeds_with_other_seeds(seed: int) -> None:
-    assert_live(CodeOptions(seed))
-
-
-@pytest.mark.costly
-@pytest.mark.parametrize("name", thorough_except(INPUT_OF, "isolated-leader-stays", "asks-one-first"))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["isolated-leader-stays", "asks-one-first"], INPUT_OF))
 def test_a_mutant_that_can_get_stuck_is_refuted(name: str) -> None:
     outcome = step_lemmas_of(INPUT_OF[name], MUTANTS[name].variant).outcome
     assert outcome.verdict == "refuted", outcome.detail
@@ -76,23 +77,24 @@ def sends_no_entry(entries: Entries, max_bytes: int) -> int:
     return 0
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_size_of_a_batch_is_not_trusted(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (flow, raft, step_proofs):
         monkeypatch.setattr(module, "count_within", sends_no_entry)
     assert step_lemmas_of("HeartbeatTimeout").outcome.verdict == "refuted"
 
 
-@pytest.mark.parametrize("name", thorough_except(LIVE))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["obey-old-timeout-now"], LIVE))
 def test_a_harmless_mutant_is_proved(name: str) -> None:
     outcome = step_lemmas_of(LIVE[name], MUTANTS[name].variant).outcome
     assert outcome.verdict == "proved", outcome.detail
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "rules",
-    thorough_except(STUCK, "RestartsWithALeader", "SaysNoConflict", key=lambda each: each.__name__),
+    sized([rules for rules in STUCK if rules.__name__ in ("RestartsWithALeader", "SaysNoConflict")], STUCK),
     ids=lambda each: each.__name__,
 )
 def test_rules_that_can_get_stuck_are_refuted(rules: type[Raft]) -> None:
@@ -112,7 +114,7 @@ def test_the_driver_admits_the_messages_of_proved_rules() -> None:
     assert (outcome.verdict, outcome.detail) == ("proved", "")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("limit", "value"), [("MAX_NUMBER_IN_1970", 2**50 - 1), ("MAX_PENDING_READS", 99)])
 def test_a_stricter_filter_is_not_proved(limit: str, value: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(message_checks, limit, value)
@@ -129,7 +131,7 @@ class NeverTimesOut(Raft):
     timers = EndlessTimers
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_rules_with_their_own_timers_are_not_proved_live() -> None:
     assert step_lemmas_of("CheckQuorum", NeverTimesOut).outcome.verdict == "proved"
     assert prove_safety_theorem(NeverTimesOut, CodeOptions(), "CheckQuorum").outcome.verdict == "proved"

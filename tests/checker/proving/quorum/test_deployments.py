@@ -40,10 +40,9 @@ from tests.checker.proving.quorum.brute_force import (
     trees,
     zones_of,
 )
-from tests.conftest import THOROUGH
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
-FEW_EXAMPLES = settings() if THOROUGH else settings(max_examples=8)
+FEW_EXAMPLES = settings(max_examples=sized(8, 100))
 """For tests that call the solver many times per example."""
 
 LOSSES = st.tuples(st.integers(0, 2), st.integers(0, 2)).map(lambda counts: Loss(*counts))
@@ -59,7 +58,7 @@ RULES = [
 """For elections and for commits."""
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(trees(NAMES, depth=3))
 def test_a_system_its_text_and_its_dual(tree: Tree) -> None:
     system = read_system(text_of(tree))
@@ -118,7 +117,7 @@ def test_availability(case: Case, of_servers: list[Fraction], of_zone: Fraction)
     assert found["durability"] == case.probability(["durability"], by_server, of_zone)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(zones_of(NAMES, RACKS), trees(NAMES), st.builds(Loss, *[st.integers(0, 1)] * 4), PROBABILITIES)
 def test_nested_domains(racks: dict[str, tuple[str, ...]], tree: Tree, loss: Loss, risk: Fraction) -> None:
     regions, zones = ({"/".join(rack.split("/")[:depth]) for rack in racks} for depth in (1, 2))
@@ -290,8 +289,8 @@ def test_plans_with_failed_and_temporary_servers(data: st.DataObject, rules: tup
     )
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("servers", [3, 4, thorough(5), thorough(6), thorough(7)])
+@pytest.mark.slow
+@pytest.mark.parametrize("servers", sized([3, 4], plus=[5, 6, 7]))
 def test_every_replacement_in_three_zones(servers: int) -> None:
     first = frozenset(NAMES[:servers])
     for sizes in filter(lambda each: sum(each) == servers, product(range(1, servers), repeat=3)):
@@ -331,7 +330,7 @@ def placements(servers: int, zones: int) -> Iterator[dict[str, tuple[str, ...]]]
             yield read_zones(",".join(map(str, sizes)))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @FEW_EXAMPLES
 @given(st.sampled_from(RULES), LOSSES)
 def test_the_smallest_deployment(rules: tuple[str, str], loss: Loss) -> None:
@@ -360,7 +359,7 @@ def assert_first_failure(result: Any, unsafe: list[int]) -> None:
     assert found == unsafe[0] if unsafe else found is None or found > 8
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @FEW_EXAMPLES
 @given(SIZES, SIZES)
 def test_fast_quorums(rule: str, fast: str) -> None:
@@ -373,7 +372,7 @@ def test_fast_quorums(rule: str, fast: str) -> None:
     assert_first_failure(check_quorum_rule(rule, fast_rule=fast), unsafe)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @FEW_EXAMPLES
 @given(SIZES, st.sampled_from(["(n - 1) // 3", "0", "1", "n // 5"]))
 def test_byzantine_quorums(rule: str, faulty: str) -> None:
@@ -383,7 +382,7 @@ def test_byzantine_quorums(rule: str, faulty: str) -> None:
     assert_first_failure(check_quorum_rule(rule, byzantine=faulty), unsafe)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @FEW_EXAMPLES
 @given(SIZES, SIZES)
 def test_read_and_write_quorums(read: str, write: str) -> None:

@@ -1,28 +1,28 @@
 """What is proved about rules, against exploring the implementation with them."""
 
+import shlex
 from itertools import product
 
 import pytest
 
 from raftproof import check
 from raftproof.checking.raft import Bounds, raft_properties, raft_system
-from raftproof.checking.raft.properties import property_named
+from raftproof.cli import main
 from raftproof.proving import check_quorum_rule
 from raftproof.proving.report.demonstrations import QuorumSetup, with_a_change
+from tests.support.sizes import sized
 
 NO_CONFLICT = "A conflicting suffix is truncated"
 """If all must vote, there is never a conflict."""
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("election", "commit", "violates"),
-    [
-        ("n", "1", None),
-        ("n // 2 + 1", "n - n // 2", None),
-        ("1", "n", "Election Safety"),
-        ("n // 2 + 1", "n // 2", "Leader Completeness"),
-    ],
+    sized(
+        [("n", "1", None), ("n // 2 + 1", "n - n // 2", None)],
+        plus=[("1", "n", "Election Safety"), ("n // 2 + 1", "n // 2", "Leader Completeness")],
+    ),
 )
 def test_three_servers(election: str, commit: str, violates: str | None) -> None:
     proof = check_quorum_rule(fixed_members=True, election_rule=election, commit_rule=commit)
@@ -37,9 +37,9 @@ def test_three_servers(election: str, commit: str, violates: str | None) -> None
     assert proof.verdict == ("refuted" if violates else "proved")
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("servers", [3, 4])
-def test_every_demonstration_with_a_change_loses_an_entry(servers: int) -> None:
+@pytest.mark.slow
+@pytest.mark.parametrize("servers", sized([3], plus=[4]))
+def test_every_demonstration_with_a_change_loses_an_entry(servers: int, capsys: pytest.CaptureFixture[str]) -> None:
     sizes = [
         [(e, c) for e in range(n // 2 + 1, n + 1) for c in range(n - e + 1, n + 1)] for n in (servers - 1, servers)
     ]
@@ -51,5 +51,6 @@ def test_every_demonstration_with_a_change_loses_an_entry(servers: int) -> None:
         )
     ]
     assert shown
-    for bounds, violated in shown:
-        assert check(raft_system(bounds), [property_named(violated, bounds)], mode="abstraction").verdict == "violated"
+    for demonstration in sized(shown[:1], shown):
+        assert main([*shlex.split(demonstration.command)[1:], "--mode=abstraction"]) == 1
+        assert f"VIOLATED: {demonstration.violated}" in capsys.readouterr().out

@@ -26,7 +26,7 @@ TRIED = 6
 """Clusters of up to so many servers are tried out."""
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "rule",
     [
@@ -51,7 +51,7 @@ def test_a_safe_rule_is_proved(rule: str) -> None:
     assert result.tolerance.compared in ("the same", "never more")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "servers", "first", "second"),
     [
@@ -138,7 +138,7 @@ def test_tolerance(rule: str, formula: str | None, compared: str, first_fewer: i
             assert row.survives == by_python(formula, row.servers)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("election", "commit", "verdict"),
     [
@@ -234,7 +234,7 @@ def test_a_function_that_cannot_be_followed_is_refused(rule: Any, says: str) -> 
         check_quorum_rule(rule)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_functions_are_rules() -> None:
     assert check_quorum_rule(majority).verdict == "proved"
     assert check_quorum_rule(half).verdict == "refuted"
@@ -295,7 +295,7 @@ def compare(result: RuleResult, election: str, commit: str) -> None:
         )
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(rule=LINEAR_RULES)
 def test_verdicts_are_those_of_trying_all_sets(rule: str) -> None:
     result = check_quorum_rule(rule)
@@ -303,7 +303,7 @@ def test_verdicts_are_those_of_trying_all_sets(rule: str) -> None:
     compare(result, rule, rule)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(election=LINEAR_RULES, commit=LINEAR_RULES)
 def test_verdicts_on_two_rules_are_those_of_trying_all_sets(election: str, commit: str) -> None:
     result = check_quorum_rule(fixed_members=True, election_rule=election, commit_rule=commit)
@@ -311,7 +311,7 @@ def test_verdicts_on_two_rules_are_those_of_trying_all_sets(election: str, commi
     compare(result, election, commit)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(rule=RULES)
 def test_no_verdict_on_any_rule_is_wrong(rule: str) -> None:
     """Of arithmetic that Z3 may give up on, too, and of divisions by zero."""
@@ -329,7 +329,7 @@ def test_no_verdict_on_any_rule_is_wrong(rule: str) -> None:
     assert all(by_python(rule, smaller) is not None for smaller in range(1, min(servers, 50)))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(rule=LINEAR_RULES, servers=st.integers(1, TRIED))
 def test_tolerance_is_that_of_trying_all_failures(rule: str, servers: int) -> None:
     tolerance = check_quorum_rule(rule).tolerance

@@ -39,7 +39,7 @@ MAJORITIES = [
 ]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", MAJORITIES)
 def test_a_majority_is_the_same_rule_for_every_prover(rule: str) -> None:
     result = check_quorum_rule(rule)
@@ -150,7 +150,7 @@ def with_checks(n: int) -> int:
     return half_of(n) + 1
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "uses_floats"),
     [
@@ -175,7 +175,7 @@ def test_a_safe_function_is_proved(rule: Callable[[Any], Any], uses_floats: bool
     assert PURE_FUNCTIONS in result.assumptions
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "servers"),
     [
@@ -223,7 +223,7 @@ def with_fallback(rule: Callable[[int], int]) -> Callable[[int], int]:
     return quorum
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "says"),
     [

@@ -56,7 +56,7 @@ def test_every_theorem_is_proved() -> None:
         assert any(word in outcome.meaning for word in ("every", "for all", "only")), outcome.name
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("majority", "refuted"),
     [
@@ -77,14 +77,14 @@ def test_a_wrong_majority_is_refuted(
     assert {name for name, verdict in found.items() if verdict == "inconclusive"} == set()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("wrong", [lambda n: n // 2, lambda n: n - n // 2, lambda n: 0 * n])
 def test_a_wrong_fault_tolerance_is_refuted(wrong: Callable[[Any], Any], monkeypatch: pytest.MonkeyPatch) -> None:
     found = statuses(monkeypatch, fault_tolerance=wrong)
     assert found[EXACTLY] == "refuted"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "wrong",
     [

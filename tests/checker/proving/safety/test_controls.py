@@ -15,8 +15,7 @@ from raftspec.logic.evaluator import FormulaEvaluator
 from raftspec.proof import RAFT
 from tests.checker.proving.safety.controls.mutants import MUTANTS, Mutant
 from tests.checker.proving.safety.controls.scripts import MORE
-from tests.conftest import THOROUGH
-from tests.support.marks import thorough_except
+from tests.support.sizes import sized
 
 HARMFUL = [mutant for mutant in MUTANTS if mutant.breaks]
 HARMLESS = [mutant for mutant in MUTANTS if not mutant.breaks]
@@ -59,8 +58,10 @@ def not_preserved(mutant: Mutant) -> list[Obligation]:
     return broken
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("mutant", thorough_except(HARMFUL, "vote-twice", key=name_of), ids=name_of)
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "mutant", sized([mutant for mutant in HARMFUL if mutant.name == "vote-twice"], HARMFUL), ids=name_of
+)
 def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> None:
     propositions = not_preserved(mutant)
     found = next(filter(None, (search_in(size).counterexample(propositions) for size in sizes_of(mutant))))
@@ -74,11 +75,13 @@ def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> N
     assert evaluator.after(found.action, found.before, found.arguments) == found.after
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("mutant", thorough_except(HARMFUL, "change-two-servers", key=name_of), ids=name_of)
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "mutant", sized([mutant for mutant in HARMFUL if mutant.name == "change-two-servers"], HARMFUL), ids=name_of
+)
 def test_a_harmful_mutant_is_not_proved(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
     """Z3 must not say that what is false is true: neither as it proves the real specification nor in another way."""
-    rlimit = SHORT_RLIMIT if THOROUGH else 100_000  # most proofs take less
+    rlimit = sized(100_000, SHORT_RLIMIT)  # most proofs take less
     monkeypatch.setattr("raftproof.proving.safety.portfolio.MEDIUM_RLIMIT", rlimit)
     portfolio = portfolio_with(mutant.specification.axioms)
     known = load_certificate()
@@ -88,7 +91,7 @@ def test_a_harmful_mutant_is_not_proved(mutant: Mutant, monkeypatch: pytest.Monk
         assert portfolio.search(obligation, rlimit) is None
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", HARMLESS, ids=name_of)
 def test_a_harmless_mutant_is_proved(mutant: Mutant) -> None:
     """A proof that refuses what is right would refuse for the wrong reasons."""

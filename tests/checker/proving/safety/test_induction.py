@@ -17,11 +17,19 @@ from raftproof.common.errors import FormatError
 from raftproof.proving import prove_raft
 from raftproof.proving.safety.induction import every_action_happens, theorems
 from raftproof.proving.safety.obligations import Obligation, obligations
-from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE, STRATEGIES, Portfolio, Proof, load_certificate
+from raftproof.proving.safety.portfolio import (
+    BUILT_IN_CERTIFICATE,
+    MEDIUM_RLIMIT,
+    STRATEGIES,
+    Portfolio,
+    Proof,
+    load_certificate,
+)
 from raftspec.logic import FALSE, Application, Proposition, Specification, all_of, for_all, implies, parts
 from raftspec.proof import RAFT
 from raftspec.raft import current_term, leader, n, p
-from tests.conftest import ROOT, THOROUGH
+from tests.conftest import ROOT
+from tests.support.sizes import sized
 
 OBLIGATIONS = list(obligations(RAFT))
 
@@ -59,7 +67,7 @@ def test_every_obligation_belongs_to_one_theorem() -> None:
     )
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_proof_as_stored() -> None:
     """The stored proofs work as they are, but for a very few: Z3's ways depend on what it was asked before."""
     stored = load_certificate()
@@ -70,7 +78,7 @@ def test_the_proof_as_stored() -> None:
     assert sum(found != stored[key] for key, found in proof.found.items()) <= len(stored) // 100
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_proof_from_nothing() -> None:
     proof = prove_raft({})
     assert {outcome.verdict for outcome in proof.outcomes} == {"proved"}
@@ -112,14 +120,13 @@ FALSE_PROPOSITIONS = [
 ]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("proposition", FALSE_PROPOSITIONS, ids=lambda proposition: proposition.name)
 @pytest.mark.parametrize("strategy", STRATEGIES, ids=lambda name: name)
 def test_no_strategy_proves_a_false_proposition(
     proposition: Proposition, strategy: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    if not THOROUGH:
-        monkeypatch.setattr("raftproof.proving.safety.portfolio.MEDIUM_RLIMIT", 100_000)
+    monkeypatch.setattr("raftproof.proving.safety.portfolio.MEDIUM_RLIMIT", sized(100_000, MEDIUM_RLIMIT))
     support = tuple(invariant.name for invariant in RAFT.invariants)
     assert portfolio().replay(Obligation("follows", proposition), Proof(strategy, support)) is None
 
@@ -131,7 +138,7 @@ def hasty(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(f"raftproof.proving.safety.induction.{limit}", 100_000)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.usefixtures("hasty")
 def test_a_property_that_does_not_follow_is_refuted_by_a_state() -> None:
     proof = prove_raft(load_certificate(), replace(only(), derived=(), safety=(FALSE_PROPOSITIONS[1],)))
@@ -140,7 +147,7 @@ def test_a_property_that_does_not_follow_is_refuted_by_a_state() -> None:
     assert "\n  leader: s0\n" in outcome.counterexample
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.usefixtures("hasty")
 def test_a_derived_proposition_that_is_false_is_refuted_by_a_state() -> None:
     """Without the invariant that it rests on, committed entries may be missing from a later leader's log."""
@@ -150,7 +157,7 @@ def test_a_derived_proposition_that_is_false_is_refuted_by_a_state() -> None:
     assert outcome.detail == 'it does not follow: "Later Leaders Have Committed Entries"'
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.usefixtures("hasty")
 def test_an_invariant_that_is_not_one_leaves_safety_unproved() -> None:
     """A false conjunct among the invariants could prove anything; so nothing that follows from it counts."""
@@ -162,7 +169,7 @@ def test_an_invariant_that_is_not_one_leaves_safety_unproved() -> None:
     assert {verdict[proposition.name] for proposition in (*RAFT.safety, *RAFT.steps)} == {"inconclusive"}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_an_invariant_that_is_false_at_first_is_refuted_by_the_initial_state() -> None:
     proposition = Proposition("Somebody Leads", ~for_all([n], ~leader[n]), "False at first.")
     outcome = prove_raft(
@@ -173,7 +180,7 @@ def test_an_invariant_that_is_false_at_first_is_refuted_by_the_initial_state() -
     assert outcome.counterexample.startswith("The initial state of 1 server:")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.usefixtures("hasty")
 def test_a_lemma_that_is_false_stops_the_proof_of_its_action(monkeypatch: pytest.MonkeyPatch) -> None:
     """It is not used for what comes after it."""
@@ -220,7 +227,7 @@ EDITS = [
 ]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(("old", "new", "action", "broken"), EDITS, ids=["guard-dropped", "guard-weakened"])
 def test_a_wrong_guard_written_into_the_specification(
     old: str, new: str, action: str, broken: str, tmp_path: Path
@@ -270,7 +277,7 @@ def test_an_invalid_certificate_raises_format_error(
     assert len(capsys.readouterr().err.splitlines()) == 1
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_certificate_can_be_written(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "certificate.json"
     assert main(["prove", "raft", "--write-certificate", str(file)]) == 0

@@ -23,8 +23,9 @@ from raftspec.logic.well_formed import faults
 from raftspec.proof import RAFT
 from tests.checker.proving.safety.controls.changing import without_guard
 from tests.checker.proving.safety.controls.queue import QUEUE
+from tests.support.sizes import sized
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 CERTIFICATE = Path(__file__).with_name("controls") / "queue_certificate.json"
 """Only the proofs that differ from those of the specification."""
@@ -71,22 +72,27 @@ def counting_its_memory() -> Specification:
 
 @pytest.mark.parametrize(
     ("broken", "key"),
-    [
-        (counting_its_memory(), "preserved/AdvanceCommitIndex/Committers Acknowledged"),
-        (
-            QUEUE.with_action(without_guard(QUEUE.action("Acknowledge"), "it is durable")),
-            "preserved/Acknowledge/Servers Keep Acknowledged Entries",
-        ),
-        (
-            QUEUE.with_action(without_guard(QUEUE.action("Written"), "the log still has its last entry")),
-            "lemma/Written/the same entry",
-        ),
-        (
-            QUEUE.with_action(without_guard(QUEUE.action("Written"), "it was started in the server's term")),
-            "lemma/Written/later writes have them",
-        ),
-    ],
-    ids=["count-pending-entries", "acknowledge-before-the-write", "trust-old-completions", "trust-returned-entries"],
+    sized(
+        [(counting_its_memory(), "preserved/AdvanceCommitIndex/Committers Acknowledged")],
+        plus=[
+            (
+                QUEUE.with_action(without_guard(QUEUE.action("Acknowledge"), "it is durable")),
+                "preserved/Acknowledge/Servers Keep Acknowledged Entries",
+            ),
+            (
+                QUEUE.with_action(without_guard(QUEUE.action("Written"), "the log still has its last entry")),
+                "lemma/Written/the same entry",
+            ),
+            (
+                QUEUE.with_action(without_guard(QUEUE.action("Written"), "it was started in the server's term")),
+                "lemma/Written/later writes have them",
+            ),
+        ],
+    ),
+    ids=sized(
+        ["count-pending-entries"],
+        plus=["acknowledge-before-the-write", "trust-old-completions", "trust-returned-entries"],
+    ),
 )
 def test_the_proof_fails_without_a_guard(broken: Specification, key: str) -> None:
     portfolio = Portfolio(broken)

@@ -18,8 +18,7 @@ from raftspec.proof import RAFT
 from raftspec.raft import CONFIGURATION, ENTRY, QUORUM, when_appended
 from raftspec.universe import cluster
 from tests.checker.proving.safety.controls.walks import Walker
-from tests.conftest import cases
-from tests.support.marks import thorough_except
+from tests.support.sizes import sized
 
 SERVERS = 3
 NUMBERS = 4
@@ -81,11 +80,11 @@ def runs(seed: int, length: int) -> Iterator[SpecExecution]:
     yield from Walker(EVALUATOR, guided=0.9).walk(Random(seed), length)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("seed", range(cases(10)))
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(sized(1, 10)))
 def test_propositions_are_true_of_the_same_states(seed: int) -> None:
     random = Random(seed)
-    for run in islice(runs(seed, 60), None, None, 60 // cases(5, part=2)):
+    for run in islice(runs(seed, 60), None, None, 60 // sized(2, 5)):
         for state in (run.state, changed(run.state, random), falsified(run.state, random)):
             for proposition in PROPOSITIONS:
                 expected = EVALUATOR.value(proposition.formula, state)
@@ -97,8 +96,8 @@ def scope_of(step: ActionStep, state: State) -> SymbolicScope:
     return SymbolicScope(known(state), bindings={p.name: number_of(p.sort, step.arguments[p.name]) for p in parameters})
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("seed", thorough_except(range(3), 0))
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", sized([0], range(3)))
 def test_actions_lead_to_the_same_states(seed: int) -> None:
     random = Random(seed)
     seen = set()
@@ -122,7 +121,7 @@ def test_actions_lead_to_the_same_states(seed: int) -> None:
     assert len(seen) >= 6
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("function", RAFT.state, ids=lambda function: function.name)
 def test_an_unknown_argument_chooses_from_the_table(function: Function) -> None:
     """A function of an unknown element is what it is of that element, whichever it is."""

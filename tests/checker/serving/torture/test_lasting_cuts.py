@@ -17,8 +17,8 @@ from raftproof.serving.torture.mutants import ServerMutant
 from raftproof.serving.torture.runs import STEADY_UNDER_CUT, TorturePlan, torture_servers
 from raftproof.serving.torture.simulated.etcd_host import NAMES
 from raftproof.serving.torture.simulated.virtual_time import run
-from tests.support.marks import thorough
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 
 class NeverLosesQuorum(Timers):
@@ -59,15 +59,15 @@ def test_writes_must_resume_and_continue(works_at: Callable[[float], bool], prob
     assert run(find_outage(fails_to_write, 3, 1.0)) == problem
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("seconds", [None, thorough(4.0)])
+@pytest.mark.slow
+@pytest.mark.parametrize("seconds", sized([None], plus=[4.0]))
 def test_a_connected_majority_keeps_writing(tmp_path: Path, seconds: float | None) -> None:
     result = torture_servers(TorturePlan(1, seconds=seconds, cut=parse_directed_cut("0-2,1>0", NAMES)), tmp_path)
     assert (result.violations, result.counts[STEADY_UNDER_CUT]) == ([], 1)
     assert result.repeat[-2:] == ("--cut", "s0-s2,s1>s0")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_no_other_fault_heals_a_cut_and_an_expected_outage_is_reported(tmp_path: Path) -> None:
     plan = TorturePlan(1, cut=parse_directed_cut("0>1,1>2,2>0", NAMES))
     report = torture_text(TortureSeries(plan, [torture_servers(plan, tmp_path)], 0), verbose=False)
@@ -83,7 +83,7 @@ def test_an_outage_of_a_connected_majority_is_a_violation(tmp_path: Path) -> Non
     assert violation.text.startswith("while the cut s0-s1,s0-s2 lasts, no write succeeds")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_random_cuts_find_a_leader_that_never_steps_down(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.serving.torture.runs.VIRTUAL_SECONDS", 1.0)
 

@@ -18,7 +18,7 @@ from raftproof.serving.torture.runs import TorturePlan, torture
 SECONDS = 12.0
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_nothing_is_found(tmp_path: Path) -> None:
     plan = TorturePlan(2, seconds=SECONDS)
     run = torture(plan, tmp_path)
@@ -30,7 +30,7 @@ def test_nothing_is_found(tmp_path: Path) -> None:
     assert main(["judge", "trace", str(tmp_path / TRACE_FILE)]) == 0
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_mutant_is_caught(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A read must overtake a write. With real processes, that depends on their speed, so there are several runs."""
     monkeypatch.setattr("raftproof.judging.history.judge.MAX_EXPLANATION_STEPS", 10_000)  # shrinking would take minutes

@@ -20,8 +20,8 @@ from raftproof.serving.torture.simulated.etcd_host import logging_to
 from raftproof.serving.torture.simulated.library_cluster import NodeSetup
 from raftproof.serving.torture.simulated.limits import draw_file_sizes, draw_limits
 from raftproof.serving.torture.simulated.virtual_time import run
-from tests.support.marks import thorough
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 
 def drill_of(seed: int, sizes: tuple[int, ...] = (2, 3, 3, 3, 4, 5)) -> DisputeDrill:
@@ -38,7 +38,7 @@ def drill_of(seed: int, sizes: tuple[int, ...] = (2, 3, 3, 3, 4, 5)) -> DisputeD
     return run(main())
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_no_healthy_node_is_outvoted_and_every_party_reports_its_dispute() -> None:
     counts: Counter[str] = Counter()
     for seed in range(100):
@@ -51,11 +51,13 @@ def test_no_healthy_node_is_outvoted_and_every_party_reports_its_dispute() -> No
 
 @pytest.mark.parametrize(
     ("target", "broken", "problem"),
-    [
-        ("raftimpl.node.backups.require_trusted_state", lambda *_: None, "writes a backup"),
-        thorough(f"{ReplicaComparison.__module__}.ReplicaComparison._is_open", lambda *_: False, "reports no dispute"),
-        thorough(f"{ReplicaComparison.__module__}.ReplicaComparison._is_open", lambda *_: True, "the removal of"),
-    ],
+    sized(
+        [("raftimpl.node.backups.require_trusted_state", lambda *_: None, "writes a backup")],
+        plus=[
+            (f"{ReplicaComparison.__module__}.ReplicaComparison._is_open", lambda *_: False, "reports no dispute"),
+            (f"{ReplicaComparison.__module__}.ReplicaComparison._is_open", lambda *_: True, "the removal of"),
+        ],
+    ),
 )
 def test_a_broken_promise_is_found(monkeypatch: pytest.MonkeyPatch, target: str, broken: object, problem: str) -> None:
     monkeypatch.setattr(target, broken)

@@ -20,8 +20,8 @@ from raftproof.serving.torture.runs import (
     torture_servers,
 )
 from raftproof.serving.torture.simulated.faults import FAULT_KINDS
-from tests.support.marks import thorough, thorough_except
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 CAUGHT = {
     "sends-before-sync": (3, "trace"),
@@ -79,9 +79,7 @@ TOO_RARE = {"appends-stale-changes"}
 """60 seeds may miss these. `test_a_delayed_request_is_dropped_after_another_change` has the order that it needs."""
 
 
-@pytest.mark.parametrize(
-    ("seed", "servers"), [(1, 3), thorough(2, 3), thorough(3, 3), thorough(4, 1), thorough(5, 2), thorough(6, 5)]
-)
+@pytest.mark.parametrize(("seed", "servers"), sized([(1, 3)], plus=[(2, 3), (3, 3), (4, 1), (5, 2), (6, 5)]))
 def test_nothing_is_found(tmp_path: Path, seed: int, servers: int) -> None:
     run = torture(TorturePlan(seed, servers), tmp_path)
     assert run.verdict == "not violated", run.violations
@@ -100,7 +98,7 @@ def test_a_run_that_exceeds_its_steps_is_inconclusive(tmp_path: Path, monkeypatc
     assert [violation.check for violation in run.violations] == ["steps", "steps"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_same_seed_does_the_same(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The runs get process ids of different lengths, because a server writes its id to the simulated disk."""
 
@@ -141,21 +139,24 @@ def assert_caught(name: str, directory: Path, monkeypatch: pytest.MonkeyPatch) -
     discover(failed_checks, lambda checks: judge in checks, start=seeds.start, of=len(seeds))
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", [name for name in CAUGHT if name in CORE_MUTANTS])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name",
+    sized(["commit-unwritten-entries", "learner-never-campaigns"], [name for name in CAUGHT if name in CORE_MUTANTS]),
+)
 def test_a_core_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     assert_caught(name, tmp_path, monkeypatch)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    "name", thorough_except([name for name in CAUGHT if name not in CORE_MUTANTS], "confirms-reads-at-once")
+    "name", sized(["confirms-reads-at-once"], [name for name in CAUGHT if name not in CORE_MUTANTS])
 )
 def test_a_server_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     assert_caught(name, tmp_path, monkeypatch)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_history_that_is_too_hard_ends_its_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A faulty store may fit no order of the writes that time out. Without a limit, the search fills the memory."""
     monkeypatch.setattr("raftproof.serving.torture.checks.MIN_CONFIGURATIONS", 20)
@@ -179,7 +180,7 @@ def test_mutants_of_the_driver_override_existing_methods() -> None:
                 assert any(hasattr(base, name) for base in broken.__mro__[1:]), (broken, name)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["torture", "--simulated", "--seed", "1", "--runs", "1", "--keep", str(tmp_path), "--verbose"]) == 0
     shown = capsys.readouterr().out
@@ -188,7 +189,7 @@ def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_violation_found_by_the_command_is_reproducible(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     options = ["torture", "--simulated", "--seed", "1", "--mutant", "forgets-vote", "--keep", str(tmp_path)]
     assert main([*options, "--runs", str(RUNS)]) == 1
@@ -227,7 +228,7 @@ def test_mutants_are_listed(capsys: pytest.CaptureFixture[str]) -> None:
     assert re.findall(r"^\S+$", capsys.readouterr().out, re.MULTILINE) == list(MUTANTS)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_error_for_an_impossible_directory_contains_its_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -62,7 +62,7 @@ class Client:
 OK = "HTTP/1.1 200 OK"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @each_version
 @pytest.mark.parametrize("fault", CLIENT_REFUSALS)
 def test_a_refused_certificate_is_logged_once_and_the_client_is_told_why(
@@ -105,7 +105,7 @@ def test_different_failures_from_one_host_are_all_logged(
         assert reason in line["error"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @each_version
 @pytest.mark.parametrize("tickets", [True, False], ids=["tickets", "session ids"])
 def test_no_session_is_resumed_so_a_replaced_authority_applies_at_once(
@@ -127,7 +127,7 @@ def test_no_session_is_resumed_so_a_replaced_authority_applies_at_once(
     run(scenario())
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @each_version
 @pytest.mark.parametrize("name", ["expiring", "expiring intermediate"])
 def test_open_connections_end_when_a_certificate_expires(
@@ -210,7 +210,7 @@ def test_a_renewed_certificate_is_used_without_a_restart(certificates: Certifica
     run(scenario())
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @each_version
 def test_expiry_by_the_real_clock(run: Run, tmp_path: Path, version: ssl.TLSVersion) -> None:
     authority = Authority(tmp_path)

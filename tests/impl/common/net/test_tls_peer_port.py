@@ -68,7 +68,7 @@ async def fail_to_connect(dialing: TlsFiles | None, accepting: TlsFiles | None) 
         assert not second.transport.is_connected(0)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", CLIENT_REFUSALS)
 def test_the_accepting_server_refuses(certificates: Certificates, run: Run, logs: Logs, fault: str) -> None:
     run(fail_to_connect(certificates[fault], certificates["valid"]))
@@ -76,7 +76,7 @@ def test_the_accepting_server_refuses(certificates: Certificates, run: Run, logs
     assert_logged_once(logs, "refused a certificate", refusal.reason, refusal.alert)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", SERVER_REFUSALS)
 def test_the_dialing_server_refuses(certificates: Certificates, run: Run, logs: Logs, fault: str) -> None:
     run(fail_to_connect(certificates["valid"], certificates[fault]))
@@ -84,7 +84,7 @@ def test_the_dialing_server_refuses(certificates: Certificates, run: Run, logs: 
     assert_logged_once(logs, "the other side aborted a TLS handshake", refusal.alert, refusal.reason)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_certificate_with_many_wrong_names_gives_short_lines(
     certificates: Certificates, run: Run, logs: Logs
 ) -> None:
@@ -174,7 +174,7 @@ def test_a_sibling_of_the_trusted_authority_cannot_answer(certificates: Certific
     assert_logged_once(logs, "the other side aborted a TLS handshake", "unknown ca", "verify failed")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["expiring", "expiring intermediate"])
 def test_both_links_end_at_the_expiry_and_return_after_a_late_renewal(
     certificates: Certificates, run: Run, logs: Logs, date: Date, tmp_path: Path, name: str
@@ -192,7 +192,7 @@ def test_both_links_end_at_the_expiry_and_return_after_a_late_renewal(
     run(scenario())
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_early_renewal_ends_no_link_even_after_a_bad_one(
     certificates: Certificates, run: Run, logs: Logs, date: Date, tmp_path: Path
 ) -> None:
@@ -214,7 +214,7 @@ def test_an_early_renewal_ends_no_link_even_after_a_bad_one(
     run(scenario())
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_library_nodes_keep_writing_through_a_renewal_and_lose_a_node_that_is_not_renewed(
     certificates: Certificates, run: Run, date: Date, tmp_path: Path
 ) -> None:

@@ -132,7 +132,7 @@ def refused(content: bytes, skip_hash_check: bool = False) -> str:
     return str(error.value)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_every_flipped_bit_is_detected() -> None:
     """Without the hash, the error must still be a clear one, if there is any."""
     for bit in range(8 * len(BACKUP)):
@@ -164,7 +164,7 @@ def restored_in_memory(system: MemoryFileSystem) -> None:
     restore_directory(PATH, iter([b"some ", b"content"]), lambda _: members(), system)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_stop_before_every_system_call() -> None:
     """With or without a power failure, the directory is then complete, or refused, or still empty."""
     system = MemoryFileSystem()
@@ -242,7 +242,7 @@ def test_invalid_files_are_refused_in_one_line(kind: str, tmp_path: Path, capsys
     assert not (tmp_path / "data").exists()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can become another user")
 def test_a_file_without_permission(backup: Path) -> None:
     code = f"""

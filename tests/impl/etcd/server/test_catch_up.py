@@ -16,7 +16,7 @@ from raftimpl.node.records import Batch
 from raftimpl.node.replica import is_batch
 from raftproof.serving.torture.simulated.etcd_host import LIMITS, TIMING
 from tests.impl.etcd.server.machines import Machines, on_machines, until
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 async def fall_behind(cluster: Machines, value: bytes = b"") -> None:
@@ -51,8 +51,8 @@ async def until_caught_up(cluster: Machines) -> None:
     await until(lambda: cluster.node(2).replica.applied_index >= cluster.node(0).state.commit_index)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("obstacle", [thorough("slow restore"), thorough("narrow link"), thorough("pause"), "resets"])
+@pytest.mark.slow
+@pytest.mark.parametrize("obstacle", sized(["resets"], plus=["slow restore", "narrow link", "pause"]))
 def test_one_snapshot_is_enough(obstacle: str) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
@@ -83,8 +83,10 @@ def test_one_snapshot_is_enough(obstacle: str) -> None:
     scenario()
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("limit", [{"retained_entries": 20}, thorough({"retained_bytes": 1, "snapshot_bytes": 2_000})])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "limit", sized([{"retained_entries": 20}], plus=[{"retained_bytes": 1, "snapshot_bytes": 2_000}])
+)
 def test_the_leader_keeps_entries_only_within_its_limit(limit: dict[str, int]) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
@@ -103,7 +105,7 @@ def test_the_leader_keeps_entries_only_within_its_limit(limit: dict[str, int]) -
         scenario()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @on_machines
 async def test_a_dead_follower_keeps_no_entries(cluster: Machines) -> None:
     await fall_behind(cluster)
@@ -117,7 +119,7 @@ async def test_a_dead_follower_keeps_no_entries(cluster: Machines) -> None:
         assert lengths[-1] < 2 * LIMITS.snapshot_entries
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_machines
 async def test_the_retries_of_a_lagging_follower_do_not_grow_the_log(cluster: Machines) -> None:
     await fall_behind(cluster)
@@ -151,7 +153,7 @@ async def test_retries_do_not_grow_the_log_while_nothing_commits(cluster: Machin
     await until(lambda: leader.replica.sessions[1] == (incarnation, sequence + 1))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_machines
 async def test_a_future_voter_catches_up_with_less_than_one_entry_per_heartbeat(cluster: Machines) -> None:
     cluster.limits = LIMITS._replace(append_entries=1, catch_up_entries=1_000)
@@ -161,8 +163,8 @@ async def test_a_future_voter_catches_up_with_less_than_one_entry_per_heartbeat(
         await cluster.grow("s1")
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize(("value_bytes", "bytes_per_s"), [(100_000, 1_000_000), thorough(10_000, 150_000)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("value_bytes", "bytes_per_s"), sized([(100_000, 1_000_000)], plus=[(10_000, 150_000)]))
 def test_small_writes_pass_while_a_learner_receives_large_ones(value_bytes: int, bytes_per_s: int) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
@@ -192,7 +194,7 @@ def test_small_writes_pass_while_a_learner_receives_large_ones(value_bytes: int,
     scenario()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_machines
 async def test_a_few_large_writes_pass_while_a_learner_receives_many_small_ones(cluster: Machines) -> None:
     cluster.limits = LIMITS._replace(append_entries=8, catch_up_entries=1_000)
@@ -206,7 +208,7 @@ async def test_a_few_large_writes_pass_while_a_learner_receives_many_small_ones(
         await asyncio.sleep(0.1)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_machines
 async def test_large_writes_are_slowed_until_a_learner_has_caught_up(cluster: Machines) -> None:
     cluster.limits = LIMITS._replace(catch_up_entries=10_000)
@@ -224,8 +226,8 @@ async def test_large_writes_are_slowed_until_a_learner_has_caught_up(cluster: Ma
     writing.cancel()
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize(("large_at", "small_at"), [(0, 0), thorough(0, 1), thorough(1, 0), (1, 1)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("large_at", "small_at"), sized([(0, 0), (1, 1)], plus=[(0, 1), (1, 0)]))
 def test_the_throttle_holds_large_writes_and_lets_small_ones_pass(large_at: int, small_at: int) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
@@ -273,7 +275,7 @@ async def test_the_throttle_ends_under_a_new_leader_that_never_reports(cluster: 
     assert throttle.learner_rate is None
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("event", ["removed", "killed", "promoted"])
 def test_the_throttle_of_a_follower_ends_with_the_catch_up(event: str) -> None:
     @on_machines

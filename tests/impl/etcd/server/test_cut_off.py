@@ -10,7 +10,7 @@ from raftproof.serving.torture.processes.ports import free_ports
 from tests.system.cluster.processes import MAX_WAIT_S, Running
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_isolated_server_keeps_its_term(tmp_path: Path) -> None:
     """It only asks whether it would win an election. So it disturbs nobody when it comes back."""
     client, *peers = free_ports(4)

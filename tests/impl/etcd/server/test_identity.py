@@ -33,7 +33,7 @@ async def twin_of(cluster: Machines) -> Machines:
     return twin
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_machines
 async def test_equal_options_give_different_ids_which_stay(cluster: Machines) -> None:
     await cluster.bootstrap(3)
@@ -51,7 +51,7 @@ async def test_equal_options_give_different_ids_which_stay(cluster: Machines) ->
     assert cluster_ids(cluster) == {own}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("has_id", [True, False], ids=["new", "bootstrapped by an earlier version"])
 def test_a_server_of_another_cluster_stops_nobody(has_id: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     if not has_id:
@@ -76,7 +76,7 @@ def test_a_server_of_another_cluster_stops_nobody(has_id: bool, monkeypatch: pyt
     scenario()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_machines
 async def test_a_foreign_server_without_an_id_does_not_take_the_place_of_an_unmet_member(cluster: Machines) -> None:
     await cluster.bootstrap(3)
@@ -185,7 +185,7 @@ def admitted_at(cluster: Machines, number: int) -> list[int]:
     return [server for server in (0, 1) if cluster.node(server).transport.is_connected(number)]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_machines
 async def test_a_pause_is_no_emergency(cluster: Machines) -> None:
     await cluster.bootstrap(3)
@@ -209,7 +209,7 @@ async def test_a_stranger_without_the_id_is_refused_even_without_a_leader(cluste
     assert not admitted_at(cluster, 7)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("leader", [0, 1])
 def test_a_guest_is_forgotten_when_a_leader_is_back(leader: int) -> None:
     @on_machines
@@ -269,7 +269,7 @@ def number_of(member: Member) -> int:
     return member.number
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_machines
 async def test_all_members_of_a_grown_cluster_move(cluster: Machines) -> None:
     await cluster.bootstrap(1)
@@ -285,7 +285,7 @@ async def test_all_members_of_a_grown_cluster_move(cluster: Machines) -> None:
     assert not any(cluster.node(number).transport.guests for number in cluster)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @on_machines
 async def test_old_options_do_not_undo_a_member_update(cluster: Machines) -> None:
     await cluster.bootstrap(3)

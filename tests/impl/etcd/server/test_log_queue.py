@@ -180,7 +180,7 @@ def test_ctrl_c_during_the_wait_for_the_log_writes_nothing_more(
     assert capfd.readouterr().err == ""
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("is_blocking", [True, False])
 def test_a_server_with_a_full_pipe_serves_and_stops(tmp_path: Path, is_blocking: bool) -> None:
     reader, writer = os.pipe()

@@ -8,7 +8,7 @@ from raftimpl.etcd.api_methods import LEADER_TIMEOUT_S, LeaderMonitor
 from raftproof.serving.torture.simulated.etcd_host import TIMING
 from raftproof.serving.torture.simulated.faults import pause_for
 from tests.impl.etcd.server.machines import Machines, on_machines, until
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 async def start_monitor(cluster: Machines, number: int) -> tuple[LeaderMonitor, asyncio.Task[None]]:
@@ -19,7 +19,7 @@ async def start_monitor(cluster: Machines, number: int) -> tuple[LeaderMonitor, 
     return monitor, lost
 
 
-@pytest.mark.parametrize(("servers", "paused"), [(1, 0), thorough(3, 0), thorough(3, 1)])
+@pytest.mark.parametrize(("servers", "paused"), sized([(1, 0)], plus=[(3, 0), (3, 1)]))
 def test_a_stream_survives_a_pause(servers: int, paused: int) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
@@ -33,7 +33,7 @@ def test_a_stream_survives_a_pause(servers: int, paused: int) -> None:
     scenario()
 
 
-@pytest.mark.parametrize(("servers", "fsync_s"), [(1, 10), thorough(3, 3)])
+@pytest.mark.parametrize(("servers", "fsync_s"), sized([(1, 10)], plus=[(3, 3)]))
 def test_a_stream_survives_a_slow_fsync(servers: int, fsync_s: float) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
@@ -50,7 +50,7 @@ def test_a_stream_survives_a_slow_fsync(servers: int, fsync_s: float) -> None:
     scenario()
 
 
-@pytest.mark.parametrize("hanging", [thorough(0), 1])
+@pytest.mark.parametrize("hanging", sized([1], plus=[0]))
 def test_a_stream_ends_if_the_disk_hangs_while_other_servers_continue(hanging: int) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:

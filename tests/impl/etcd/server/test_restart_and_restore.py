@@ -22,12 +22,12 @@ from raftproof.serving.torture.simulated.slow_failing_disk import VirtualDisk
 from raftproof.serving.torture.workload import RefusedError
 from tests.impl.etcd.server.machines import Machines, on_machines, until
 from tests.impl.node.storage.directories import opened
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 from tests.system.cluster.processes import running
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("end", ["kill", thorough("clean stop and power failure"), "power failure"])
+@pytest.mark.slow
+@pytest.mark.parametrize("end", sized(["kill", "power failure"], plus=["clean stop and power failure"]))
 def test_a_server_restarts_with_its_revision_without_a_leader(end: str) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
@@ -62,7 +62,7 @@ def test_an_impossible_commit_index_is_refused(tmp_path: Path, content: bytes, t
         opened(tmp_path)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_server_whose_commit_index_was_deleted_recovers_it_before_serving(tmp_path: Path) -> None:
     with running(tmp_path, servers=1) as cluster:
         cluster.client(0).put("name", "x")
@@ -228,7 +228,7 @@ def test_removing_a_snapshot_harms_no_hard_link_and_no_reader(tmp_path: Path, mo
 # Real processes
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_survivor_of_three_has_all_keys(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         written = {f"k{number}": "x" for number in range(50)}
@@ -252,7 +252,7 @@ def test_the_survivor_of_three_has_all_keys(tmp_path: Path) -> None:
         assert cluster.exit_code(1) == 2
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_cluster_whose_logs_are_all_torn_is_salvaged(tmp_path: Path) -> None:
     """A power failure under disks that ignore flushes (etcd-io/etcd#6191)."""
     directories = [tmp_path / name for name in ("s0", "s1", "s2")]
@@ -292,7 +292,7 @@ def test_forcing_an_empty_directory_is_refused(tmp_path: Path, capfd: pytest.Cap
     assert "expected the data directory of a surviving server" in capfd.readouterr().err
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_mount_point_is_used_and_restored_with_the_data_dir_alone(tmp_path: Path) -> None:
     data = tmp_path / "s0"
     (data / "lost+found").mkdir(parents=True)

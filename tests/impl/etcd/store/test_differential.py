@@ -10,16 +10,16 @@ from hypothesis import strategies as st
 from raftimpl.etcd.store.errors import RequestError
 from raftimpl.etcd.store.requests import Compaction, KeyEvent, Range, Write
 from raftimpl.etcd.store.store import Store
-from tests.conftest import cases
 from tests.impl.etcd.store.helpers import all_at, answer, from_snapshot, snapshot_of, store_after
 from tests.impl.etcd.store.model import Model
 from tests.impl.etcd.store.strategies import READS, WRITES
+from tests.support.sizes import sized
 
 REQUESTS = st.lists(WRITES, max_size=25)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(300, part=4), deadline=None)
+@pytest.mark.slow
+@settings(max_examples=sized(75, 300), deadline=None)
 @given(st.lists(st.one_of(WRITES, WRITES, READS), max_size=25))
 def test_every_response_equals_that_of_the_model(requests: list[Write]) -> None:
     store = Store()
@@ -41,7 +41,7 @@ def test_every_response_equals_that_of_the_model(requests: list[Write]) -> None:
         assert all_at(store, revision) == tuple(model.at(revision).values())
 
 
-@settings(max_examples=cases(100, part=4), deadline=None)
+@settings(max_examples=sized(25, 100), deadline=None)
 @given(REQUESTS, st.integers(-1, 20))
 def test_a_compaction_does_not_change_later_revisions(requests: list[Write], revision: int) -> None:
     store = store_after(*requests)
@@ -58,7 +58,7 @@ def test_a_compaction_does_not_change_later_revisions(requests: list[Write], rev
             all_at(compacted, each)
 
 
-@settings(max_examples=cases(100, part=4), deadline=None)
+@settings(max_examples=sized(25, 100), deadline=None)
 @given(REQUESTS, st.integers(1, 8))
 def test_changes_from_any_revision_lead_to_the_current_state(requests: list[Write], most: int) -> None:
     store = store_after(*requests)
@@ -92,7 +92,7 @@ def repeat(state: dict[bytes, Any], revision: int, event: KeyEvent) -> None:
         state[key] = event.kv
 
 
-@settings(max_examples=cases(100, part=4), deadline=None)
+@settings(max_examples=sized(25, 100), deadline=None)
 @given(REQUESTS, REQUESTS, st.integers(1, 50))
 def test_a_store_equals_its_decoded_snapshot(requests: list[Write], later: list[Write], size: int) -> None:
     store = store_after(*requests)
@@ -112,7 +112,7 @@ def test_a_store_equals_its_decoded_snapshot(requests: list[Write], later: list[
     assert snapshot_of(decoded) == snapshot_of(again) == snapshot_of(store)
 
 
-@settings(max_examples=cases(100, part=4), deadline=None)
+@settings(max_examples=sized(25, 100), deadline=None)
 @given(REQUESTS, REQUESTS)
 def test_the_hash_up_to_a_revision_equals_that_of_the_store_at_that_time(
     requests: list[Write], later: list[Write]

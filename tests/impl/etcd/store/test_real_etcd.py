@@ -10,12 +10,12 @@ from tests.impl.etcd.store.helpers import answer, ask
 from tests.impl.etcd.store.random_requests import RandomRequests
 from tests.impl.etcd.store.real_etcd import Etcd, running_etcd
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.external
+
 
 REQUESTS = 2000
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_every_response_equals_that_of_etcd(seed: int, tmp_path: Path) -> None:
     store = Store()
@@ -45,7 +45,6 @@ def assert_equal_events(store: Store, etcd: Etcd) -> None:
         seen.add(change)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("ttl", [-5, 0, 1, 2, 3])
 def test_short_leases_get_the_minimum_ttl_of_etcd(ttl: int, tmp_path: Path) -> None:
     store = Store()

@@ -21,8 +21,8 @@ from raftimpl.etcd.store.snapshots import (
     encode_frame,
 )
 from raftimpl.etcd.store.store import Store
-from tests.conftest import cases
 from tests.impl.etcd.store.helpers import from_snapshot, snapshot_of, store_after
+from tests.support.sizes import sized
 
 EXAMPLE = snapshot_of(
     store_after(LeaseGrant(1, 60), LeaseGrant(2, 60), *(Put(b"%d" % n, b"x" * n, 1 + n % 2) for n in range(9)),
@@ -90,7 +90,7 @@ def test_every_truncated_snapshot_is_refused() -> None:
             from_snapshot([EXAMPLE[:length]])
 
 
-@settings(max_examples=cases(300, part=4))
+@settings(max_examples=sized(75, 300))
 @given(st.integers(0, len(EXAMPLE) - 1), st.integers(1, 255))
 def test_flipped_bits_never_crash_the_decoder(position: int, flips: int) -> None:
     damaged = bytearray(EXAMPLE)

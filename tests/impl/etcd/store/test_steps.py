@@ -132,7 +132,7 @@ LEASED = [LeaseGrant(1, 60), Put(b"a", lease=1), Put(b"b", lease=1)]
 ALL_READS = [Range(b"a", b"z"), Txn((Compare(CompareResult.EQUAL, CompareTarget.VERSION, b"a", 1),))]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @example([*LEASED, LeaseRevoke(1), Put(b"c"), Compaction(5), Put(b"a"), DeleteRange(b"a", b"z")], ALL_READS)
 @example([*LEASED, Txn(success=(DeleteRange(b"a", b"c"), Put(b"d", lease=1)))], ALL_READS)
 @given(st.lists(WRITES, min_size=10, max_size=30), st.lists(READS, max_size=4))

@@ -168,7 +168,7 @@ def test_watches_of_other_keys_cost_a_change_nothing() -> None:
     assert lines_of_search(10_000) == lines_of_search(10)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("start", [0, 1])
 def test_others_have_their_turn_while_many_watches_are_notified(start: int) -> None:
     """Of a change that happens, or of one that was missed."""

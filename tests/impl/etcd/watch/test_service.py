@@ -312,7 +312,7 @@ def streams() -> list[watch_stream.WatchStream]:
     return [each for each in gc.get_referrers(kind) if type(each) is kind and each._watchers]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_client_that_asks_and_does_not_listen_is_not_asked_on() -> None:
     """Answers to its requests are bounded too: no more requests are taken."""
 

@@ -78,7 +78,7 @@ GARBAGE = [
 ]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("pieces", "start"), GARBAGE, ids=lambda value: repr(value)[:40])
 @pytest.mark.parametrize("half_close", [False, True])
 def test_garbage(pieces: tuple[bytes, ...], start: bytes, half_close: bool) -> None:
@@ -243,7 +243,7 @@ BROKEN = [
 ]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("data", "kind", "code"), BROKEN, ids=lambda value: repr(value)[:40])
 def test_a_violation_of_http_2_gets_its_error_code(data: bytes, kind: int, code: int) -> None:
     async def scenario(one: Served) -> None:

@@ -97,7 +97,7 @@ def test_when_the_system_has_no_descriptor_the_server_waits_for_one(monkeypatch:
 LIMITED = 'ulimit -Sn 64; ulimit -Hn 200; exec "$@"'
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_flood_of_connections_leaves_a_real_server_alive(tmp_path: Path) -> None:
     client, peer = free_ports(2)
     url = f"http://127.0.0.1:{client}"

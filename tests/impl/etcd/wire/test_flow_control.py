@@ -223,7 +223,7 @@ def test_a_client_of_http_1_that_reads_nothing_is_sent_little() -> None:
     run(scenario)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("large_read_keys", [1000, 1])
 def test_answers_that_nobody_reads_are_not_made(monkeypatch: pytest.MonkeyPatch, large_read_keys: int) -> None:
     """A hundred reads of a megabyte begin at once; all are answered when the client reads the responses."""

@@ -163,7 +163,7 @@ async def seconds_without_a_leader(seed: int, dies: bool) -> float:
         return asyncio.get_running_loop().time() - began
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @in_virtual_time
 async def test_a_crashed_leader_is_replaced_sooner_than_a_silent_one() -> None:
     dead = [await seconds_without_a_leader(seed, dies=True) for seed in range(11)]
@@ -478,7 +478,7 @@ async def write_all_the_time(node: StoreDriver) -> None:
         await node.write(Put(KEY))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @in_virtual_time
 async def test_leadership_is_transferred_while_others_forward_writes() -> None:
     for seed in range(10):
@@ -659,7 +659,7 @@ async def test_the_log_is_also_compacted_by_size() -> None:
         assert len(leader.state.log.entries) < 30
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_heartbeats_and_reads_continue_during_a_large_deletion(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each step of the deletion takes half an election timeout here."""
     monkeypatch.setattr("tests.impl.node.driver.cluster.TIMING", TIMING._replace(work_slice=0, work_pause=0.5))

@@ -54,7 +54,7 @@ async def abandon(node: StoreDriver, key: bytes, how: str) -> None:
         await asyncio.wait_for(node.propose(Put(key)), 0.5 if how == "cancel" else None)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["timeout", "cancel"])
 @pytest.mark.parametrize("role", ["follower", "leader"])
 def test_an_abandoned_write_does_not_return_after_a_partition(role: str, how: str) -> None:
@@ -144,7 +144,7 @@ async def test_reads_are_answered_while_clients_keep_cancelling() -> None:
         cancelling.cancel()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_retries_with_a_request_id_are_applied_once_under_faults(seed: int) -> None:
     async def client(world: Nodes, name: int) -> int:

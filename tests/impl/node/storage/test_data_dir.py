@@ -203,7 +203,7 @@ def test_a_directory_cannot_be_opened_twice(tmp_path: Path) -> None:
     opened(tmp_path).close()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_directory_cannot_be_opened_by_two_processes(tmp_path: Path) -> None:
     """The error names the first process. A killed process holds no lock."""
     code = (
@@ -418,7 +418,7 @@ def remounted(path: Path, options: str) -> None:
     assert mount(path, flags, "" if options == "ro" else options) == 0
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_file_size_limit(tmp_path: Path) -> None:
     """An incomplete write is removed; it was never acknowledged."""
     code = f"""
@@ -448,7 +448,7 @@ except Exception as error:
     again.close()
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can become another user")
 def test_a_directory_of_another_user() -> None:
     with tempfile.TemporaryDirectory() as name:  # tmp_path lies in a directory that others may not even enter

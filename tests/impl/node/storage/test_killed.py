@@ -16,10 +16,11 @@ import pytest
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState
 from raftimpl.node.errors import DiskError
-from tests.conftest import ROOT, cases
+from tests.conftest import ROOT
 from tests.impl.node.storage.writing_process import content_of, opened, write_number
+from tests.support.sizes import sized
 
-KILLS = int(os.environ.get("KILLS", cases(200)))
+KILLS = int(os.environ.get("KILLS", sized(20, 200)))
 
 
 class Expected:
@@ -90,7 +91,7 @@ def damage_and_open(path: Path, promised: int, expected: Expected, random: Rando
     return True
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_kill_in_a_loop(tmp_path: Path) -> None:
     random = Random(KILLS)
     expected = Expected()
@@ -106,7 +107,7 @@ def test_kill_in_a_loop(tmp_path: Path) -> None:
     assert refused < KILLS, "garbage after the end must not be refused"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_a_new_directory_contains_the_expected_records(tmp_path: Path, seed: int) -> None:
     """The first start begins with an empty directory."""

@@ -13,10 +13,9 @@ from raftimpl.core.types import Persist, Snapshot
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.data_dir import DataDir
 from raftproof.serving.torture.simulated.power_loss_filesystem import MemoryFileSystem, SimulatedCrash
-from tests.conftest import cases
 from tests.impl.node.storage import directories
 from tests.impl.node.storage.writes import folded, next_write
-from tests.support.marks import thorough, thorough_except
+from tests.support.sizes import sized
 
 PATH = Path("/data/server")
 
@@ -115,8 +114,8 @@ def count_of_calls() -> int:
     return system.calls
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("part", thorough_except(range(11), 0))
+@pytest.mark.slow
+@pytest.mark.parametrize("part", sized([0], range(11)))
 def test_stop_before_every_system_call(part: int) -> None:
     for stop_at in range(1 + part, count_of_calls() + 1, 11):
         for chance in range(5):
@@ -128,8 +127,8 @@ def test_stop_before_every_system_call(part: int) -> None:
                 directory.close()
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("part", thorough_except(range(11), 1))
+@pytest.mark.slow
+@pytest.mark.parametrize("part", sized([1], range(11)))
 def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
     """A restarted process must make the records of the killed one durable before it uses them."""
     for stop_at in range(1 + part, count_of_calls() + 1, 11):
@@ -141,9 +140,9 @@ def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
             check_after_power_loss(life, system)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("number", [errno.ENOSPC, thorough(errno.EIO)])
-@pytest.mark.parametrize("part", thorough_except(range(11), 2))
+@pytest.mark.slow
+@pytest.mark.parametrize("number", sized([errno.ENOSPC], plus=[errno.EIO]))
+@pytest.mark.parametrize("part", sized([2], range(11)))
 def test_error_in_every_system_call(part: int, number: int) -> None:
     """The error is reported, nothing more is written, and no fsynced data is lost."""
     for fail_at in range(1 + part, count_of_calls() + 1, 11):
@@ -166,8 +165,8 @@ def check_after_power_loss(life: Life, system: MemoryFileSystem) -> None:
         directory.close()
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("seed", range(cases(40, part=4)))
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(sized(10, 40)))
 def test_crash_after_crash(seed: int) -> None:
     """Crashes and power failures, also while the directory is opened and repaired."""
     random = Random(seed)

@@ -130,7 +130,7 @@ def damage_something(system: MemoryFileSystem, data: st.DataObject) -> None:
     system.put(path, bytes(content))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_every_bit_of_a_small_log() -> None:
     """Every flipped bit in fsynced data is detected."""
     system = empty_log()

@@ -35,7 +35,7 @@ from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.common.errors import UsageError
 from raftproof.common.resource_limits import LimitError, SearchLimits
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 LAST_EPOCH = 2
 MAX_REFERENCE_STATES = 1_500
@@ -147,8 +147,8 @@ def reachable(system: System) -> tuple[list[Any], list[Any]]:
     return list(vectors), list(steps)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(400, part=80))
+@pytest.mark.slow
+@settings(max_examples=sized(5, 400))
 @given(systems())
 def test_a_complete_search_has_every_state_and_step_of_reference_mode(system: System) -> None:
     checked_steps: dict[Any, None] = {}
@@ -173,8 +173,8 @@ def test_a_complete_search_has_every_state_and_step_of_reference_mode(system: Sy
         assert any(search.symmetry.state(state, names).vector in abstract for names in search.symmetry.permutations)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(400, part=100))
+@pytest.mark.slow
+@settings(max_examples=sized(4, 400))
 @given(systems(), st.sampled_from([None, lambda state: state.at, lambda state: state.vote == 0]), st.integers(0, 99))
 def test_no_violation_of_reference_mode_is_missed(system: System, view: Any, choice: int) -> None:
     vectors, _ = reachable(system)
@@ -247,7 +247,7 @@ BROKEN_CONDITIONS = {
 }
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("reason", BROKEN_CONDITIONS)
 def test_a_false_side_condition_is_reported_and_another_search_decides(reason: str) -> None:
     result = check(BROKEN_CONDITIONS[reason], [])
@@ -295,7 +295,7 @@ def test_an_error_during_the_walks_also_leads_to_the_fallback() -> None:
     assert (result.verdict, result.clock_failure) == ("holds", "the clock returns None instead of an integer")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_epochs_are_limited() -> None:
     system = scripted({(at, "timeout"): (at + 1, at + 1, None) for at in range(150)}, processes=1)
     assert "without end" in check(system, []).clock_failure

@@ -14,11 +14,10 @@ from raftproof.checking.engine.abstraction.search import AbstractionSearch
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from raftproof.common.errors import UsageError
-from tests.conftest import cases
-from tests.support.detectors import ABSTRACTION, mutants_detected_by
+from tests.support.detectors import ABSTRACTION, mutants_detected_by, one_per_property
 from tests.support.exact import abstract_vectors, reachable_vectors
-from tests.support.marks import thorough_except
 from tests.support.models import tables
+from tests.support.sizes import sized
 
 local_keys = st.sampled_from(
     [
@@ -32,15 +31,15 @@ local_keys = st.sampled_from(
 systems = st.builds(replace, tables.systems(), abstraction_key=local_keys)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(400, part=20))
+@pytest.mark.slow
+@settings(max_examples=sized(20, 400))
 @given(systems, st.booleans(), st.booleans())
 def test_every_reachable_vector_is_in_an_abstract_state(system: System, symmetry: bool, is_finest: bool) -> None:
     assert abstract_vectors(system, symmetry=symmetry, merges_only_networks=is_finest) >= reachable_vectors(system)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(400, part=20))
+@pytest.mark.slow
+@settings(max_examples=sized(20, 400))
 @given(systems, tables.properties(), st.booleans())
 def test_verdicts_are_those_of_bfs_mode(system: System, properties: list[Property], symmetry: bool) -> None:
     exact = check(system, properties, mode="bfs", max_states=100_000)
@@ -51,15 +50,13 @@ def test_verdicts_are_those_of_bfs_mode(system: System, properties: list[Propert
             assert [p.verdict for p in abstraction.properties] == [p.verdict for p in exact.properties]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "bounds",
-    [
-        Bounds(servers=2, writes=0, changes=1, spares=1),
-        Bounds(writes=0, changes=1, spares=1),
-        Bounds(servers=2, crashes=1, compactions=1),
-        Bounds(),
-    ],
+    sized(
+        [Bounds(servers=2, writes=0, changes=1, spares=1)],
+        plus=[Bounds(writes=0, changes=1, spares=1), Bounds(servers=2, crashes=1, compactions=1), Bounds()],
+    ),
     ids=Bounds.as_options,
 )
 def test_rafts_local_key_keeps_all_states_and_decides_all_properties(bounds: Bounds) -> None:
@@ -68,14 +65,12 @@ def test_rafts_local_key_keeps_all_states_and_decides_all_properties(bounds: Bou
     assert abstract_vectors(system, raft_properties(bounds)) >= finer
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
-    thorough_except(
-        mutants_detected_by(ABSTRACTION),
-        "count-old-votes",
-        "match-goes-back",
-        "append-behind-snapshot",
+    sized(
+        ["count-old-votes", "match-goes-back", "append-behind-snapshot"],
+        one_per_property(mutants_detected_by(ABSTRACTION)),
     ),
 )
 def test_no_harmful_mutant_holds(name: str) -> None:
@@ -105,7 +100,7 @@ class Coin:
 COIN = System([Coin()], abstraction_key=lambda before, state: 0)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("checked", "verdict", "note"),
     [

@@ -25,8 +25,8 @@ from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.report import PlainLabels, result_document
 from raftproof.common.errors import ModelError
 from raftproof.model.system import labelled
-from tests.support.marks import thorough
 from tests.support.models.small import FunctionConstraint, LookupProcess, every_engine, every_mode, is_violated, run
+from tests.support.sizes import sized
 
 # State outside the states
 
@@ -91,7 +91,7 @@ def in_closure() -> Voter:
 AGREEMENT = always("Agreement", lambda a, b: not (a and b) or a == b, "pair")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @every_engine
 @pytest.mark.parametrize("create", [InAttribute, InClass, InHelper, InGlobal, in_closure])
 def test_a_process_that_keeps_state_outside_its_state_is_refused(create: Any, engine: str) -> None:
@@ -165,8 +165,8 @@ def one_follows(count: int, pid: int, before: Any, input: Any, step: Step) -> An
     return count if count <= 1 else FORBID
 
 
-@pytest.mark.parametrize("mode", [thorough("bfs"), "abstraction"])
-@pytest.mark.parametrize("count", [5, thorough(6)])
+@pytest.mark.parametrize("mode", sized(["abstraction"], plus=["bfs"]))
+@pytest.mark.parametrize("count", sized([5], plus=[6]))
 def test_every_permutation_of_many_processes_is_verified(count: int, mode: str) -> None:
     symmetric = System([Follower(count, None)] * count, constraint=FunctionConstraint(one_follows), permute=rename)
     assert not is_violated(mode, symmetric)

@@ -98,7 +98,7 @@ def test_the_error_names_process_state_input_and_both_results(mode: Mode) -> Non
     assert str(caught.value).startswith(text)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", MODES)
 def test_a_violation_that_cannot_be_repeated_is_no_bug_of_the_checker(mode: Mode) -> None:
     for _ in range(5):

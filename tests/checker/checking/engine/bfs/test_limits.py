@@ -57,7 +57,7 @@ def test_an_allocation_beyond_the_memory_limit_is_refused() -> None:
         budget.afford(2**31)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_shards_ask_before_they_grow() -> None:
     asked: list[int] = []
     search = BfsSearch(monoraft(), [], SearchOptions(symmetry=False, workers=1))

@@ -9,18 +9,17 @@ from hypothesis import strategies as st
 from raftproof import Network, Property, Result, System, check
 from raftproof.checking.engine.counterexamples import execute, first_violation
 from raftproof.checking.engine.semantics import Semantics
-from tests.conftest import cases
-from tests.support.marks import thorough
 from tests.support.models import tables
 from tests.support.models.monoraft import monoraft
+from tests.support.sizes import sized
 
-LIMIT = cases(3_000, part=6)
+LIMIT = sized(500, 3_000)
 """Some random systems have one state per level and no end, so they always run up to this limit."""
 
 networks = st.sampled_from(Network)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("restarts", "symmetry", "generated", "distinct", "depth"),
     [
@@ -38,8 +37,8 @@ def test_tlc_counts_the_same(restarts: bool, symmetry: bool, generated: int, dis
     assert result.all_states == (65_610 if restarts else 33_422)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("bounds", [(1, 3, 2), (2, 2, 2), thorough((2, 3, 1)), (3, 2, 0), thorough((4, 2, 0))])
+@pytest.mark.slow
+@pytest.mark.parametrize("bounds", sized([(1, 3, 2), (2, 2, 2), (3, 2, 0)], plus=[(2, 3, 1), (4, 2, 0)]))
 def test_other_bounds_of_the_same_model(bounds: tuple[int, int, int]) -> None:
     reference = check(monoraft(*bounds), [], mode="reference")
     for symmetry in (False, True):
@@ -48,8 +47,8 @@ def test_other_bounds_of_the_same_model(bounds: tuple[int, int, int]) -> None:
         assert bfs.local_vectors == reference.local_vectors
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(400, part=20))
+@pytest.mark.slow
+@settings(max_examples=sized(20, 400))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_exact_agrees_with_reference(system: System, properties: list[Property], symmetry: bool) -> None:
     reference = check(system, properties, mode="reference", max_states=LIMIT)
@@ -78,8 +77,8 @@ def assert_same_statistics(bfs: Result, reference: Result) -> None:
         assert bfs.local_transitions == reference.local_transitions
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(200, part=20))
+@pytest.mark.slow
+@settings(max_examples=sized(10, 200))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_every_counterexample_can_be_executed(system: System, properties: list[Property], symmetry: bool) -> None:
     found = check(system, properties, mode="bfs", symmetry=symmetry, max_states=LIMIT).counterexample
@@ -92,8 +91,8 @@ def test_every_counterexample_can_be_executed(system: System, properties: list[P
     assert [semantics.initial(), *(s.state for s in executed if s.state)] == list(found.states)
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(60))
+@pytest.mark.slow
+@settings(max_examples=sized(6, 60))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_the_number_of_workers_changes_nothing(system: System, properties: list[Property], symmetry: bool) -> None:
     with patch("raftproof.checking.engine.bfs.batches.MIN_PARALLEL_STATES", 0):
@@ -110,7 +109,7 @@ def test_the_number_of_workers_changes_nothing(system: System, properties: list[
     assert one.counterexample == two.counterexample
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 def test_many_batches(workers: int) -> None:
     result = check(monoraft(3, 2, 1, restarts=True), [], mode="bfs", symmetry=False, workers=workers)

@@ -20,7 +20,7 @@ print(twice(21), sum(twice.stats.cache_misses.values()))
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_installations_that_start_together_compile_a_kernel_once(tmp_path: Path) -> None:
     processes = []
     for installation in ("one", "another", "third"):

@@ -40,9 +40,9 @@ from raftproof.common.errors import UsageError
 from raftproof.common.randomness import Rng, seed_of_walk
 from raftproof.common.resource_limits import SearchLimits
 from raftproof.model import Property
-from tests.conftest import cases
 from tests.support.models import tables
 from tests.support.models.token_ring import PROPERTIES, TOKEN_RETURNS, token_ring
+from tests.support.sizes import sized
 
 NETWORKS = st.sampled_from(list(Network)).flatmap(tables.systems)
 SEEDS = st.integers(0, 2**32)
@@ -57,7 +57,7 @@ def walk_of(system: System, seed: int, steps: int, properties: Any = (), faults:
     return walk
 
 
-@settings(max_examples=cases(200))
+@settings(max_examples=sized(20, 200))
 @given(NETWORKS, SEEDS)
 def test_every_step_of_a_walk_is_a_step_of_the_system(system: System, seed: int) -> None:
     """Executed as the explorers execute it, a walk goes through the same states."""
@@ -73,8 +73,8 @@ def test_every_step_of_a_walk_is_a_step_of_the_system(system: System, seed: int)
     assert [successor.state for successor in executed] == states
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(200))
+@pytest.mark.slow
+@settings(max_examples=sized(20, 200))
 @given(NETWORKS, SEEDS)
 def test_a_walk_visits_only_reachable_states(system: System, seed: int) -> None:
     reference = ReferenceSearch(system, [], SearchOptions(SearchLimits(max_states=2_000)))
@@ -87,8 +87,8 @@ def test_a_walk_visits_only_reachable_states(system: System, seed: int) -> None:
         walk.step()
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(200))
+@pytest.mark.slow
+@settings(max_examples=sized(20, 200))
 @given(NETWORKS, tables.properties(), SEEDS)
 @example(ONLY_STARTS, [always_step("no step", lambda before, given, step: False)], 0)
 def test_the_counterexample_of_a_walk_is_valid_and_minimal(
@@ -112,7 +112,7 @@ def test_the_counterexample_of_a_walk_is_valid_and_minimal(
     assert reference.limit is not None or reference.counterexample is not None
 
 
-@settings(max_examples=cases(100))
+@settings(max_examples=sized(10, 100))
 @given(NETWORKS, st.lists(st.tuples(st.integers(0, 99), st.booleans()), max_size=25))
 def test_an_execution_takes_the_same_steps_as_the_semantics(system: System, choices: list[tuple[int, bool]]) -> None:
     """In place or as plain values: the same events are possible and lead to the same states."""
@@ -169,7 +169,7 @@ print(walk.events)
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_walk_does_not_depend_on_hashes() -> None:
     printed = {
         subprocess.run(
@@ -222,7 +222,7 @@ def deliveries(walk: RandomWalk) -> list[Event]:
 
 
 def walks(system: System, faults: Faults) -> list[RandomWalk]:
-    return [walk_of(system, seed, 1_000, faults=faults) for seed in range(cases(30, part=6))]
+    return [walk_of(system, seed, 1_000, faults=faults) for seed in range(sized(5, 30))]
 
 
 def unheard(walk: RandomWalk, processes: int) -> int:
@@ -231,7 +231,7 @@ def unheard(walk: RandomWalk, processes: int) -> int:
     return said - len({event.envelope for event in deliveries(walk)})
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_messages_arrive_are_lost_repeated_and_reordered() -> None:
     calm = walks(chat(3), Faults(0, 0, 0))
     assert all(len(set(deliveries(walk))) == len(deliveries(walk)) for walk in calm)
@@ -244,7 +244,7 @@ def test_messages_arrive_are_lost_repeated_and_reordered() -> None:
     assert heard != sorted(heard)  # type: ignore[type-var]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
 def test_on_other_networks_a_loss_is_an_event_and_nothing_is_repeated(network: Network) -> None:
     for lossy in (True, False):
@@ -271,7 +271,7 @@ def test_nothing_crosses_a_partition() -> None:
     assert min(crossing) >= 499
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_partitions_come_and_go() -> None:
     spans = set()
     for seed in range(30):
@@ -289,7 +289,7 @@ def test_partitions_come_and_go() -> None:
 # Inputs
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_inputs_are_drawn_by_kind() -> None:
     """A kind of two hundred inputs is no likelier than a kind of one; numbered ones that need their order go on."""
 
@@ -449,7 +449,7 @@ def test_an_invalid_simulation_raises_usage_error(request_: Callable[[], Any], t
 # Shrinking
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_long_walk_is_shrunk_in_few_executions() -> None:
     """Thousands of events, of which twenty matter."""
     properties = [always("few", lambda states, ghost: states[0][1] + states[3][1] < 20, over="cluster")]

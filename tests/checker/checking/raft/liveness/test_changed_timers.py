@@ -44,7 +44,7 @@ class AccumulatingTimers(Timers):
         return super().reset_election(timers, draw + 0.13 * timers.election_in / self.election_timeout)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("timers", "outcome"),
     [

@@ -17,7 +17,7 @@ def test_every_property_with_runs_of_its_own_is_listed() -> None:
     assert {checked.name for checked in on_request(Bounds())} <= set(CONTINUING_PROPERTIES)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_check_announces_that_cut_links_heal(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     name = "Liveness Under Synchrony"
     report = tmp_path / "report.json"
@@ -39,7 +39,7 @@ def test_safety_properties_keep_the_cut(capsys: pytest.CaptureFixture[str]) -> N
     assert "heal" not in capsys.readouterr().out
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_suite_says_that_its_restrictions_end(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     report = tmp_path / "report.json"
     assert main(["check", "--exploration", "five servers", "--workers", "1", "--json", str(report)]) == 0

@@ -34,7 +34,7 @@ def test_two_servers_repeat_their_election_after_each_tie() -> None:
     assert expected == pytest.approx((3.5 + 3 + 1) / 2)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("pre_vote", [False, True])
 @pytest.mark.parametrize("fault", [ONE_DEAF, ONE_DOWN._replace(pausing=frozenset({1, 2}))], ids=["deaf", "pausing"])
 def test_the_expected_time_is_the_mean_of_random_runs(fault: LastingFault, pre_vote: bool) -> None:
@@ -45,7 +45,7 @@ def test_the_expected_time_is_the_mean_of_random_runs(fault: LastingFault, pre_v
     assert RecoveryChains(driver).expected_recovery(start, fault) == pytest.approx(mean, rel=0.1)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_three_servers_recover_in_exactly_the_topologies_with_a_connected_majority() -> None:
     raft = Raft(3, pre_vote=True)
     chains = RecoveryChains(ModelDriver(raft, 2))

@@ -7,7 +7,7 @@ from raftproof.cli.main import main
 from tests.checker.checking.raft.liveness.availability_bugs import BUGS, HARMLESS
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("rules", [*BUGS, *HARMLESS], ids=lambda rules: rules.__name__)
 def test_recovery_is_violated_by_exactly_the_bugs(rules: type[Raft], capsys: pytest.CaptureFixture[str]) -> None:
     code = main(["check", "--property", "recovery", "--rules", f"{rules.__module__}:{rules.__name__}"])

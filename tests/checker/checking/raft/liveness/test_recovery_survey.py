@@ -64,7 +64,7 @@ class WithoutTimers(Raft):
     timers = None
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("timers", "outcome", "rule"),
     [
@@ -84,7 +84,7 @@ def test_a_violation_names_its_outcome_and_the_changed_rule(timers: type[Timers]
     assert f"Changed timing rule: {timers.__name__}.{rule} (" in explanation
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_verdict_counts_exact_and_sampled_cases(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     report = tmp_path / "report.json"
     assert main([*TWO_SERVERS, "--property", "recovery", "--rules", f"{__name__}:Patient", "--json", str(report)]) == 0

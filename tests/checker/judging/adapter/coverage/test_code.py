@@ -91,7 +91,7 @@ def test_python_gaps_are_classified_and_shown_with_their_condition(tmp_path):
     assert "<span>    4  if 5 &lt; term:</span><mark>    5      term -= 1</mark>" in listing_html(section.listings[0])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_all_processes_count_and_lost_data_is_reported(tmp_path):
     coverage = measure_python(tmp_path, "tiny.step(0)", "tiny.step(9)", "tiny.unused(); os._exit(0)")
     assert [gap.kind for gap in coverage.gaps] == ["assertion", "function"]
@@ -102,7 +102,7 @@ def test_a_misspelled_package_is_named(tmp_path):
     assert "no function from tyni" in measure_python(tmp_path, "pass", package="tyni").not_measured
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_unmeasured_report_says_how_to_measure():
     text = " ".join(report_text(adapter_report(by_scripts(COMMAND, 4))).split())
     assert all(words in text for words in ("not measured", "go build -cover", "--coverage PACKAGE"))
@@ -113,7 +113,7 @@ def test_an_adapter_in_this_process_cannot_be_measured():
         sampled(ReferenceAdapter(), coverage=["raftimpl.core"])
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_number_of_workers_does_not_change_the_coverage():
     one, two = (sampled(COMMAND, 1_000, coverage=["raftimpl.core"], workers=workers) for workers in (1, 2))
     assert one.code_coverage == two.code_coverage
@@ -124,7 +124,7 @@ def test_the_number_of_workers_does_not_change_the_coverage():
     assert "<summary>raft.py: " in report_page(report)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_go_gaps_are_those_of_the_library(tmp_path, monkeypatch):
     if not shutil.which("go"):
         missing("go is not installed")

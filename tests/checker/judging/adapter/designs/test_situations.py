@@ -94,7 +94,7 @@ def test_a_write_that_undoes_an_acknowledgement_is_the_cause_of_its_loss():
     assert [cause.deviation.guard for cause in causes] == ["overwrite-a-promise"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "bounds"),
     [

@@ -7,8 +7,8 @@ from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.kit import Cluster
 from tests.checker.judging.adapter.adapters import random_run
 from tests.checker.judging.adapter.designs.catalogue import DESIGNS
-from tests.support.marks import thorough_except
 from tests.support.seeds import SEED_OFFSET, discover
+from tests.support.sizes import sized
 
 EFFORT = 0.003
 
@@ -23,29 +23,29 @@ def assert_rejected(server: type, kind: str) -> None:
     )
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DESIGNS)
 def test_a_random_run_follows_the_specification(name):
     run = random_run(Cluster(name, DESIGNS[name].build()), ClusterSetup(seed=SEED_OFFSET).resized(3), 300)
     assert (run.violation, run.validator.deviations) == (None, {})
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", DESIGNS)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["retry"], DESIGNS))
 def test_a_design_is_accepted(name):
     judgement = judge_adapter(DESIGNS[name].build(), effort=EFFORT, seed=SEED_OFFSET)
     assert judgement.verdict == "accept", str(judgement)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("name", thorough_except(DESIGNS, "truncate"))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["truncate"], DESIGNS))
 def test_a_safety_bug_is_rejected(name):
     design = DESIGNS[name]
     assert_rejected(design.build(design.safety_bug), "safety")
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("name", DESIGNS)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sized(["retry"], DESIGNS))
 def test_a_liveness_bug_is_rejected(name):
     design = DESIGNS[name]
     assert_rejected(design.build(design.liveness_bug), "stall")

@@ -29,6 +29,7 @@ from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.text import report_text
 from tests.checker.judging.adapter.adapters import Ask, Changed, replayed, sampled, schedule_of
 from tests.checker.judging.adapter.duties.variants import VARIANTS, ForgetsReads, SkipsPreVote, adapter_of
+from tests.support.sizes import sized
 
 
 def neglected(cluster: AdapterCluster) -> list[str]:
@@ -61,8 +62,8 @@ def judged_write(*promises: str) -> AdapterJudgement:
     return replayed(losing_writes(*promises), schedule_of(write_at_a_follower, ReferenceAdapter()))
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("rules", [SkipsPreVote, ForgetsReads])
+@pytest.mark.slow
+@pytest.mark.parametrize("rules", sized([SkipsPreVote], plus=[ForgetsReads]))
 def test_a_server_that_does_too_little_is_not_accepted(rules: Any) -> None:
     judgement = judge_adapter(ReferenceAdapter(rules), effort=0.015, only=("random", "ticks"), workers=1)
     assert judgement.verdict == "deviates"
@@ -105,7 +106,7 @@ def test_a_baseline_or_its_name_accepts_a_neglect(tmp_path: Path) -> None:
         replay_schedule(adapter, saved, allow=["forward-write"])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_liveness_test_that_needs_the_negligent_server_stalls_with_the_duty_as_its_cause() -> None:
     adapter = VARIANTS["back-off"]
     cluster = led_by_1(adapter)

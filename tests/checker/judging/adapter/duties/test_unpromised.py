@@ -37,7 +37,7 @@ class WithoutPromises:
         return {name: value for name, value in self._adapter.ask(request).items() if name != "promises"}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_neglect_is_a_note_and_is_not_offered_as_a_promise() -> None:
     judgement = sampled(WithoutPromises(VARIANTS["campaign-at-timeout"]))
     assert judgement.is_accepted
@@ -46,7 +46,7 @@ def test_a_neglect_is_a_note_and_is_not_offered_as_a_promise() -> None:
     assert "campaign-at-timeout" not in promises_text(judgement)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("duty", [None, *FEATURE_DUTIES])
 def test_only_a_dead_feature_fails_its_check(duty: str | None) -> None:
     adapter = WithoutPromises(VARIANTS[duty] if duty else ReferenceAdapter())
@@ -56,7 +56,7 @@ def test_only_a_dead_feature_fails_its_check(duty: str | None) -> None:
     assert all(replay_schedule(adapter, finding.main.saved).verdict == "deviates" for finding in findings)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_suite_reports_a_dead_feature() -> None:
     adapter = WithoutPromises(VARIANTS["ask-before-a-new-term"])
     judgement = discover(
@@ -100,7 +100,7 @@ def refuse_the_best_log(cluster: ScriptedCluster) -> None:
     cluster.exchange("1", "2")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("is_promised", "row"), [(True, "cause"), (False, "suspect")])
 def test_a_stall_names_the_ignored_timeouts_and_shows_them_among_the_repeating_steps(
     is_promised: bool, row: str

@@ -6,8 +6,8 @@ from raftproof.judging.adapter import AdapterJudgement, judge_adapter, replay_sc
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from tests.checker.judging.adapter.duties.variants import VARIANTS, ConductsTransfers, adapter_of
-from tests.support.marks import thorough_except
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 SHORT_RUNS = {
     **dict.fromkeys(("time-out", "wait-after-a-heartbeat", "wait-after-a-vote"), ("ticks", 0.002)),
@@ -30,7 +30,7 @@ def test_each_duty_has_a_variant() -> None:
     assert list(VARIANTS) == list(DUTIES)
 
 
-@pytest.mark.parametrize("name", thorough_except(list(DUTIES), "ask-before-a-new-term"))
+@pytest.mark.parametrize("name", sized(["ask-before-a-new-term"], list(DUTIES)))
 def test_a_short_run_reports_the_neglect(name: str) -> None:
     judgement = discover(lambda seed: short_run(name, seed), lambda each: each.duty_counts[name, True, False])
     assert judgement.verdict in ("deviates", "reject")
@@ -40,7 +40,7 @@ def test_a_short_run_reports_the_neglect(name: str) -> None:
     assert not replay_schedule(ReferenceAdapter(), found.saved).findings
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_all_duties_fall_due_in_the_short_scripts_and_a_correct_server_meets_them() -> None:
     judgement = judge_adapter(adapter_of(ConductsTransfers), only=["scripts"], effort=0.4)
     assert (judgement.findings, judgement.idle_duties) == ((), ())

@@ -40,7 +40,7 @@ def test_a_refused_cluster_does_not_prevent_the_other_explorations() -> None:
     assert "too few servers" in result.headline
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_violation_that_only_the_search_sees_gives_way_to_its_effect() -> None:
     name = "append-behind-snapshot"
     findings = checked(mutant(name), MUTANTS[name].bounds).findings

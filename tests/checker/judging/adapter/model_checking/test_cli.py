@@ -34,7 +34,7 @@ def check(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -
     return run
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_default_explorations_finish_and_fit_the_screen(check: Check, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     code, text = check("")
@@ -65,7 +65,7 @@ def test_saving_a_counterexample_keeps_the_findings_of_the_judge(check: Check, t
     assert (tmp_path / json.loads(text)["counterexamples"][0]["file"]).is_file()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_violation_names_its_guard_and_is_replayed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     buggy = f"{REFERENCE} --mutant half-rounded-up"
     assert main(["check", "--adapter", buggy, *TINY.split(), "--save", str(tmp_path)]) == 1
@@ -76,7 +76,7 @@ def test_a_violation_names_its_guard_and_is_replayed(tmp_path: Path, capsys: pyt
     assert "Raft forbids this (lead-without-a-quorum)" in capsys.readouterr().out
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_an_allowed_deviation_holds_but_is_named(check: Check) -> None:
     bounds = f"{TINY} --candidates 1:1 --changes 1"
     hasty = mutant("change-before-own-commit")

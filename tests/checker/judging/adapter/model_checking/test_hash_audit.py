@@ -31,7 +31,7 @@ def test_a_reported_field_that_is_ignored_is_noticed_at_once() -> None:
     assert "end with different terms, votes, roles, logs or commit indexes" in text
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_judge_does_not_depend_on_the_hash() -> None:
     assert sampled(adapter_of(WithoutCommitIndex), 100, only=(), servers=2).verdict == "accept"
 
@@ -67,7 +67,7 @@ class Counts(ReferenceServer):
         super().receive(sender, message)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_growing_field_is_named_and_bounded() -> None:
     summary = explored(adapter_of(Counts), Bounds(servers=2, terms=1, writes=0, candidates={1: 0}))
     assert (summary.ending, summary.growing_fields) == ("complete", ("Counts.deliveries",))
@@ -95,7 +95,7 @@ class RemembersSenders(ReferenceServer):
         super().receive(sender, message)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_an_unfinished_search_names_the_field_that_multiplies_the_states() -> None:
     bounds = Bounds(terms=1, writes=0)
     result = checked(adapter_of(RemembersSenders), bounds, max_states=10)

@@ -25,7 +25,7 @@ from raftproof.model import Network
 from tests.checker.judging.adapter.adapters import Ask, Changed, mutant
 from tests.checker.judging.adapter.model_checking.support import TINY, adapter_of, checked, explored
 from tests.checker.judging.adapter.test_liveness import NeverRests
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 class CountsRefusals(Raft):
@@ -75,16 +75,20 @@ class StatusClearsTheVote(Raft):
         return core.Step(replace(state, read_round=1, voted_for=None if state.read_round else state.voted_for))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rules", "bounds"),
-    [
-        (CountsRefusals, TINY),
-        (LeadsOnInANewTerm, Bounds(servers=2, writes=0, candidates={1: 0, 2: 1})),
-        thorough(CandidateSendsEntries, with_fields(TINY, writes=1)),
-        thorough(CandidateSendsHeartbeats, with_fields(TINY, heartbeats=1)),
-        (StatusClearsTheVote, TINY),
-    ],
+    sized(
+        [
+            (CountsRefusals, TINY),
+            (LeadsOnInANewTerm, Bounds(servers=2, writes=0, candidates={1: 0, 2: 1})),
+            (StatusClearsTheVote, TINY),
+        ],
+        plus=[
+            (CandidateSendsEntries, with_fields(TINY, writes=1)),
+            (CandidateSendsHeartbeats, with_fields(TINY, heartbeats=1)),
+        ],
+    ),
     ids=lambda value: getattr(value, "__name__", ""),
 )
 def test_a_bug_is_found(rules: type[Raft], bounds: Bounds) -> None:
@@ -113,13 +117,13 @@ class WritesTwice(ReferenceServer):
             send(*sent)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_crash_between_two_writes_is_no_violation() -> None:
     result = explored(adapter_of(WritesTwice), with_fields(TINY, crashes=1, crash_points=True, candidates={1: 0}))
     assert result.ending == "complete", result
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_forwarded_writes_are_bounded() -> None:
     bounds = with_fields(TINY, writes=1, forwarding=True, network=Network.UNORDERED)
     assert explored(ReferenceAdapter(), bounds, mode="bfs").ending == "complete"
@@ -186,7 +190,7 @@ class NumbersItsRequests(ReferenceServer):
         return super().describe(message[1])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_counter_in_messages_is_bounded_and_accepted() -> None:
     result = checked(
         Cluster("numbered", partial(NumbersItsRequests, NeverRests)),
@@ -215,7 +219,7 @@ def test_a_state_that_cannot_be_hashed_is_one_clear_error() -> None:
         checked(adapter_of(WaitsInAFuture))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("requests", [30, 1_550])
 def test_the_time_limit_ends_an_exploration_at_the_next_request(requests: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each request takes a second. The limits fall into the self-check, and into the exploration."""

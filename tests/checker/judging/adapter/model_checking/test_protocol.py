@@ -82,7 +82,7 @@ def misbehaving(misdeed: str, directory: Path) -> str:
     return shlex.join([sys.executable, str(program)])
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("misdeed", "said"),
     [
@@ -98,7 +98,7 @@ def test_an_adapter_that_crashes_or_babbles(
     assert said in capsys.readouterr().err
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_an_adapter_that_hangs(tmp_path: Path) -> None:
     result = check_adapter(misbehaving("time.sleep(600)", tmp_path), timeout=5)
     assert result.verdict == "inconclusive"

@@ -13,8 +13,8 @@ from raftproof.judging.adapter.replay import replay
 from raftproof.model import Network
 from tests.checker.judging.adapter.adapters import mutant
 from tests.checker.judging.adapter.model_checking.support import checked, explored
-from tests.support.detectors import ADAPTER_SEARCH, mutants_detected_by
-from tests.support.marks import thorough_except
+from tests.support.detectors import ADAPTER_SEARCH, mutants_detected_by, one_per_property
+from tests.support.sizes import sized
 
 CORRECT = {
     "crashes": Bounds(terms=1, writes=0, crashes=1, crash_points=True, candidates={1: 0}),
@@ -25,15 +25,15 @@ CORRECT = {
 }
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("subject", thorough_except(CORRECT, "members"))
+@pytest.mark.slow
+@pytest.mark.parametrize("subject", sized(["members"], CORRECT))
 def test_the_reference_holds(subject: str) -> None:
     result = explored(ReferenceAdapter(), CORRECT[subject])
     assert (result.ending, result.deviations) == ("complete", ())
     assert result.audited_steps >= result.library_steps > 0
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("network", Network)
 @pytest.mark.parametrize("symmetry", [True, False])
 def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bool) -> None:
@@ -52,14 +52,16 @@ class UntilTheFirstFault(LibraryExploration):
 
 @pytest.mark.parametrize(
     "name",
-    thorough_except(
-        mutants_detected_by(ADAPTER_SEARCH),
-        "half-rounded-down",
-        "send-before-persist",
-        "overwrite-uncommitted",
-        "followers-apply-garbage",
-        "sticky-server-grants-votes",
-        "leave-joint-early",
+    sized(
+        [
+            "half-rounded-down",
+            "send-before-persist",
+            "overwrite-uncommitted",
+            "followers-apply-garbage",
+            "sticky-server-grants-votes",
+            "leave-joint-early",
+        ],
+        one_per_property(mutants_detected_by(ADAPTER_SEARCH)),
     ),
 )
 def test_an_unsafe_mutant_is_violated(name: str) -> None:

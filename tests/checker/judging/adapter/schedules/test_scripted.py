@@ -14,7 +14,7 @@ from raftproof.judging.adapter.replay import Schedule, replay
 from raftproof.judging.adapter.schedules.figure_8 import SERVERS, figure_8
 from raftproof.oracle.errors import InconclusiveError
 from tests.checker.judging.adapter.adapters import Ask, Changed, by_scripts, lying, mutant, responding
-from tests.support.marks import thorough_except
+from tests.support.sizes import sized
 
 
 def test_an_election_stops_when_it_is_won_and_leaves_other_messages_waiting() -> None:
@@ -69,8 +69,8 @@ def test_figure_8_shows_the_harm_of_committing_old_terms() -> None:
     assert list(cluster.validator.deviations) == ["commit-of-old-terms"]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("allow", [(), ("commit-of-old-terms",)])
+@pytest.mark.slow
+@pytest.mark.parametrize("allow", sized([()], plus=[("commit-of-old-terms",)]))
 def test_the_suite_runs_figure_8(allow: tuple[str, ...]) -> None:
     judgement = by_scripts(mutant("commit-old-terms"), 5, allow=allow)
     assert [(each.requirement, *each.main.guards) for each in judgement.findings] == [
@@ -78,7 +78,7 @@ def test_the_suite_runs_figure_8(allow: tuple[str, ...]) -> None:
     ]
 
 
-@pytest.mark.parametrize("batch", thorough_except(range(1, 9), 1, 8))
+@pytest.mark.parametrize("batch", sized([1, 8], range(1, 9)))
 def test_figure_8_accepts_the_bug_with_no_size_of_messages(batch: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """The log has five old entries. A message with room for more also has the no-op of the new term."""
     monkeypatch.setattr(reference_adapter, "BATCH", batch)

@@ -8,7 +8,7 @@ from raftproof.judging.adapter import AdapterJudgement, judge_adapter
 from raftproof.judging.adapter.protocol import Adapter
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from tests.checker.judging.adapter.adapters import Ask, Changed, mutant
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 @pytest.fixture(autouse=True)
@@ -21,31 +21,32 @@ def by_scripts(adapter: Adapter, servers: int | None = None) -> AdapterJudgement
     return judge_adapter(adapter, only=["scripts"], servers=servers, effort=0.00001, fail_fast=True)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "servers"),
-    [
-        ("snapshot-drops-suffix", 3),
-        ("learner-confirms-leader", 3),
-        thorough("append-behind-snapshot", 3),
-        thorough("joint-election-by-union", 3),
-        thorough("leave-joint-early", 3),
-        thorough("lost-snapshot-is-never-repeated", 3),
-        thorough("outgoing-voter-abstains", 1),
-        thorough("ranking-goes-stale", 7),
-        thorough("removed-leader-never-campaigns", 1),
-        thorough("snapshot-has-uncommitted-members", 3),
-        thorough("snapshot-keeps-conflict", 5),
-        thorough("snapshot-keeps-old-members", 3),
-        thorough("write-hides-pending-change", 3),
-    ],
+    sized(
+        [("snapshot-drops-suffix", 3), ("learner-confirms-leader", 3)],
+        plus=[
+            ("append-behind-snapshot", 3),
+            ("joint-election-by-union", 3),
+            ("leave-joint-early", 3),
+            ("lost-snapshot-is-never-repeated", 3),
+            ("outgoing-voter-abstains", 1),
+            ("ranking-goes-stale", 7),
+            ("removed-leader-never-campaigns", 1),
+            ("snapshot-has-uncommitted-members", 3),
+            ("snapshot-keeps-conflict", 5),
+            ("snapshot-keeps-old-members", 3),
+            ("write-hides-pending-change", 3),
+        ],
+    ),
 )
 def test_a_script_rejects_a_mutant(name: str, servers: int) -> None:
     judgement = by_scripts(mutant(name), servers)
     assert judgement.verdict == "reject", str(judgement)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_reference_passes_all_scripts() -> None:
     judgement = by_scripts(ReferenceAdapter())
     assert (judgement.verdict, judgement.cluster_sizes) == ("accept", {1, 2, 3, 5, 7})

@@ -12,7 +12,7 @@ from raftproof.judging.adapter.schedules.stale_responses import SERVERS, late_vo
 from raftproof.kit import Cluster, Host
 from raftproof.oracle.errors import InconclusiveError
 from tests.checker.judging.adapter.adapters import by_scripts, mutant, responding
-from tests.support.marks import thorough_except
+from tests.support.sizes import sized
 
 
 class CountsResponses(ReferenceServer):
@@ -29,9 +29,9 @@ class CountsResponses(ReferenceServer):
         super().receive("5" if is_repeated and self.host.name != "5" else sender, message)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    "message_type", thorough_except(["RequestVoteResponse", "AppendEntriesResponse"], "RequestVoteResponse")
+    "message_type", sized(["RequestVoteResponse"], ["RequestVoteResponse", "AppendEntriesResponse"])
 )
 def test_a_response_that_counts_twice_is_found(message_type: str) -> None:
     judgement = by_scripts(Cluster("counter", partial(CountsResponses, message_type)), 5, fail_fast=True)
@@ -39,13 +39,13 @@ def test_a_response_that_counts_twice_is_found(message_type: str) -> None:
     assert judgement.findings[0].main.found_by == "script repeated-responses"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_no_message_is_repeated_on_a_network_without_duplicates() -> None:
     adapter = Cluster("counter", partial(CountsResponses, "RequestVoteResponse"))
     assert not by_scripts(adapter, 5, network="unordered").findings
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_reference_counts_servers() -> None:
     assert not by_scripts(ReferenceAdapter(), 5).findings
 

@@ -50,7 +50,7 @@ def test_the_number_of_features_is_bounded(monkeypatch: pytest.MonkeyPatch) -> N
     assert len(corpus.tapes) == len(corpus.hits) == len(merged.tapes) == len(merged.hits) == 5
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_long_run_keeps_one_result_for_all_its_batches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(scheduler, "ITERATION_REQUESTS", (300,))
     adapter = ReferenceAdapter()
@@ -71,7 +71,7 @@ def test_a_saved_tape_that_no_longer_suits_the_adapter_is_skipped() -> None:
     assert to_saved([corpus], 1).restore(ClusterSetup(), generator.could_write).tapes == {0: TAPE}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_run_continues_from_an_earlier_corpus_with_other_tapes() -> None:
     first = sampled(ReferenceAdapter(), 600)
     second = sampled(ReferenceAdapter(), 600, corpus=first.corpus)
@@ -90,7 +90,7 @@ def test_a_narrower_run_keeps_the_other_tapes_in_each_checkpoint() -> None:
     assert earlier.tapes[0] in checkpoints[0].tapes
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_save_keeps_the_corpus_for_the_next_night(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     for night in (1, 2):
         assert (
@@ -108,7 +108,7 @@ def test_a_damaged_corpus_is_refused_and_kept(content: str, tmp_path: Path, caps
     assert (tmp_path / CORPUS_NAME).read_text() == content
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_corpus_is_the_same_with_any_number_of_workers() -> None:
     alone, together = (sampled(COMMAND, 40_000, workers=workers) for workers in (1, 2))
     assert (alone.corpus, alone.checked) == (together.corpus, together.checked)

@@ -39,7 +39,7 @@ class FragileMembership(ReferenceServer):
         super().change(member, to)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["a demotion", "a return"])
 def test_voters_are_demoted_and_removed_servers_return(change: str) -> None:
     adapter = Cluster("fragile", partial(FragileMembership, change))
@@ -47,7 +47,7 @@ def test_voters_are_demoted_and_removed_servers_return(change: str) -> None:
     assert change in violation.reason
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_finding_names_only_the_option_that_it_needs() -> None:
     drawn: dict[str, int] = {}
 
@@ -79,7 +79,7 @@ def test_each_operation_is_in_some_tapes_and_absent_from_others() -> None:
     assert set.intersection(*tapes) <= {OperationKind.CAMPAIGN, OperationKind.RUN, OperationKind.RECOVER}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("is_lease_free", [False, True])
 def test_a_read_follows_a_pause_only_if_the_library_has_no_lease(is_lease_free: bool) -> None:
     tapes = written_tapes(EVERYTHING if is_lease_free else EVERYTHING - {"lease_free_reads"}, has_ticks=True)

@@ -17,7 +17,8 @@ from raftproof.judging.adapter.tapes.operations import OperationKind as Do
 from raftproof.model import Network
 from tests.checker.judging.adapter.duties.variants import adapter_of
 from tests.checker.judging.adapter.tapes.support import tapes
-from tests.conftest import ROOT, cases
+from tests.conftest import ROOT
+from tests.support.sizes import sized
 
 LEADER = Selector.NEWEST_LEADER
 SETTLE = TapeOperation(Do.RUN, LEADER, 255, 1)
@@ -106,8 +107,8 @@ def test_a_process_pauses_only_in_a_run_with_ticks() -> None:
     assert play(TapeOperation(Do.PAUSE, 0)).events == []
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(200, part=20))
+@pytest.mark.slow
+@settings(max_examples=sized(10, 200))
 @given(tapes({"pre_vote", "apply", "tick", "batch", "change"}, {}))
 def test_any_tape_is_a_schedule_that_the_reference_passes(tape: Tape) -> None:
     cluster = AdapterCluster(ReferenceAdapter(), tape.setup)

@@ -4,16 +4,18 @@ import sys
 from collections.abc import Callable, Mapping
 from contextlib import closing
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from raftimpl.core.raft import Raft
-from raftproof.judging.adapter import child_process
+from raftproof.judging.adapter import child_process, write_baseline
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.protocol import AdapterError, ClusterSetup, StoppedError
+from raftproof.judging.adapter.protocol import AdapterError, ClusterEvent, ClusterSetup, StoppedError
 from raftproof.judging.adapter.reference import ReferenceServer
+from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.suite.tape_search import JUDGING_CANDIDATES
 from raftproof.judging.adapter.tapes.kit_player import CRASH, HANG, KitPlayer
 from raftproof.judging.adapter.tapes.operations import OperationKind as Do
@@ -22,10 +24,11 @@ from raftproof.judging.adapter.tapes.suspicions import TapeReducer, suspect_of
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.text import report_text
 from raftproof.oracle.errors import NoResponseError
-from tests.checker.judging.adapter.adapters import responding, sampled
+from tests.checker.judging.adapter.adapters import replayed, responding, sampled
 from tests.checker.judging.adapter.tapes.support import PlayingAdapter
 from tests.conftest import ROOT
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 HARMLESS = Tape(ClusterSetup()).with_operations([TapeOperation(Do.CAMPAIGN)])
 FATAL = HARMLESS.with_operations([TapeOperation(Do.CAMPAIGN), TapeOperation(Do.TRANSFER, 0, 1)])
@@ -66,7 +69,7 @@ def test_tapes_that_end_at_once_still_use_up_the_budget() -> None:
     assert 0 < sampled(Hasty(), 200).played.tapes <= 200
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_false_suspicion_is_no_finding_and_the_report_counts_it() -> None:
     def suspect(cluster: AdapterCluster) -> str:
         return "a hunch" if cluster.executed else ""
@@ -92,13 +95,21 @@ class TwoBugs(ReferenceServer):
             raise RuntimeError("the same symptom")
 
 
-@pytest.mark.thorough
-def test_a_frequent_bug_does_not_hide_a_rare_one_with_the_same_symptom() -> None:
-    def last_requests(seed: int) -> set[str]:
-        [finding] = sampled(PlayingAdapter(partial(TwoBugs, Raft)), 30_000, seed=seed).findings[:1]
-        return {found.saved.events[-1].do for found in finding.reproductions}
+@pytest.mark.slow
+@pytest.mark.parametrize("has_baseline", [False, True])
+def test_a_frequent_bug_does_not_hide_a_rare_one_with_the_same_symptom(has_baseline: bool, tmp_path: Path) -> None:
+    adapter = PlayingAdapter(partial(TwoBugs, Raft))
+    baseline = tmp_path / "baseline.toml" if has_baseline else None
+    if baseline:
+        one_read = Schedule(ClusterSetup(), (ClusterEvent(1, "read", "1"),))
+        assert write_baseline(adapter, replayed(adapter, one_read), baseline) == 1
 
-    discover(last_requests, lambda requests: requests >= {"read", "transfer"}, at_least=2, of=3)
+    def last_requests(seed: int) -> set[str]:
+        findings = sampled(adapter, sized(4_000, 30_000), seed=seed, baseline=baseline).findings
+        return {found.saved.events[-1].do for finding in findings for found in finding.reproductions}
+
+    expected = {"transfer"} if has_baseline else {"read", "transfer"}
+    discover(last_requests, lambda requests: requests >= expected, of=3)
 
 
 def test_a_reduced_tape_has_only_the_ingredients_that_its_suspicion_needs() -> None:
@@ -167,7 +178,7 @@ def plays_nothing(_: Mapping[str, Any], played: list[dict[str, Any]]) -> None:
     played[:] = [{"steps": 0}] * len(played)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("misbehaviour", "reason"),
     [
@@ -214,8 +225,8 @@ def test_an_invalid_response_is_an_error_of_the_adapter(response: dict[str, Any]
         KitPlayer(responding("play", response)).play([HARMLESS])
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(("way", "suspicion"), [("exits", CRASH), ("leaks", CRASH), ("hangs", HANG)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("way", "suspicion"), sized([("exits", CRASH)], plus=[("leaks", CRASH), ("hangs", HANG)]))
 def test_a_real_process_is_replaced(way: str, suspicion: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(child_process, "MAX_GROWTH_BYTES", 2**28)
     with closing(AdapterProcess(dying(way), timeout=5)) as adapter:
@@ -224,7 +235,7 @@ def test_a_real_process_is_replaced(way: str, suspicion: str, monkeypatch: pytes
         assert kit.play([HARMLESS])[0].suspicion == ""
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(("way", "kind"), [("exits", "panic"), ("hangs", "adapter")])
 def test_the_suite_reports_the_schedule_of_a_crash_or_a_hang_and_goes_on(way: str, kind: str) -> None:
     judgement = sampled(dying(way), 6_000, timeout=5)
@@ -232,7 +243,7 @@ def test_the_suite_reports_the_schedule_of_a_crash_or_a_hang_and_goes_on(way: st
     assert judgement.played.suspicions > 1
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_process_that_has_grown_is_replaced_before_it_plays_again(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(child_process, "RENEWAL_BYTES", 0)
     monkeypatch.setattr(child_process, "MEMORY_CHECK_S", 0)

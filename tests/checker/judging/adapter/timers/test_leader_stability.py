@@ -77,7 +77,7 @@ def change_and_compact(cluster: ScriptedCluster) -> None:
     cluster.ask("compact", "1")
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("rules", [Raft, StepsDownAtTimeout])
 @pytest.mark.parametrize(
     ("server", "goal", "reason"),
@@ -96,7 +96,7 @@ def test_no_election_hides_a_broken_leader(server: type, goal: str, reason: str,
     assert reason in cluster.violation.reason
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_no_election_hides_a_stuck_follower_that_the_quorum_needs() -> None:
     def script(cluster: ScriptedCluster) -> None:
         change_and_compact(cluster)
@@ -106,7 +106,7 @@ def test_no_election_hides_a_stuck_follower_that_the_quorum_needs() -> None:
     assert after(script, adapter, down="2", servers="1234").stall.goal == "catch-up"
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_pending_write_must_commit_without_a_new_one() -> None:
     def script(cluster: ScriptedCluster) -> None:
         change_and_compact(cluster)
@@ -115,7 +115,7 @@ def test_a_pending_write_must_commit_without_a_new_one() -> None:
     assert after(script, Cluster("", partial(ResendsOnlyAfterAWrite, Raft)), servers="1234").stall is not None
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_suite_finds_a_leader_that_falls_silent() -> None:
     adapter = Cluster("", partial(FallsSilent, Raft))
     judgement = discover(lambda seed: sampled(adapter, 20_000, seed=seed, fail_fast=True), is_rejected, of=3)
@@ -197,7 +197,7 @@ def test_a_returning_server_catches_up_unless_it_has_shut_down(server: type, cat
     assert (cluster.logs["4"] == cluster.committed_log) == catches_up
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_server_that_was_never_removed_must_not_shut_down() -> None:
     run = after(lambda cluster: cluster.ask("compact", "4"), Cluster("", partial(ShutsDown, Raft)), servers="1234")
     assert run.stall.unmet_goal == "server 4 does not catch up"

@@ -24,6 +24,7 @@ from tests.checker.judging.adapter.adapters import is_rejected, replayed, reprod
 from tests.checker.judging.adapter.test_liveness import IgnoresRejections
 from tests.checker.judging.adapter.test_self_check import checked
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 SETUP = ClusterSetup(options=ClusterOptions(ticks=True))
 IDLE = Schedule(SETUP, (), down=())
@@ -68,7 +69,7 @@ def test_the_step_of_a_tick_names_its_timer() -> None:
     assert {step.event for step in cluster.steps[first:]} == {"heartbeat", "timeout", "check_quorum"}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("ticks", range(MAX_ELECTION_TICKS + 1))
 def test_a_timer_that_was_about_to_expire_before_the_liveness_test_is_no_disturbance(ticks: int) -> None:
     cluster = working_cluster(ReferenceAdapter())
@@ -76,7 +77,7 @@ def test_a_timer_that_was_about_to_expire_before_the_liveness_test_is_no_disturb
     assert (run_liveness_test(cluster), cluster.violation) == (None, None)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_the_reference_is_accepted() -> None:
     assert with_ticks(ReferenceAdapter(), 2_000).is_accepted
 
@@ -122,7 +123,7 @@ def test_a_timer_must_not_disturb_a_working_leader(adapter: Adapter, reason: str
     assert reason in violation.reason
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_timer_that_refused_votes_reset_is_found() -> None:
     judgement = discover(partial(with_ticks, adapter_of(timers_class=ResetByRefusedVotes), 90_000), is_rejected, of=3)
     assert judgement.findings[0].main.unmet_goal == "no leader is elected"
@@ -167,14 +168,14 @@ class ReadsByLease(ReferenceServer):
             super().read(name)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_documented_lease_is_accepted() -> None:
-    judgement = with_ticks(adapter_of(ReadsByLease), 30_000)
+    judgement = with_ticks(adapter_of(ReadsByLease), sized(4_000, 30_000))
     # Without quorum checks, only the lease keeps a deposed leader from answering.
     assert {finding.requirement for finding in judgement.findings} <= {"step-down-without-a-quorum"}, str(judgement)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_lease_that_ignores_the_drift_gives_a_stale_read() -> None:
     judgement = discover(partial(with_ticks, adapter_of(ReadsByLease, lease_ticks=5), 90_000), is_rejected, of=3)
     found = judgement.findings[0].main
@@ -199,7 +200,7 @@ def test_shrinking_removes_the_clocks_from_a_fault_that_does_not_need_them() -> 
     assert not found.saved.options.ticks
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("declared", "reason"),
     [
@@ -239,7 +240,7 @@ class HasFineClock(ReferenceServer):
             super().advance_clock()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_run_outlasts_a_long_election_timeout() -> None:
     judgement = with_ticks(adapter_of(HasFineClock), 1)
     assert not judgement.findings

@@ -48,7 +48,7 @@ def plain(value: Any) -> Any:
     return tuple(plain(item) for item in value)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(VALUES)
 def test_the_reader_agrees_with_an_independent_library(value: Any) -> None:
     text = edn_format.dumps({"v": value})

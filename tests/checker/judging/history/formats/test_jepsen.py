@@ -161,7 +161,7 @@ def test_many_files_in_one_call(tmp_path: Path, capsys: pytest.CaptureFixture[st
     assert [each["verdict"] for each in json.loads(capsys.readouterr().out)["histories"]] == ["accept", "reject"]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_register_needs_no_large_library(tmp_path: Path) -> None:
     command = [sys.executable, "-Ximporttime", "-m", "raftproof", "judge", "history"]
     done = subprocess.run([*command, one_after_another("read nil", tmp_path)], capture_output=True, check=True)

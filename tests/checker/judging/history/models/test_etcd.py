@@ -15,8 +15,7 @@ from raftproof.judging.history.values import ResultAtRevision, to_hashable
 from tests.checker.judging.history.brute import is_legal, is_linearizable
 from tests.checker.judging.history.etcd_clients import EVERYTHING, LONG, NUMBERS, Traffic, etcd_history
 from tests.checker.judging.history.simulated import changed
-from tests.conftest import cases
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 def histories(operations: st.SearchStrategy[int]) -> st.SearchStrategy[list[ClientEvent]]:
@@ -59,8 +58,8 @@ def is_rejected(events: list[ClientEvent]) -> bool:
     return judgement.verdict == "reject"
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(5_000, part=40))
+@pytest.mark.slow
+@settings(max_examples=sized(125, 5_000))
 @given(histories(st.integers(3, 6)))
 def test_the_verdict_is_that_of_brute_force(events: list[ClientEvent]) -> None:
     judgement = judge_history(events, model="etcd")
@@ -70,8 +69,8 @@ def test_the_verdict_is_that_of_brute_force(events: list[ClientEvent]) -> None:
         assert is_rejected(events) == expected
 
 
-@pytest.mark.costly
-@settings(max_examples=cases(5_000, part=40))
+@pytest.mark.slow
+@settings(max_examples=sized(125, 5_000))
 @given(histories(st.integers(7, 14)))
 def test_the_verdict_is_that_of_the_plain_search(events: list[ClientEvent]) -> None:
     found = is_rejected(events)
@@ -79,8 +78,8 @@ def test_the_verdict_is_that_of_the_plain_search(events: list[ClientEvent]) -> N
         assert found == is_rejected(events)
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("operations", [400, thorough(10_000)])
+@pytest.mark.slow
+@pytest.mark.parametrize("operations", sized([400], plus=[10_000]))
 @pytest.mark.parametrize("name", LONG)
 def test_a_long_history_with_timeouts_needs_few_configurations(name: str, operations: int) -> None:
     events = etcd_history(LONG[name]._replace(operations=operations, clients=8, timeouts=0.1), seed=1)
@@ -122,7 +121,7 @@ def test_a_refused_compaction_may_be_the_only_trace_of_later_writes(unseen_puts:
 UPDATE = {"compare": [{"key": "a", "target": "mod_revision", "value": 43}], "success": []}
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("last", "name"),
     [

@@ -86,7 +86,7 @@ def test_reasons_in_json(
     assert judge_history(path, model=model).verdict == answer
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(1, 3), st.booleans()), max_size=4))
 def test_a_bank_begins_with_any_balances_that_explain_its_refusals(transfers: list[tuple[int, int, bool]]) -> None:
     events = []

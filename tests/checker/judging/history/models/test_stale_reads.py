@@ -16,7 +16,7 @@ from raftproof.judging.history.values import ResultAtRevision, to_hashable
 from tests.checker.judging.history.formats.test_readers import json_of
 from tests.checker.judging.history.simulated import WORLDS, calls_of, faulty
 from tests.checker.judging.history.test_against_brute_force import is_linearizable_by_keys
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 
 def done(function: str, value: Any = None, key: str | None = None, outcome: Any = "ok") -> list[ClientEvent]:
@@ -78,9 +78,9 @@ def test_the_report_marks_a_stale_read(tmp_path: Path, picture: str, capsys: pyt
     assert "-> 2 (may be stale), invoked in line 3" in capsys.readouterr().out
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(WORLDS))
-@settings(max_examples=cases(400, part=4))
+@settings(max_examples=sized(100, 400))
 @given(st.integers(0, 2**32), st.integers(2, 6), st.integers(1, 4))
 def test_the_verdict_is_that_of_trying_everything(name: str, seed: int, operations: int, processes: int) -> None:
     world = WORLDS[name]

@@ -15,7 +15,7 @@ from raftproof.judging.history import UNKNOWN, ClientCall, ClientEvent, judge_hi
 from raftproof.judging.history.models.transactions import ISOLATION_LEVELS
 from raftproof.judging.history.values import from_hashable, to_hashable
 from tests.checker.judging.history.brute import answer_without_violation, orders
-from tests.conftest import cases
+from tests.support.sizes import sized
 
 REFUSED = object()
 TRANSACTIONS = ("list-append", "rw-register")
@@ -202,17 +202,20 @@ def compared(model: str, level: str, seed: int, size: int) -> str:
 CASES = [*product(EMPTY, ["linearizable", "sequential"]), *product(TRANSACTIONS, ISOLATION_LEVELS)]
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(("model", "level"), CASES)
-@settings(max_examples=cases(600, part=40))
+@settings(max_examples=sized(15, 600))
 @given(SEEDS, st.integers(3, 6))
 def test_the_verdict_is_that_of_brute_force(model: str, level: str, seed: int, size: int) -> None:
     compared(model, level, seed, size)
 
 
 # Registers show no order of their writes, so only an invented value breaks read uncommitted.
-@pytest.mark.thorough
-@pytest.mark.parametrize(("model", "level"), [case for case in CASES if case != ("rw-register", "read-uncommitted")])
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("model", "level"),
+    [case for case in CASES if case != ("rw-register", "read-uncommitted")],
+)
 def test_the_comparison_sees_both_verdicts(model: str, level: str) -> None:
     answers = Counter(
         compared(model, level, seed, 5) for seed in range(150 if level in ("sequential", "read-uncommitted") else 40)
@@ -220,11 +223,11 @@ def test_the_comparison_sees_both_verdicts(model: str, level: str) -> None:
     assert min(answers["accept"], answers["reject"]) >= 2
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize("level", ["serializable", "snapshot-isolation"])
 def test_orders_of_writes_that_need_backtracking(level: str) -> None:
     """Each transaction reads from an earlier one and writes blindly. All are concurrent, so their order is hidden."""
-    for seed in range(cases(1500)):
+    for seed in range(sized(150, 1500)):
         random = Random(seed)
         writes = []
         events = []

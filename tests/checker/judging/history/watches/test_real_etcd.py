@@ -32,7 +32,8 @@ from tests.checker.judging.history.watches.reports import (
 from tests.impl.etcd.store.real_etcd import Etcd, event_of, free_ports, revision_of, text, wait_until_healthy
 from tests.support import toolchains
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.external
+
 
 FAILURES = (OSError, HTTPException, RequestError, json.JSONDecodeError)
 FAULT_S = 2

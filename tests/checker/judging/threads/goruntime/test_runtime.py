@@ -1,4 +1,4 @@
-"""The promises of the deterministic runtime. The first build compiles Go's standard library, so these are thorough.
+"""The promises of the deterministic runtime. The first build compiles Go's standard library, so these are slow.
 
 With GOTOOLCHAIN, they test another release.
 """
@@ -10,9 +10,10 @@ import pytest
 from raftproof.judging.threads.goruntime.overlay import Overlay
 from raftproof.judging.threads.goruntime.process import ProcessResult, run_program
 from tests.conftest import ROOT
+from tests.support.sizes import sized
 from tests.support.toolchains import supported_go
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 Racy = Callable[..., ProcessResult]
 
@@ -24,7 +25,9 @@ def racy(tmp_path_factory: pytest.TempPathFactory) -> Racy:
     return lambda experiment, seed=1: run_program([program, experiment, str(seed)])
 
 
-@pytest.mark.parametrize("choice", ["goroutines", "select", "timers", "maps", "math/rand", "crypto/rand", "oversleep"])
+@pytest.mark.parametrize(
+    "choice", sized(["goroutines"], plus=["select", "timers", "maps", "math/rand", "crypto/rand", "oversleep"])
+)
 def test_the_seed_decides(racy: Racy, choice: str) -> None:
     first, second = ([racy(choice, seed) for seed in range(8)] for _ in range(2))
     assert first == second

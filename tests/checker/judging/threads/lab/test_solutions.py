@@ -1,4 +1,4 @@
-"""`judge lab` on our own small Raft, and on changed copies. They build Go programs, so all are thorough."""
+"""`judge lab` on our own small Raft, and on changed copies. They build Go programs, so all are slow."""
 
 import json
 import re
@@ -21,9 +21,10 @@ from raftproof.judging.threads.verdict import ThreadsJudgement
 from tests.checker.judging.threads.lab.bugs import BUGS, LAB, PlantedBug, lab_with
 from tests.support.screens import last_screen, run_on_screen
 from tests.support.seeds import discover, first_run_seed
+from tests.support.sizes import sized
 from tests.support.toolchains import supported_go
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 Capture = pytest.CaptureFixture[str]
 
@@ -41,24 +42,26 @@ def files_in(folder: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
-def test_our_raft_has_no_finding_in_500_seeds() -> None:
-    judgement = judge_lab(LAB, runs=500)
+def test_our_raft_has_no_finding() -> None:
+    runs = sized(60, 500)
+    judgement = judge_lab(LAB, runs=runs)
     assert judgement.is_accepted, str(judgement)
-    assert judgement.checked == 500
+    assert judgement.checked == runs
     activities = ("commits", "crashes", "late messages", "lost messages", "pauses", "restored snapshots", "votes")
-    assert min(judgement.statistics[name] for name in activities) > 100
+    assert min(judgement.statistics[name] for name in activities) > runs / 5
 
 
-def test_100_seeds_give_identical_events_twice(tmp_path: Path) -> None:
+def test_seeds_give_identical_events_twice(tmp_path: Path) -> None:
     program = build_lab(LAB, tmp_path)
     digests = set()
-    for seed in range(100):
+    seeds = range(sized(5, 100))
+    for seed in seeds:
         schedule = schedule_for(seed, FAULT_KINDS).schedule
         first, second = (detailed_run(program, schedule) for _ in range(2))  # each also equals a run without details
         assert first is not None
         assert first == second
         digests.add(first.events[-1].digest)
-    assert len(digests) == 100
+    assert len(digests) == len(seeds)
 
 
 def discover_bug(folder: Path, bug: PlantedBug, **options: Any) -> RunReproduction:
@@ -76,9 +79,9 @@ def discover_bug(folder: Path, bug: PlantedBug, **options: Any) -> RunReproducti
     return min(discover(search, of=3), key=lambda found: found.length)
 
 
-@pytest.mark.parametrize("name", BUGS)
-def test_a_planted_bug_is_found_with_the_defaults(name: str, tmp_path: Path) -> None:
-    discover_bug(lab_with(tmp_path, BUGS[name].changes), BUGS[name])
+@pytest.mark.parametrize("name", sized(["vote-is-not-saved"], BUGS))
+def test_a_planted_bug_is_found(name: str, tmp_path: Path) -> None:
+    discover_bug(lab_with(tmp_path, BUGS[name].changes), BUGS[name], **sized({"runs": 100}, {}))
 
 
 @pytest.mark.parametrize("name", ["send-under-the-lock", "unlock-between-check-and-append"])
@@ -149,11 +152,10 @@ def test_a_deadlock_names_both_goroutines(tmp_path: Path, capsys: Capture) -> No
 
 @pytest.mark.parametrize(
     ("statement", "message"),
-    [
-        ("r.mu.Unlock()", "fatal error: sync: unlock of unlocked mutex"),
-        ('log.Fatal("giving up")', "exit code 1, after the line 'giving up'"),
-        ("os.Exit(0)", "exit code 0"),
-    ],
+    sized(
+        [("r.mu.Unlock()", "fatal error: sync: unlock of unlocked mutex")],
+        plus=[('log.Fatal("giving up")', "exit code 1, after the line 'giving up'"), ("os.Exit(0)", "exit code 0")],
+    ),
 )
 def test_an_exit_is_a_finding_with_its_line(tmp_path: Path, statement: str, message: str) -> None:
     changes = {
@@ -184,10 +186,10 @@ def test_a_loop_that_never_waits_is_inconclusive_with_its_function(tmp_path: Pat
 
 @pytest.mark.parametrize(
     ("part", "changes", "advice"),
-    [
-        ("A", {'\tif r.role != "leader" {\n\t\treturn -1': "\tif true {\n\t\treturn -1"}, "use --part A"),
-        ("B", {"r.persister.Save(state.Bytes(), r.snapshot)": ""}, "use --part B"),
-    ],
+    sized(
+        [("A", {'\tif r.role != "leader" {\n\t\treturn -1': "\tif true {\n\t\treturn -1"}, "use --part A")],
+        plus=[("B", {"r.persister.Save(state.Bytes(), r.snapshot)": ""}, "use --part B")],
+    ),
 )
 def test_an_unfinished_solution_passes_its_part(
     tmp_path: Path, part: str, changes: dict[str, str], advice: str, capsys: Capture
@@ -221,11 +223,11 @@ CORRECT_STYLES = {
 }
 
 
-@pytest.mark.parametrize("style", CORRECT_STYLES)
+@pytest.mark.parametrize("style", sized(["a logger that the first server starts"], CORRECT_STYLES))
 def test_a_correct_style_is_accepted(tmp_path: Path, style: str) -> None:
     folder = lab_with(tmp_path, CORRECT_STYLES[style])
     (folder / "logs").mkdir()
-    judgement = judge_lab(folder, runs=60)
+    judgement = judge_lab(folder, runs=sized(20, 60))
     assert judgement.is_accepted, str(judgement)
     assert not any((folder / "logs").iterdir())
 
@@ -271,7 +273,9 @@ def test_unknown_names_of_fields_lose_only_the_cause(tmp_path: Path) -> None:
     assert (found.symptom.requirement, found.is_readable, found.causes) == ("State Machine Safety", False, ())
 
 
-@pytest.mark.parametrize("labrpc", ["labrpc", "../labrpc", "6.824/src/labrpc"], ids=["2018", "2020", "no go.mod"])
+@pytest.mark.parametrize(
+    "labrpc", sized(["labrpc"], plus=["../labrpc", "6.824/src/labrpc"]), ids=sized(["2018"], plus=["2020", "no go.mod"])
+)
 def test_the_layouts_without_a_module_build(tmp_path: Path, labrpc: str) -> None:
     source = Path(shutil.copytree(LAB, tmp_path / "a course/src"))
     (source / "go.mod").unlink()
@@ -315,7 +319,7 @@ def test_a_late_answer_of_getstate_invents_no_events(tmp_path: Path, capsys: Cap
     options = ["--part", "B", "--servers", "3", "--runs", "40", "--fail-fast", "--workers", "1"]
     assert main(["judge", "lab", str(lab_with(tmp_path, changes)), *options]) == 1
     text = " ".join(capsys.readouterr().out.split())
-    assert set(re.findall(r"deviates: (\S+)", text)) == {"commit-without-a-quorum"}
+    assert set(re.findall(r"Raft forbids this \((\S+)\)", text)) == {"commit-without-a-quorum"}
     assert "although" not in text
     assert "steps down, in term" not in text
 

@@ -17,7 +17,7 @@ import pytest
 from examples.job_queue import JobQueue
 from raftproof.common.errors import UsageError
 from raftproof.serving.torture.state_machine import torture_machine
-from tests.support.marks import thorough_among
+from tests.support.sizes import sized
 
 COMMANDS = ["wash", "cook", "iron", "shop", "sweep", None, None]
 
@@ -204,8 +204,11 @@ FAULTS = {
 }
 
 
-@pytest.mark.costly
-@pytest.mark.parametrize("machine", thorough_among(FAULTS, KnowsItsProcess, DependsOnItsClient, InTheOrderOfASet))
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "machine",
+    sized([case for case in FAULTS if case not in (KnowsItsProcess, DependsOnItsClient, InTheOrderOfASet)], FAULTS),
+)
 def test_a_fault_is_found(machine: type) -> None:
     result = torture_machine(machine, COMMANDS)
     check, text = FAULTS[machine]
@@ -214,7 +217,7 @@ def test_a_fault_is_found(machine: type) -> None:
     assert text in str(result)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_correct_machine_passes_under_faults_that_have_an_effect() -> None:
     result = torture_machine(JobQueue, COMMANDS, runs=2)
     assert result.verdict == "not violated", str(result)
@@ -226,7 +229,7 @@ class InheritsACache(WithACache):
     pass
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_cache_can_be_ignored() -> None:
     result = torture_machine(InheritsACache, COMMANDS, ignored_fields=["WithACache.last_used"], runs=1)
     assert result.verdict == "not violated", str(result)

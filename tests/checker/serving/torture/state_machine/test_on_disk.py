@@ -13,6 +13,7 @@ import pytest
 from examples.replicated_sqlite import Command, Database
 from raftproof.common.errors import UsageError
 from raftproof.serving.torture.state_machine import torture_machine
+from tests.support.sizes import sized
 
 
 def statement(random: Random) -> str:
@@ -79,7 +80,7 @@ class RestoresInPlace(Counter):
         self.file.write_bytes(b"".join(pieces))
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("machine", "check"),
     [
@@ -115,13 +116,13 @@ def test_each_other_write_must_be_atomic_too(machine: Any, doing: str) -> None:
     assert f"VIOLATED: torn {doing}" in str(result)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("machine", "options"),
-    [
-        (Counter, {"commands": [1, 2], "state": Counter.content, "other_process": False, "runs": 1, "seed": 2}),
-        pytest.param(Database, {"commands": statement, "runs": 2}, marks=pytest.mark.thorough),
-    ],
+    sized(
+        [(Counter, {"commands": [1, 2], "state": Counter.content, "other_process": False, "runs": 1, "seed": 2})],
+        plus=[(Database, {"commands": statement, "runs": 2})],
+    ),
 )
 def test_a_correct_machine_passes_under_faults_that_have_an_effect(machine: Any, options: dict[str, Any]) -> None:
     result = torture_machine(machine, **options)
@@ -170,7 +171,7 @@ class Unguarded(Database):
         return self.db.execute(statement).fetchall()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_clock_of_sqlite_is_found() -> None:
     result = torture_machine(Unguarded, ["select 1", "select date('now')"], servers=1, runs=1)
     assert "nondeterministic apply" in str(result)

@@ -20,7 +20,7 @@ class Fragile(JobQueue):
         return super().apply(job)
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("commands", "job"),
     [
@@ -42,7 +42,7 @@ def test_the_seed_decides_the_commands_of_a_strategy() -> None:
     assert first.count(None) > 20
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 def test_a_long_sequence_is_simplified_command_by_command() -> None:
     largest = max(draw_commands(st.integers(), 1))
     assert simplify_commands(st.integers(), 1, [largest] * 6, lambda numbers: min(numbers) > 1000) == [1001] * 6

@@ -7,7 +7,7 @@ import pytest
 
 from examples.job_queue import JobQueue
 from raftproof.serving.torture.state_machine import torture_machine
-from tests.support.marks import thorough
+from tests.support.sizes import sized
 
 
 class Correct(JobQueue):
@@ -48,18 +48,20 @@ class ReturnsNothing(JobQueue):
         """Forget to return the hash."""
 
 
-@pytest.mark.costly
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("machine", "text"),
-    [
-        (Correct, "NOT VIOLATED"),
-        (HashesItsAddress, "state_hash differs in another copy"),
-        (HashesItsCapacity, "state_hash differs in a copy from its snapshot"),
-        thorough(UsesBuiltinHash, "state_hash differs in another process"),
-        (ReadsLate, "state_hash differs in a copy that applies a command between the pieces"),
-        (SortsInPlace, "state hash changes the state"),
-        (ReturnsNothing, "failed to hash its state: TypeError"),
-    ],
+    sized(
+        [
+            (Correct, "NOT VIOLATED"),
+            (HashesItsAddress, "state_hash differs in another copy"),
+            (HashesItsCapacity, "state_hash differs in a copy from its snapshot"),
+            (ReadsLate, "state_hash differs in a copy that applies a command between the pieces"),
+            (SortsInPlace, "state hash changes the state"),
+            (ReturnsNothing, "failed to hash its state: TypeError"),
+        ],
+        plus=[(UsesBuiltinHash, "state_hash differs in another process")],
+    ),
 )
 def test_the_hash_is_checked(machine: Any, text: str) -> None:
     result = torture_machine(machine, ["a", "b", None], servers=1, runs=1, other_process=machine is UsesBuiltinHash)
