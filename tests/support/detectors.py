@@ -1,8 +1,9 @@
 """Which tools detect each harmful mutant of the core.
 
-`.ci/run` finds every mutant once, within its own bounds, and gives a few to each other tool. `make soak` takes its
-cases from this table: the suite, the provers and the adapter judge get all mutants that are declared for them, and the
-other searches one for each property. The random walks and `torture` try a selection, which their tests list.
+`.ci/run` finds every mutant once, most of them within their own bounds, and gives a few to each other tool.
+`make soak` takes its cases from this table: the suite, the provers and the adapter judge get all mutants that are
+declared for them, and the other searches one for each property. The random walks and `torture` try a selection, which
+their tests list.
 """
 
 from collections.abc import Iterable
@@ -130,6 +131,9 @@ DETECTORS = {
     "pause-restarts-quorum-timer": Detectors("PreVote", frozenset()),
     "asks-one-first": Detectors("a promotion is undone", frozenset(), liveness="PreVoteResponse"),
 }
+
+LEFT_TO_LIVENESS_PROOF = ("pre-vote-keeps-term", "pre-vote-in-old-term", "stays-with-dead-leader", "asks-one-first")
+"""Exploring these mutants takes long, so in the small size only `prove liveness` catches them."""
 
 
 def mutants_detected_by(search: frozenset[str]) -> list[str]:

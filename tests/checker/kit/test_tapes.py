@@ -18,7 +18,6 @@ from raftproof.judging.adapter.tapes.kit_player import KitPlayer
 from raftproof.judging.adapter.tapes.operations import Tape
 from tests.checker.judging.adapter.tapes.support import tapes
 from tests.checker.kit.test_templates import built_without
-from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 
 pytestmark = pytest.mark.slow
@@ -36,7 +35,7 @@ def compare_events(command: Sequence[str], seen: set[str]) -> None:
     with closing(AdapterProcess(command)) as process:
         capabilities = capabilities_of(process)
 
-        @settings(max_examples=sized(150, 500))
+        @settings(max_examples=500)
         @given(tapes(capabilities.can, capabilities.options))
         def compare(tape: Tape) -> None:
             [played] = KitPlayer(process).play([tape], with_events=True)

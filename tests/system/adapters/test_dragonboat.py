@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -16,7 +17,9 @@ from tests.system.adapters.support import (
 pytestmark = pytest.mark.external
 
 
-@pytest.mark.parametrize(("servers", "options"), [(3, ("-check-quorum",)), (5, ("-check-quorum", "-observers"))])
+@pytest.mark.parametrize(
+    ("servers", "options"), sized([(3, ("-check-quorum",))], plus=[(5, ("-check-quorum", "-observers"))])
+)
 def test_it_is_accepted(servers: int, options: tuple[str, ...]) -> None:
     """CheckQuorum avoids the stall of a new voter, and a network without duplicates avoids the repeated read."""
     command = adapter("dragonboat", *options)

@@ -51,7 +51,7 @@ def test_figure_8(etcd_raft: Path) -> None:
     assert result.is_positive, str(result)
 
 
-@pytest.mark.parametrize("fault", ETCD_FAULTS)
+@pytest.mark.parametrize("fault", sized(["forget-vote"], ETCD_FAULTS))
 def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
     result = check_adapter(command(etcd_raft, "-fault", fault), WITH_A_FAULT[fault])
     assert result.findings, str(result)

@@ -12,6 +12,7 @@ import msgspec
 import pytest
 
 from raftproof.oracle.trace_format import TraceHeader, TraceStep
+from tests.support.sizes import sized
 from tests.system.adapters.support import (
     ETCD_FAULTS,
     KNOWN_NEGLECTS,
@@ -99,7 +100,7 @@ def command(program: Path, *options: str) -> list[str]:
     return [str(program), "adapter", "-step-down-on-removal", "-drop-repeated-reads", "-refuse-demotions", *options]
 
 
-@pytest.mark.parametrize("option", ["PreVote", "CheckQuorum", "small"])
+@pytest.mark.parametrize("option", sized(["PreVote"], plus=["CheckQuorum", "small"]))
 def test_the_library_is_accepted(etcd_raft: Path, option: str) -> None:
     """Without both PreVote and CheckQuorum, a new member can stop all commits: see test_new_member.py."""
     options = OPTIONS[option] if option == "PreVote" else ("-check-quorum", *OPTIONS[option])
@@ -107,7 +108,7 @@ def test_the_library_is_accepted(etcd_raft: Path, option: str) -> None:
     assert judgement.is_accepted, str(judgement)
 
 
-@pytest.mark.parametrize("servers", [1, 2, 4, 5])
+@pytest.mark.parametrize("servers", sized([2], plus=[1, 4, 5]))
 def test_the_library_is_accepted_in_clusters_of_other_sizes(etcd_raft: Path, servers: int) -> None:
     judgement = sampled(
         command(etcd_raft, "-check-quorum"),
@@ -119,7 +120,7 @@ def test_the_library_is_accepted_in_clusters_of_other_sizes(etcd_raft: Path, ser
     assert judgement.is_accepted, str(judgement)
 
 
-@pytest.mark.parametrize("fault", ETCD_FAULTS)
+@pytest.mark.parametrize("fault", sized(["forget-vote"], ETCD_FAULTS))
 def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
     """With one entry in a message, a majority may hold an entry of an old term before the first of the new one."""
     buggy = command(etcd_raft, "-message-size", "0", "-fault", fault)

@@ -11,6 +11,7 @@ import pytest
 from tests.checker.judging.trace.corruptions import changed
 from tests.checker.judging.trace.etcd_events import judge_events, parse_events
 from tests.checker.judging.trace.shown import Event
+from tests.support.sizes import sized
 
 pytestmark = pytest.mark.external
 
@@ -116,7 +117,7 @@ def test_the_table_contains_every_feature_of_the_recorder(etcd_raft: Path) -> No
     assert set(error.split()[-1].split(",")) == FAULTS.union(*(use.split(",") for use in USES))
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(sized(4, 40)))
 def test_uses_can_be_combined(etcd_raft: Path, tmp_path: Path, seed: int) -> None:
     # A server that joins cannot learn the initial members if the application skips the bootstrap.
     uses = random.Random(seed).sample([use for use in USES if use not in ("node", "skip-bootstrap")], 10)

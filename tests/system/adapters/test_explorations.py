@@ -9,6 +9,7 @@ from examples.libraries.catalogue import CASE_STUDIES
 from examples.libraries.toolchains import BUILD
 from raftproof import check_adapter
 from raftproof.checking.raft import Bounds
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
     REMOVED_LEADER,
@@ -18,7 +19,7 @@ from tests.system.adapters.support import (
 pytestmark = pytest.mark.external
 
 
-@pytest.mark.parametrize("name", ["dragonboat", "microraft", "raft_rs"])
+@pytest.mark.parametrize("name", sized(["raft_rs"], plus=["dragonboat", "microraft"]))
 def test_an_election_and_a_crash(name: str) -> None:
     result = check_adapter(adapter(name), Bounds(terms=1, writes=0, crashes=1))
     assert result.verdict in ("holds", "deviates"), str(result)

@@ -6,6 +6,7 @@ import pytest
 
 from raftproof.judging.adapter import AdapterJudgement
 from raftproof.judging.adapter.schedules.membership import lost_promotion
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -19,7 +20,7 @@ from tests.system.adapters.support import (
 pytestmark = pytest.mark.external
 
 
-@pytest.mark.parametrize("servers", [3, 5])
+@pytest.mark.parametrize("servers", sized([3], plus=[5]))
 def test_fixed_members_violate_no_property(servers: int) -> None:
     of_snapshots_from_followers = ["log-changes-without-entries", "AdvanceCommitIndex.commit-index"]
     with closing(FixedMembers(adapter("microraft"))) as fixed:

@@ -4,6 +4,7 @@ import pytest
 
 from raftproof.judging.adapter import scripted
 from raftproof.judging.adapter.protocol import StoppedError
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -18,7 +19,7 @@ pytestmark = pytest.mark.external
 DEVIATIONS = ("change-before-an-own-commit", "change-two-servers", "commit-acknowledged-entries")
 
 
-@pytest.mark.parametrize("servers", [3, 5])
+@pytest.mark.parametrize("servers", sized([3], plus=[5]))
 def test_it_deviates_only_from_known_guards(servers: int) -> None:
     judgement = sampled(adapter("openraft"), servers, allow=DEVIATIONS)
     is_known_panic = len(judgement.findings) == 1 and "Only leader is allowed" in str(judgement)

@@ -109,7 +109,11 @@ def test_etcd_is_accepted_with_the_workarounds() -> None:
 
 
 @pytest.mark.parametrize(
-    "fault", ["acknowledge-before-the-write", "count-pending-entries", "trust-old-completions", "ignore-failed-writes"]
+    "fault",
+    sized(
+        ["acknowledge-before-the-write"],
+        plus=["count-pending-entries", "trust-old-completions", "ignore-failed-writes"],
+    ),
 )
 def test_a_fault_of_the_writes_in_the_adapter_of_etcd_is_found(fault: str) -> None:
     judgement = discover_rejection(adapter("etcd_raft", *ETCD, *WORKAROUNDS, "-fault", fault))

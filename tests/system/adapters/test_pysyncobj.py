@@ -10,6 +10,7 @@ from examples.libraries.toolchains import python_command
 from raftproof.judging.adapter import ScriptedCluster, scripted
 from raftproof.judging.judgement import Violation
 from raftproof.oracle.errors import InconclusiveError
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter, building
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -197,13 +198,13 @@ def test_it_is_right_without_them() -> None:
 
 
 @pytest.mark.parametrize("options", [(), ("--journal",)], ids=["memory", "journal"])
-@pytest.mark.parametrize("servers", [3, 5])
+@pytest.mark.parametrize("servers", sized([3], plus=[5]))
 def test_the_newest_version_is_accepted_without_late_answers(options: tuple[str, ...], servers: int) -> None:
     judgement = sampled(command(NEW, "--discard-late-answers", *options), servers)
     assert judgement.is_accepted, str(judgement)
 
 
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("fault", sized(["drop-vote"], FAULTS))
 def test_every_fault_is_found(fault: str) -> None:
     correct = command(NEW, "--journal", "--discard-late-answers")
     assert_random_runs_find(is_fault_found, with_fault(fault, correct), fail_fast=True)

@@ -12,6 +12,7 @@ from examples.libraries.faulty import FAULTS, with_fault
 from raftproof.judging.adapter import ScriptedCluster, scripted
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import ClusterOptions
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
     KNOWN_NEGLECTS,
@@ -95,14 +96,14 @@ def test_a_refused_candidate_learns_the_commit_index() -> None:
         assert conforms(cluster)
 
 
-@pytest.mark.parametrize("option", OPTIONS)
-@pytest.mark.parametrize("servers", [3, 5])
+@pytest.mark.parametrize("option", sized(list(OPTIONS)[:1], OPTIONS))
+@pytest.mark.parametrize("servers", sized([3], plus=[5]))
 def test_it_is_accepted(option: str, servers: int) -> None:
     judgement = sampled(adapter("raft_rs", "--workarounds", *OPTIONS[option]), servers, allow=KNOWN_NEGLECTS["raft_rs"])
     assert_accepted_but_for_stalled_elections(judgement)
 
 
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("fault", sized(["drop-vote"], FAULTS))
 def test_every_fault_is_found(fault: str) -> None:
     assert_random_runs_find(is_fault_found, with_fault(fault, adapter("raft_rs", "--workarounds")), fail_fast=True)
 

@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 from raftproof.judging.adapter import AdapterJudgement, scripted
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -21,7 +22,7 @@ OF_BUFFERED_RESPONSES = "AdvanceCommitIndex.commit-index"
 """The library buffers a response that has overtaken another. One step then commits, and steps down afterwards."""
 
 
-@pytest.mark.parametrize("servers", [3, 5])
+@pytest.mark.parametrize("servers", sized([3], plus=[5]))
 def test_it_is_accepted_without_snapshots_and_changes(servers: int) -> None:
     with closing(FixedMembers(adapter("sofa_jraft"))) as fixed:
         judgement = sampled(fixed, servers, allow=[OF_BUFFERED_RESPONSES, *KNOWN_NEGLECTS["sofa_jraft"]])

@@ -17,6 +17,7 @@ import pytest
 
 from raftproof.serving.torture.processes.ports import free_ports
 from tests.support import toolchains
+from tests.support.sizes import sized
 from tests.system.cluster.processes import Client
 from tests.system.differential.systems import SYSTEMS, program_of, server_at, started
 from tests.system.plans.scripts import printed_script, run_script
@@ -103,7 +104,7 @@ PLANS = {
 }
 
 
-@pytest.mark.parametrize("plan", PLANS)
+@pytest.mark.parametrize("plan", sized(["replace"], PLANS))
 def test_a_plan_ends_with_the_planned_members(cluster: PlannedCluster, plan: str) -> None:
     size, down, options, voters = PLANS[plan]
     cluster.start(size, down.split())

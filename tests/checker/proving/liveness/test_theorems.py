@@ -21,7 +21,7 @@ from raftproof.proving.liveness.theorems import CONCLUSIONS, prove_theorem
 from raftspec import properties
 from tests.checker.proving.liveness import stuck_rules
 from tests.checker.proving.liveness.stuck_rules import STUCK
-from tests.support.detectors import DETECTORS
+from tests.support.detectors import DETECTORS, LEFT_TO_LIVENESS_PROOF
 from tests.support.second_solver import BY_PATTERNS, QUICK, assert_mostly_confirmed
 from tests.support.seeds import SEED_OFFSET
 from tests.support.sizes import sized
@@ -61,7 +61,7 @@ def test_the_core_is_live(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", sized(["isolated-leader-stays", "asks-one-first"], INPUT_OF))
+@pytest.mark.parametrize("name", sized(["isolated-leader-stays", *LEFT_TO_LIVENESS_PROOF], INPUT_OF))
 def test_a_mutant_that_can_get_stuck_is_refuted(name: str) -> None:
     outcome = step_lemmas_of(INPUT_OF[name], MUTANTS[name].variant).outcome
     assert outcome.verdict == "refuted", outcome.detail
