@@ -7,6 +7,7 @@ import pytest
 
 from examples.libraries.catalogue import describe, library_names
 from examples.libraries.cli import main
+from raftproof import judge_adapter
 from raftproof.judging.adapter import ScriptedCluster, scripted
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.child_process import AdapterProcess
@@ -15,7 +16,6 @@ from raftproof.judging.adapter.protocol import single_entries
 from raftproof.judging.adapter.schedules.figure_8 import SERVERS, figure_8
 from raftproof.oracle.errors import InconclusiveError
 from tests.support.toolchains import adapter, supported_go
-from tests.system.adapters.support import self_check_answers
 
 pytestmark = pytest.mark.external
 
@@ -30,6 +30,15 @@ FIGURE_8 = {
     "raftos": ("reject", "One Vote per Term"),
 }
 """The verdict and a part of its reason, as in docs/findings/README.md. The other libraries are accepted."""
+
+FAILED_QUESTIONS = {
+    # An idle leader sends nothing, and a joining server campaigns. The adapter may be at fault.
+    "jgroups_raft": {"heartbeat", "spare"},
+    # A follower deletes an entry that it acknowledges: bug 4 in docs/findings/smaller-libraries.md.
+    "liferaft": {"truncation"},
+    # A server erases its vote when it restarts or steps down: bug 1 on the same page.
+    "raftos": {"one_timer", "new_leader", "truncation", "wrong_role", "durable", "volatile", "clock"},
+}
 
 
 def verdict_of_figure_8(cluster: ScriptedCluster) -> tuple[str, str]:
@@ -46,8 +55,11 @@ def verdict_of_figure_8(cluster: ScriptedCluster) -> tuple[str, str]:
 
 
 @pytest.mark.parametrize("name", DRIVEN)
-def test_an_adapter_passes_the_self_check(name: str) -> None:
-    assert self_check_answers(adapter(name, *describe(name).options)) == {"yes"}
+def test_the_self_check_finds_only_known_faults(name: str) -> None:
+    questions = judge_adapter(adapter(name, *describe(name).options), only=["self-check"], workers=1).questions
+    assert any(question.answer == "yes" for question in questions)
+    failed = {question.name for question in questions if question.answer not in ("yes", "not_applicable")}
+    assert failed == FAILED_QUESTIONS.get(name, set())
 
 
 @pytest.mark.parametrize("name", DRIVEN)
