@@ -132,8 +132,15 @@ DETECTORS = {
     "asks-one-first": Detectors("a promotion is undone", frozenset(), liveness="PreVoteResponse"),
 }
 
-LEFT_TO_LIVENESS_PROOF = ("pre-vote-keeps-term", "pre-vote-in-old-term", "stays-with-dead-leader", "asks-one-first")
-"""Exploring these mutants takes long, so in the small size only `prove liveness` catches them."""
+# Exploring these mutants takes long, so in the small size only a prover catches them.
+LEFT_TO_CODE_PROOF = ("snapshot-drops-suffix", "snapshot-keeps-old-members", "change-before-own-commit")
+LEFT_TO_LIVENESS_PROOF = (
+    "pre-vote-keeps-term",
+    "pre-vote-in-old-term",
+    "stays-with-dead-leader",
+    "asks-one-first",
+    "learner-refuses-vote",
+)
 
 
 def mutants_detected_by(search: frozenset[str]) -> list[str]:

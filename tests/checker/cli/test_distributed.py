@@ -45,7 +45,7 @@ def result(*arguments: str, directory: Path | None = None) -> Any:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("option", ["--cases=2", pytest.param("--ray=local:2", marks=NEEDS_RAY)])
+@pytest.mark.parametrize("option", sized(["--cases=2"], plus=[pytest.param("--ray=local:2", marks=NEEDS_RAY)]))
 def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) -> None:
     (tmp_path / "dying.py").write_text(DYING)
     check = [*CHECK, "--mode=bfs"]  # abstraction mode does not count vectors

@@ -18,6 +18,7 @@ from raftproof.judging.adapter.tapes.kit_player import KitPlayer
 from raftproof.judging.adapter.tapes.operations import Tape
 from tests.checker.judging.adapter.tapes.support import tapes
 from tests.checker.kit.test_templates import built_without
+from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 
 pytestmark = pytest.mark.slow
@@ -61,10 +62,10 @@ def test_a_tape_gives_the_same_events_as_in_python(language: str) -> None:
 
 @pytest.mark.parametrize(
     ("code", "requirement"),
-    [
-        (" && r.termAt(index) == r.Term", "Leader Completeness"),
-        ("r.next[id] = r.match[id] + 1", "Liveness Under Synchrony"),
-    ],
+    sized(
+        [(" && r.termAt(index) == r.Term", "Leader Completeness")],
+        plus=[("r.next[id] = r.match[id] + 1", "Liveness Under Synchrony")],
+    ),
 )
 def test_the_oracle_confirms_what_a_kit_suspects(tmp_path: Path, code: str, requirement: str) -> None:
     judgement = judge_adapter([built_without(tmp_path, "go", code)], only=["random"], effort=0.05, workers=1)

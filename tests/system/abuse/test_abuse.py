@@ -22,7 +22,7 @@ MEASUREMENTS = 5
 MAX_MEMORY_BYTES = 300 * 2**20
 
 
-@pytest.mark.parametrize("name", ATTACKS)
+@pytest.mark.parametrize("name", sized([*ATTACKS][:1], ATTACKS))
 def test_a_polite_client_is_served(name: str, tmp_path: Path) -> None:
     """A slow server is slow each time. Other load can disturb some measurements: it slows down caches and cores."""
     scenario = ATTACKS[name]

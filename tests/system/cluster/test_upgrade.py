@@ -160,7 +160,7 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, commit: str, leader_fir
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("commit", [BASELINE, COMPARING])
+@pytest.mark.parametrize("commit", sized([COMPARING], plus=[BASELINE]))
 def test_a_rolling_upgrade_of_the_sqlite_example_keeps_serving(tmp_path: Path, commit: str) -> None:
     def insert(name: str, number: int) -> bool:
         assert answer(nodes[name], f"insert into t values ({number})") == "[]"

@@ -17,7 +17,7 @@ from raftproof.checking.raft.properties import property_named
 from raftproof.checking.raft.suite import SUITE
 from raftproof.checking.report.counterexample_file import load, recorded, replay
 from raftproof.cli.main import main
-from tests.support.detectors import DETECTORS, LEFT_TO_LIVENESS_PROOF, one_per_property
+from tests.support.detectors import DETECTORS, LEFT_TO_CODE_PROOF, LEFT_TO_LIVENESS_PROOF, one_per_property
 from tests.support.sizes import sized
 
 HARMFUL = [mutant for mutant in MUTANTS.values() if mutant.violates]
@@ -145,7 +145,9 @@ def name_of(mutant: Mutant) -> str:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "mutant", sized([mutant for mutant in HARMFUL if mutant.name not in LEFT_TO_LIVENESS_PROOF], HARMFUL), ids=name_of
+    "mutant",
+    sized([mutant for mutant in HARMFUL if mutant.name not in LEFT_TO_CODE_PROOF + LEFT_TO_LIVENESS_PROOF], HARMFUL),
+    ids=name_of,
 )
 def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     mutant: Mutant, tmp_path: Path, capsys: pytest.CaptureFixture[str]

@@ -130,7 +130,7 @@ def test_the_cases_together_reach_all_logs(bounds: Bounds) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("servers", [3, 5])
+@pytest.mark.parametrize("servers", sized([3], plus=[5]))
 def test_figure_8_needs_no_hints(servers: int) -> None:
     result = problem_of(Bounds(servers, terms=4, writes=0, batch=1), "commit-old-terms").check(WHOLE)
     assert (result.counterexample.violated, result.by_epochs) == ("Leader Completeness", True)

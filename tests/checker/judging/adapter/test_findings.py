@@ -29,6 +29,7 @@ from tests.checker.judging.adapter.adapters import (
     two_leaders,
 )
 from tests.support.seeds import discover
+from tests.support.sizes import sized
 
 
 def with_bugs(*names: str) -> ReferenceAdapter:
@@ -149,14 +150,18 @@ def test_a_repeatable_reproduction_is_the_main_one() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "bugs",
-    [
-        ("compare-term-only",),
-        pytest.param(
-            ("forget-log",),
-            marks=pytest.mark.xfail(reason="a crash within a step shows the lost log as a second cause", strict=True),
-        ),
-        ("compare-term-only", "read-locally-without-leader"),
-    ],
+    sized(
+        [("compare-term-only",)],
+        plus=[
+            pytest.param(
+                ("forget-log",),
+                marks=pytest.mark.xfail(
+                    reason="a crash within a step shows the lost log as a second cause", strict=True
+                ),
+            ),
+            ("compare-term-only", "read-locally-without-leader"),
+        ],
+    ),
     ids=" and ".join,
 )
 def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:

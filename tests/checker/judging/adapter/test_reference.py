@@ -26,7 +26,7 @@ def test_the_reference_is_accepted(network: Network, servers: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_queued", [False, True])
+@pytest.mark.parametrize("is_queued", sized([True], plus=[False]))
 def test_every_activity_occurs(is_queued: bool) -> None:
     def find_missing(seed: int) -> set[str]:
         judgement = sampled(queued_adapter() if is_queued else ReferenceAdapter(), 20_000, servers=None, seed=seed)

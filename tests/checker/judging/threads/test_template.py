@@ -9,6 +9,7 @@ from raftproof.common.errors import UsageError
 from raftproof.judging.threads.api import judge_threads
 from raftproof.kit.projects import TEMPLATES
 from tests.support.seeds import discover, first_run_seed
+from tests.support.sizes import sized
 from tests.support.toolchains import supported_go
 
 TEMPLATE = TEMPLATES / "go_threads"
@@ -25,7 +26,7 @@ def template_with(directory: Path, old: str, new: str) -> Path:
 @pytest.mark.slow
 def test_a_sleep_under_the_lock_is_accepted(tmp_path: Path) -> None:
     slow = template_with(tmp_path, "\tr.commit(min(", "\ttime.Sleep(2 * time.Millisecond)\n\tr.commit(min(")
-    for folder in (TEMPLATE, slow):
+    for folder in sized([slow], plus=[TEMPLATE]):
         judgement = judge_threads(folder, runs=300)
         assert judgement.is_accepted, str(judgement)
         assert judgement.statistics["commits"] == judgement.statistics["commits found on disks"] > 1_000

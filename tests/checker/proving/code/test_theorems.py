@@ -24,7 +24,7 @@ from raftproof.proving.interpreter.sequences import cardinality
 from raftproof.proving.interpreter.terms import all_of
 from tests.checker.proving.code.wrong_rules import BROKEN, WRONG
 from tests.conftest import ROOT
-from tests.support.detectors import DETECTORS
+from tests.support.detectors import DETECTORS, LEFT_TO_CODE_PROOF
 from tests.support.second_solver import QUICK, assert_mostly_confirmed
 from tests.support.sizes import sized
 
@@ -74,7 +74,9 @@ def test_the_core_is_proved_and_every_statement_is_on_a_path(tmp_path: Path) -> 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", sized(["read-locally-without-leader", "compact-uncommitted"], THEOREM_OF))
+@pytest.mark.parametrize(
+    "name", sized(["read-locally-without-leader", "compact-uncommitted", *LEFT_TO_CODE_PROOF], THEOREM_OF)
+)
 def test_an_unsafe_mutant_has_a_counterexample(name: str) -> None:
     result = result_of(MUTANTS[name].variant, THEOREM_OF[name])
     assert result.outcome.verdict in (["inconclusive"] if name in INCONCLUSIVE else BROKEN), result.outcome.detail
@@ -89,12 +91,14 @@ def test_all_unsafe_mutants_are_tried() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "theorem"),
-    [
-        ("vote-only-once", "RequestVote"),
-        ("obey-old-timeout-now", "TimeoutNow"),
-        ("transfer-to-anyone", "TransferLeadership"),
-        ("back-up-one-by-one", "AppendEntriesResponse"),
-    ],
+    sized(
+        [("transfer-to-anyone", "TransferLeadership")],
+        plus=[
+            ("vote-only-once", "RequestVote"),
+            ("obey-old-timeout-now", "TimeoutNow"),
+            ("back-up-one-by-one", "AppendEntriesResponse"),
+        ],
+    ),
 )
 def test_a_harmless_mutant_is_proved(name: str, theorem: str) -> None:
     """No other input reaches the changed rule."""

@@ -50,14 +50,16 @@ def test_the_whole_proof_with_flexible_quorums() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("election", "commit", "fixed_members", "verdict"),
-    [
-        ("n - n // 4", "n // 4 + 1", True, "proved"),
-        ("n // 2 + 1 if n < 10 else n", "n // 2 + 1 if n < 10 else 1", True, "proved"),
-        ("n // 2 + 2", "n // 2 + 2", False, "proved"),
-        ("n", "min(n, 2)", False, "proved"),
-        ("ceil((N+1)/2)", "int(n/2) + 1", False, "proved"),
-        ("n", "1", False, "deviates"),
-    ],
+    sized(
+        [("n - n // 4", "n // 4 + 1", True, "proved")],
+        plus=[
+            ("n // 2 + 1 if n < 10 else n", "n // 2 + 1 if n < 10 else 1", True, "proved"),
+            ("n // 2 + 2", "n // 2 + 2", False, "proved"),
+            ("n", "min(n, 2)", False, "proved"),
+            ("ceil((N+1)/2)", "int(n/2) + 1", False, "proved"),
+            ("n", "1", False, "deviates"),
+        ],
+    ),
 )
 def test_the_core_with_formulas(election: str, commit: str, fixed_members: bool, verdict: str) -> None:
     outcome = result_of(with_quorum_rules(Raft, election, commit, fixed_members), "RequestVoteResponse").outcome
@@ -66,7 +68,8 @@ def test_the_core_with_formulas(election: str, commit: str, fixed_members: bool,
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("variant", "theorem"), [(safe.FollowersCommit, "AppendEntries"), (safe.NoEntryAtElection, "RequestVoteResponse")]
+    ("variant", "theorem"),
+    sized([(safe.NoEntryAtElection, "RequestVoteResponse")], plus=[(safe.FollowersCommit, "AppendEntries")]),
 )
 def test_rules_that_are_safe_for_another_reason_deviate(variant: type[Raft], theorem: str) -> None:
     outcome = result_of(variant, theorem).outcome

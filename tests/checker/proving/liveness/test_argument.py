@@ -68,9 +68,8 @@ def test_a_step_lemma_or_an_assumption_is_needed(name: str) -> None:
 
 @pytest.mark.slow
 def test_no_lemma_has_premises_that_contradict_each_other() -> None:
-    contradictory = [
-        each.name for each in all_lemmas() if not has_counterexample([*each.hypotheses(), *each.proof.given])
-    ]
+    lemmas = list(all_lemmas())[:: sized(12, 1)]
+    contradictory = [each.name for each in lemmas if not has_counterexample([*each.hypotheses(), *each.proof.given])]
     assert contradictory == []
 
 

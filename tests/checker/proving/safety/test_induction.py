@@ -228,7 +228,9 @@ EDITS = [
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("old", "new", "action", "broken"), EDITS, ids=["guard-dropped", "guard-weakened"])
+@pytest.mark.parametrize(
+    ("old", "new", "action", "broken"), sized(EDITS[:1], EDITS), ids=sized(["guard-dropped"], plus=["guard-weakened"])
+)
 def test_a_wrong_guard_written_into_the_specification(
     old: str, new: str, action: str, broken: str, tmp_path: Path
 ) -> None:

@@ -41,12 +41,13 @@ def drill_of(seed: int, sizes: tuple[int, ...] = (2, 3, 3, 3, 4, 5)) -> DisputeD
 @pytest.mark.slow
 def test_no_healthy_node_is_outvoted_and_every_party_reports_its_dispute() -> None:
     counts: Counter[str] = Counter()
-    for seed in range(100):
+    runs = sized(10, 100)
+    for seed in range(runs):
         drill = drill_of(seed)
         assert not drill.violations, seed
         counts += drill.counts
     print(dict(counts))
-    assert min(counts[DISPUTED_RUNS], counts[DECIDED_RUNS], counts[OUTVOTED_NODES]) >= 10
+    assert min(counts[DISPUTED_RUNS], counts[DECIDED_RUNS], counts[OUTVOTED_NODES]) >= runs // 10
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,7 @@ from raftproof.oracle.trace_format import Other
 from tests.checker.judging.adapter.designs.catalogue import DESIGNS, Design
 from tests.checker.judging.adapter.designs.clients import ForwardsReads, ReadAdapter, ReadsFromAQuorum
 from tests.checker.judging.adapter.designs.templates import Durable, PlainAdapter
+from tests.support.sizes import sized
 
 
 @pytest.mark.parametrize("name", ["async-log", "term-1"])
@@ -97,12 +98,13 @@ def test_a_write_that_undoes_an_acknowledgement_is_the_cause_of_its_loss():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "bounds"),
-    [
-        ("resume", Bounds(servers=2, terms=1, writes=0, crashes=1)),
-        ("park", Bounds(servers=2, terms=2, writes=0, heartbeats=2)),
-        ("term-1", Bounds(servers=2, terms=1, writes=1)),
-        ("term-1", Bounds(servers=1, terms=1, writes=1)),
-    ],
+    sized(
+        [("resume", Bounds(servers=2, terms=1, writes=0, crashes=1)), ("term-1", Bounds(servers=1, terms=1, writes=1))],
+        plus=[
+            ("park", Bounds(servers=2, terms=2, writes=0, heartbeats=2)),
+            ("term-1", Bounds(servers=2, terms=1, writes=1)),
+        ],
+    ),
 )
 def test_an_exploration_accepts(name, bounds):
     assert check_adapter(DESIGNS[name].build(), bounds)

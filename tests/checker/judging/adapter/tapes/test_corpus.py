@@ -19,6 +19,7 @@ from raftproof.judging.adapter.tapes.generator import TapeGenerator
 from raftproof.judging.adapter.tapes.operations import OperationKind as Do
 from raftproof.judging.adapter.tapes.operations import Tape, TapeOperation
 from tests.checker.judging.adapter.adapters import COMMAND, REFERENCE, sampled
+from tests.support.sizes import sized
 
 TAPE = Tape(ClusterSetup()).with_operations(
     [TapeOperation(Do.TIMEOUT), TapeOperation(Do.RUN, 0, 255), TapeOperation(Do.PROPOSE)]
@@ -110,5 +111,5 @@ def test_a_damaged_corpus_is_refused_and_kept(content: str, tmp_path: Path, caps
 
 @pytest.mark.slow
 def test_the_corpus_is_the_same_with_any_number_of_workers() -> None:
-    alone, together = (sampled(COMMAND, 40_000, workers=workers) for workers in (1, 2))
+    alone, together = (sampled(COMMAND, sized(10_000, 40_000), workers=workers) for workers in (1, 2))
     assert (alone.corpus, alone.checked) == (together.corpus, together.checked)

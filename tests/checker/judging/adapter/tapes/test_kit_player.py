@@ -236,7 +236,7 @@ def test_a_real_process_is_replaced(way: str, suspicion: str, monkeypatch: pytes
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("way", "kind"), [("exits", "panic"), ("hangs", "adapter")])
+@pytest.mark.parametrize(("way", "kind"), sized([("exits", "panic")], plus=[("hangs", "adapter")]))
 def test_the_suite_reports_the_schedule_of_a_crash_or_a_hang_and_goes_on(way: str, kind: str) -> None:
     judgement = sampled(dying(way), 6_000, timeout=5)
     assert (judgement.findings[0].kind, judgement.findings[0].main.saved.events[-1].do) == (kind, "transfer")
