@@ -2,7 +2,9 @@
 
 import ast
 import inspect
+from contextlib import nullcontext
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -26,7 +28,7 @@ from tests.checker.proving.code.wrong_rules import BROKEN, WRONG
 from tests.conftest import ROOT
 from tests.support.detectors import DETECTORS, LEFT_TO_CODE_PROOF
 from tests.support.second_solver import QUICK, assert_mostly_confirmed
-from tests.support.sizes import sized
+from tests.support.sizes import IS_SOAK, sized
 
 THEOREM_OF = {name: detectors.code for name, detectors in DETECTORS.items() if detectors.code}
 INCONCLUSIVE = {"compact-uncommitted", "ranking-goes-stale", "cached-members-survive-snapshot"}
@@ -43,6 +45,7 @@ def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeO
     sized(
         [
             "Start",
+            "CheckQuorum",
             "Membership queries are pure",
             "The counted quorums overlap",
             "Executions refine the specification",
@@ -56,21 +59,33 @@ def test_a_part_of_the_proof(theorem: str) -> None:
     assert (result.outcome.verdict, result.outcome.detail, result.examples) == ("proved", "", result.paths)
 
 
+@pytest.fixture(scope="module")
+def proof_and_queries() -> tuple[Any, Any]:
+    """The whole proof. Its examples and queries more than double its time, and only tests of `make soak` need them."""
+    with tasks_on(default_workers()) as tasks, collect_queries() if IS_SOAK else nullcontext() as queries:
+        return prove_code(options=CodeOptions(compare=IS_SOAK), tasks=tasks), queries
+
+
 @pytest.mark.slow
-def test_the_core_is_proved_and_every_statement_is_on_a_path(tmp_path: Path) -> None:
-    """Contradictory assumptions would prove everything. Then paths would have no example, or would not exist."""
-    with tasks_on(default_workers()) as tasks, collect_queries() as queries:
-        proof = prove_code(options=CodeOptions(compare=True), tasks=tasks)
-    assert [(each.name, each.detail) for each in proof.outcomes if each.verdict != "proved"] == []
+def test_cpython_and_cvc5_confirm_the_whole_proof(proof_and_queries: tuple[Any, Any], tmp_path: Path) -> None:
+    """Contradictory assumptions would prove everything. Then paths would have no example."""
+    proof, queries = proof_and_queries
     assert proof.verdict == "proved"
     assert all(result.examples >= result.paths * 2 // 3 for result in proof.results)
+    assert_mostly_confirmed([file.path for file in queries.write(tmp_path)], QUICK)
+
+
+@pytest.mark.slow
+def test_the_core_is_proved_and_every_statement_is_on_a_path(proof_and_queries: tuple[Any, Any]) -> None:
+    proof, _ = proof_and_queries
+    assert [(each.name, each.detail) for each in proof.outcomes if each.verdict != "proved"] == []
+    assert proof.verdict == "proved"
     executed = {place.line for result in proof.results for place in result.executed if place.file == raft.__file__}
     functions = [node for node in ast.walk(ast.parse(inspect.getsource(raft))) if isinstance(node, ast.FunctionDef)]
     statements = [
         node for each in functions for top in each.body for node in ast.walk(top) if isinstance(node, ast.stmt)
     ]
     assert {type(node) for node in statements if node.lineno not in executed} == {ast.Raise}
-    assert_mostly_confirmed([file.path for file in queries.write(tmp_path)], QUICK)
 
 
 @pytest.mark.slow
