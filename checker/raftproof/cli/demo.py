@@ -10,10 +10,10 @@ import typer
 from raftproof.checking.engine import PropertyResult
 from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.coverage.result import with_coverage
 from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.checking.raft.stages.pipeline import LevelResult, new_check
 from raftproof.checking.report.commands.levels import level_words
-from raftproof.checking.report.coverage import features_outside
 from raftproof.cli import options as o
 from raftproof.cli.exit_codes import INCONCLUSIVE, SUCCESS, VIOLATED, exit_code
 from raftproof.cli.progress import status_on_stderr
@@ -111,7 +111,7 @@ def demo(workers: int | None = o.WORKERS) -> int:
 def check_cluster() -> Section:
     lines = []
     for bounds in CLUSTERS:
-        result = replace(new_check(bounds), traces_code=False).check(WHOLE)
+        result = with_coverage(replace(new_check(bounds), traces_code=False).check(WHOLE), bounds, None)
         lines += wrapped(level_words(LevelResult(bounds, result)), f"{INDENT}{result.verdict.upper()}: ")
         if result.verdict != "holds":
             break
@@ -119,7 +119,7 @@ def check_cluster() -> Section:
     invariants = [checked.name for checked in result.properties if checked.kind is PropertyKind.ALWAYS]
     others = [name for name in invariants if name not in {*vacuous, *PAPER_PROPERTIES}]
     lines += verdict_lines(result.properties, [[*PAPER_PROPERTIES, *others]])
-    lines += abridged(["liveness", *features_outside(bounds)], f"{INDENT}Not covered: ", ".")
+    lines += abridged(result.not_covered, f"{INDENT}Not covered: ", ".")
     return Section(lines, exit_code(result.conclusion))
 
 

@@ -4,9 +4,10 @@ Each file declares its kind in a `format` or `schema` value. A command that rece
 not call it damaged, so every reader asks this module, whose error names the command that does open the file.
 """
 
+import json
 import os
 import shlex
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from enum import Enum
 from pathlib import Path
@@ -129,8 +130,11 @@ def explain_wrong_kind(file: str | Path, expected: FileKind) -> Iterator[None]:
         raise wrong_kind(file, found, expected.description) from error
 
 
-def read_saved(path: Path, kind: FileKind, content_type: type[T]) -> T:
-    """Read a file that is a single JSON document. Raises UsageError if it is unreadable, FormatError if invalid."""
+def read_saved(path: Path, kind: FileKind, content_type: type[T], upgrade: Callable[[Any], Any] | None = None) -> T:
+    """Read a file that is a single JSON document. Raises UsageError if it is unreadable, FormatError if invalid.
+
+    `upgrade` converts each JSON object of the document to its present form.
+    """
     with explain_wrong_kind(path, kind):
         content = read_file(path)
         if not content.strip():
@@ -140,6 +144,9 @@ def read_saved(path: Path, kind: FileKind, content_type: type[T]) -> T:
             raise wrong_kind(path, signature.file_kind, kind.description)
         if (signature.format, signature.schema) != (None, None) and signature.declared_format != kind.format:
             raise FormatError(str(path), 0, f"the format is {signature.declared_format!r}, expected {kind.format!r}")
+        if upgrade:
+            with suppress(ValueError, RecursionError):  # msgspec will describe the problem
+                content = json.dumps(json.loads(content, object_hook=upgrade)).encode()
         try:
             return msgspec.json.decode(content, type=content_type)
         except JSON_ERRORS as error:

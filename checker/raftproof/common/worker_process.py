@@ -241,6 +241,7 @@ def task_pipes() -> tuple[IO[bytes], IO[bytes]]:
     outcomes = os.fdopen(os.dup(1), "wb")
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
+    sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]  # a worker exits without flushing
     return tasks, outcomes
 
 

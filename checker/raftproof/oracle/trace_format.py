@@ -28,6 +28,8 @@ StepEvent = Literal[
 Number = Annotated[int, msgspec.Meta(ge=0)]
 ServerName = Annotated[str, msgspec.Meta(min_length=1)]
 
+NO_INDEX: Any = object()
+
 
 class TracedEntry(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """A log entry: its term and, if recorded, its data as text. Entries are equal if, and only if, these texts are.
@@ -151,15 +153,24 @@ class AppendEntries(MessageBase, frozen=True, tag=True):
 
     prev_index: Number
     prev_term: Number
-    entries: tuple[TracedEntry, ...] = ()
-    commit: Number = 0
+    entries: tuple[TracedEntry, ...]
+    commit: Number
 
 
 class AppendEntriesResponse(MessageBase, frozen=True, tag=True):
     """On success, the sender's log matches the receiver's up to `index`. A rejection has no index."""
 
     success: bool
-    index: Number = 0
+    index: Number = msgspec.field(default_factory=lambda: NO_INDEX)
+
+    def __post_init__(self) -> None:
+        if self.index is NO_INDEX:
+            if self.success:
+                raise ValueError(
+                    'a successful AppendEntriesResponse lacks "index": expected the index up to which the logs match, '
+                    "which is the request's prev_index plus the number of its entries"
+                )
+            msgspec.structs.force_setattr(self, "index", 0)
 
 
 class Fetch(MessageBase, frozen=True, tag=True):
@@ -175,7 +186,7 @@ class Fetch(MessageBase, frozen=True, tag=True):
 class Heartbeat(MessageBase, frozen=True, tag=True):
     """A heartbeat without a position in the log: entries up to `commit` are committed, and the receiver has them."""
 
-    commit: Number = 0
+    commit: Number
 
 
 class HeartbeatResponse(MessageBase, frozen=True, tag=True):

@@ -3,8 +3,8 @@
 The messages and the entries are those of the trace format, so a handler's names are the ones that an adapter reports.
 """
 
-import dataclasses
 from collections.abc import Collection, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple, NoReturn, Self
 
@@ -74,11 +74,16 @@ class State:
     next: Mapping[str, int] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        for name, (kind, expected) in FIELD_TYPES.items():
+        given = {name: getattr(self, name) for name in FIELD_TYPES}
+        self._set({name: value for name, value in given.items() if value is not getattr(State, name, ...)})
+
+    def _set(self, fields: Mapping[str, Any]) -> None:
+        for name, given in fields.items():
+            kind, expected = FIELD_TYPES[name]
             try:
-                value = msgspec.convert(msgspec.to_builtins(getattr(self, name), enc_hook=unwrapped), kind)
+                value = msgspec.convert(msgspec.to_builtins(given, enc_hook=unwrapped), kind)
             except (msgspec.ValidationError, TypeError):
-                raise UsageError(f"invalid {name} {getattr(self, name)!r} of a State: expected {expected}") from None
+                raise UsageError(f"invalid {name} {given!r} of a State: expected {expected}") from None
             object.__setattr__(self, name, ReadOnlyIndexes(value) if isinstance(value, dict) else value)
 
     @property
@@ -94,7 +99,9 @@ class State:
         """Return a copy of this state with other values for some fields."""
         if unknown := changes.keys() - FIELD_TYPES.keys():
             raise UsageError(f"a State has no field {min(unknown)!r}: expected one of {', '.join(FIELD_TYPES)}")
-        return dataclasses.replace(self, **changes)
+        changed = copy(self)  # converting only the changed fields makes an exploration much faster
+        changed._set(changes)
+        return changed
 
     def __repr__(self) -> str:
         new = State(self.name)

@@ -83,7 +83,7 @@ class Configuration(Value, frozen=True, omit_defaults=True):
         return self.all_voters | self.learners
 
 
-class Membership(enum.Enum):
+class Membership(str, enum.Enum):  # noqa: UP042 - a StrEnum would print differently
     """A server's status in a configuration: voter, non-voting learner, or removed."""
 
     VOTER = "voter"
@@ -344,7 +344,7 @@ Message = VoteRequest | VoteResponse | LogMessage | ClientMessage | TimeoutNow
 # The state of a server (Figure 2, State)
 
 
-class Role(enum.Enum):
+class Role(str, enum.Enum):  # noqa: UP042 - a StrEnum would print differently
     """A server's role in its current term (section 5.1). A pre-candidate is collecting pre-votes (thesis 9.6)."""
 
     FOLLOWER = "follower"
@@ -353,7 +353,7 @@ class Role(enum.Enum):
     LEADER = "leader"
 
 
-class Flow(enum.Enum):
+class Flow(str, enum.Enum):  # noqa: UP042 - a StrEnum would print differently
     """A leader's flow control state for one follower (thesis 10.2.2). Heartbeats are sent in every state.
 
     - PROBE: the leader does not know where the two logs match, and will send one message starting at next_index.

@@ -1,5 +1,6 @@
 """The kits for Go and Rust give a tape the same events as the interpreter in Python, and their search finds bugs."""
 
+import subprocess
 from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
@@ -8,11 +9,14 @@ from typing import get_args
 import pytest
 from hypothesis import given, settings
 
+from raftproof.cli.main import main
+from raftproof.common.randomness import Rng
 from raftproof.judging.adapter import judge_adapter
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.protocol import EventKind
+from raftproof.judging.adapter.protocol import ClusterSetup, EventKind
+from raftproof.judging.adapter.suite.batch_kinds import TapePart
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.judging.adapter.tapes.kit_player import KitPlayer
 from raftproof.judging.adapter.tapes.operations import Tape
@@ -79,3 +83,38 @@ def test_the_findings_are_the_same_with_any_number_of_workers(tmp_path: Path) ->
     buggy = [built_without(tmp_path, "go", " && r.termAt(index) == r.Term")]
     alone, together = (judge_adapter(buggy, only=["random"], effort=0.05, workers=workers) for workers in (1, 2))
     assert (alone.findings, alone.played, alone.corpus) == (together.findings, together.played, together.corpus)
+
+
+PANICS = """
+var nothing *int
+
+func inVote(m Message) {
+	if m.Type == "RequestVote" && m.Term > 1 {
+		*nothing = 1
+	}
+}
+
+func inAppend(m Message) {
+	if m.Type == "AppendEntries" {
+		*nothing = 2
+	}
+}
+"""
+
+
+def test_a_kit_tells_panics_with_the_same_text_apart(tmp_path: Path) -> None:
+    program = Path(built_without(tmp_path, "go", " && r.termAt(index) == r.Term"))
+    source, line = program.with_name("raft.go"), "if m.Term > r.Term {"
+    source.write_text(source.read_text().replace(line, f"inVote(m)\ninAppend(m)\n{line}") + PANICS)
+    subprocess.run(["go", "build", "-o", program], cwd=program.parent, check=True)
+    places = set()
+    with closing(AdapterProcess([str(program)])) as process:
+        generator = TapePart(ClusterSetup(), 3, capabilities_of(process)).generator(Rng(1))
+        for played in KitPlayer(process).play([generator.write(None)[0] for _ in range(200)]):
+            places.add(played.suspicion.rpartition(" in ")[2])
+    assert places >= {"main.inVote at RequestVote", "main.inAppend at AppendEntries"}
+
+
+def test_a_finding_in_the_first_tapes_is_reported(tmp_path: Path) -> None:
+    program = built_without(tmp_path, "go", " && (r.Vote == 0 || r.Vote == m.From)")
+    assert main(["judge", "adapter", program, "--workers=1", "--only=random", "--fail-fast"]) == 1

@@ -23,7 +23,7 @@ def sentence_of(before: ShownState, event: Any, **fields: Any) -> str:
 @pytest.mark.parametrize(
     ("before", "message", "sentence"),
     [
-        (FOLLOWER, trace.AppendEntriesResponse(True, **LINK), "gets an acknowledgement from server 2"),
+        (FOLLOWER, trace.AppendEntriesResponse(True, 0, **LINK), "gets an acknowledgement from server 2"),
         (
             ShownState("follower", 1, log=(ShownEntry(1, "a"),)),
             trace.Other("Fetch diverges", **LINK),

@@ -5,7 +5,7 @@ from typing import Any, Literal, NamedTuple
 
 from raftproof.common.report import hooks
 from raftproof.common.resource_limits import Limit, LimitKind
-from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict
+from raftproof.common.verdict import EXPLANATIONS, BaseResult, Conclusion, HasVerdict, Verdict
 from raftproof.common.wording import counted
 from raftproof.model import Deliver, Envelope, PropertyKind, Step, Value
 
@@ -123,6 +123,8 @@ class Unused:
     role: Literal["input", "message"]
     name: str
 
+
+ONLY_AUDITS_REMAIN = "the exploration had ended without a violation, and only its audits were left"
 
 TOO_LARGE = "the system has too many states for plain Python"
 """Why a search that merges or subsumes networks gives up at `SearchOptions.max_events`."""
@@ -378,6 +380,13 @@ class Result(BaseResult):
         # A result with tours claims no more than its parts anyway. Otherwise "holds" would promise every behaviour.
         is_sampled = bool(self.counts or self.sampled_runs)
         return "not violated" if is_sampled and not self.has_tour else "holds"
+
+    @property
+    def _vacuity(self) -> str:
+        """The reason for the verdict "vacuous"."""
+        if any(checked.verdict == "missing" for checked in self.properties):
+            return EXPLANATIONS["vacuous"]
+        return "no property is violated, but the check shows nothing (see the warning)"
 
     @property
     def is_abstract(self) -> bool:

@@ -114,6 +114,9 @@ class RaftProcess:
     link in `cut`. That is only an optimisation, so the system's constraint must also forbid these deliveries.
     """
 
+    _idle_outputs: tuple[tuple[core.Output, ...], ...] = ((), (core.RefuseNoLeader(),))
+    """The outputs that do not count as an effect. No built-in property needs refusals, and they would add states."""
+
     def __init__(self, raft: Raft, bounds: Bounds, cut: Iterable[tuple[int, int]] = ()) -> None:
         self._cut = {link for pair in cut for link in (pair, pair[::-1])}
         self.raft = raft
@@ -258,7 +261,7 @@ class RaftProcess:
                 return self.bounds.redundant_changes or not is_redundant
         except Exception:  # `step` will raise it again, and the checker then reports a counterexample
             return True
-        return server != node.server or outputs not in ((), (core.RefuseNoLeader(),))
+        return server != node.server or outputs not in self._idle_outputs
 
     def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
         """Execute one step of the core and its outputs."""
@@ -313,6 +316,12 @@ class RaftProcess:
         server = replace(server, commit_index=max(server.commit_index, commit_index))
         applied = whole(disk.log)[: max(server.commit_index, disk.log.snapshot.last_included_index)]
         return Step(ModelNode(server, disk, applied=applied))
+
+
+class ProcessWithRefusals(RaftProcess):
+    """A server whose refusals of requests are steps too, so that a user's step property sees them."""
+
+    _idle_outputs = ((),)
 
 
 @lru_cache(20_000)

@@ -31,7 +31,7 @@ Variant = str | type[Raft] | None
 DIGESTS: dict[ModuleType, str] = {}
 """The hashes of modules as they were at their import."""
 
-AUDITED_CORE = "ea1f9f485f5bd60d7794120ef482ac61d5366ef915f5912a409c364b34480c2c"
+AUDITED_CORE = "57c38e87480a7ea37b329e9a16d6cb6bff7f2d37314232e5ad018204993f37b6"
 """The `core_digest` of the core whose symmetry the thorough tests verify under all permutations.
 
 Checks of that core try fewer permutations. Any edit changes the digest, and checks then make the full audit themselves.
@@ -73,13 +73,15 @@ def variant_options(name: str | None) -> list[str]:
     return [*options, "--rules", rules] if rules else options
 
 
-def variant_text(name: str | None) -> str:
+def variant_text(name: Variant) -> str:
     """Return a variant as the end of a list, such as ", mutant forget-log"."""
     return f", {describe_variant(name)}" if name else ""
 
 
-def describe_variant(name: str) -> str:
+def describe_variant(name: str | type[Raft]) -> str:
     """Return a variant in words, such as "mutant forget-log"."""
+    if isinstance(name, type):
+        return f"rules {name.__name__}"
     mutant, rules = split_name(name)
     return ", ".join(f"{kind} {value}" for kind, value in (("mutant", mutant), ("rules", rules)) if value)
 

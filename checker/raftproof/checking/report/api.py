@@ -57,9 +57,14 @@ def describe(result: HasVerdict, labels: Labels | None = None, *, ghost: bool = 
     require_type("labels", labels, Labels | None)
     if not isinstance(result, Result | Simulation):
         return str(result)
-    text = result_text(result, ", ".join(f"{name}={value}" for name, value in result.bounds.items()))
-    if found := result.counterexample:
-        text += f"\n\n{counterexample_text(found, narration_of(result, found, labels, ghost))}"
+    if hasattr(result, "not_covered"):  # a `RaftResult`, whose class user-defined models need not import
+        from raftproof.checking.report.commands.raft_check import raft_result_text
+
+        text = raft_result_text(result, ghost)  # type: ignore[arg-type]
+    else:
+        text = result_text(result, ", ".join(f"{name}={value}" for name, value in result.bounds.items()))
+        if found := result.counterexample:
+            text += f"\n\n{counterexample_text(found, narration_of(result, found, labels, ghost))}"
     if len(text.splitlines()) >= SCREEN_LINES:
         text += f"\n\n{render([verdict_paragraph(result)])}"
     return text

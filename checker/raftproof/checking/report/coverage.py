@@ -3,45 +3,12 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from raftproof.checking.engine import Result
-from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.coverage.core_branches import DIFFERS, Coverage
+from raftproof.checking.raft.coverage.core_branches import Coverage
 from raftproof.checking.raft.coverage.situations import REASONS, SituationCount
 from raftproof.common.report.model import Block, InlineList, Paragraph, ReportRow
 from raftproof.common.wording import counted, listed
 
 MAX_HOLES = 4
-
-FEATURE_NAMES = {
-    "writes": "writes",
-    "crashes": "crashes",
-    "changes": "membership changes",
-    "reads": "reads",
-    "compactions": "snapshots",
-    "pre_vote": "PreVote",
-    "heartbeats": "heartbeats",
-    "transfers": "leadership transfers",
-    "quorum_timeouts": "CheckQuorum",
-    "forwarding": "forwarded requests",
-    "learners": "learners",
-    "joint": "joint consensus",
-    "crash_points": "crashes in the middle of a step",
-}
-"""The feature that each bound turns on. The most important come first, because a short report names only a few."""
-
-
-def features_outside(bounds: Bounds) -> list[str]:
-    """Return the features of Raft that no behaviour within the bounds uses."""
-    return [feature for name, feature in FEATURE_NAMES.items() if not getattr(bounds, name)]
-
-
-def unchecked_rules(result: Result, coverage: Coverage | None) -> str | None:
-    """Return a warning if the verdict says nothing about the changed rules, or about a part of them."""
-    if any(checked.name == DIFFERS and checked.verdict == "missing" for checked in result.properties):
-        return "no explored step differs from Raft's: the changed rules were not checked"
-    gaps = coverage.gaps if coverage else ()
-    own = dict.fromkeys(gap.rule for gap in gaps if gap.is_own)
-    return f"some changed code never ran, and was not checked, in {', '.join(own)}" if own else None
 
 
 def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -> list[Block]:

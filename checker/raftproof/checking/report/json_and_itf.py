@@ -165,14 +165,14 @@ def itf_value(value: Any) -> Any:
     match value:
         case None:
             return {"tag": "Nil", "value": {}}
+        case enum.Enum() if not isinstance(value, int | bytes):
+            return value.name
         case bool() | str():
             return value
         case int():
             return {"#bigint": str(value)}
         case bytes():
             return value.decode("utf-8", "backslashreplace")
-        case enum.Enum():
-            return value.name
         case _ if fields is not None:
             return {name: itf_value(item) for name, item in {"type": type(value).__name__, **fields}.items()}
         case tuple() | list():

@@ -29,14 +29,14 @@ from raftproof.checking.raft.process import (
     core_input,
 )
 from raftproof.checking.raft.properties.refinement import NAME, refinement
-from raftproof.checking.raft.rules_loader import variant_named, variant_text
+from raftproof.checking.raft.rules_loader import Variant, variant_named, variant_text
 from raftproof.checking.raft.system import BoundsConstraint, HistoryVariables
 from raftproof.checking.report.behaviour import Behaviour, ExecutedEvent, SentEnvelope
 from raftproof.checking.report.evidence import EVIDENCE, FaultContext
 from raftproof.checking.report.labels import labels_for
 from raftproof.checking.report.model_narrator import Narrator, note_if_false
 from raftproof.common.errors import ModelError
-from raftproof.common.wording import requirement_text, sentence
+from raftproof.common.wording import listed, requirement_text, sentence
 from raftproof.model import Property, Step, System, always_step
 from raftproof.narration.english_sentences import add_sentence, message_text
 from raftproof.narration.records import (
@@ -63,7 +63,7 @@ class RaftNarrator(Narrator):
     def __init__(
         self,
         bounds: Bounds,
-        variant: str | None = None,
+        variant: Variant = None,
         properties: Sequence[Property] | None = None,
         ghost: bool = False,
     ) -> None:
@@ -86,7 +86,24 @@ class RaftNarrator(Narrator):
             narration = Narrator(labels=LABELS).counterexample(found, source, first_steps)
         if found.violated in CONTINUING_PROPERTIES and found.explanation:
             self._add_stuck_run(narration, found.violated, found.explanation, Behaviour.of(found).transitions)
+        elif found.violated == NAME and found.events:
+            self._name_changed_rules(narration, Behaviour.of(found).transitions)
         return narration
+
+    def _name_changed_rules(self, narration: Narration, transitions: Sequence[ExecutedEvent]) -> None:
+        """Add to the explanation of a forbidden step the changed rules that acted in it, or else last before it."""
+        changed = ChangedRules(self._bounds.raft(self._rules), self._bounds.raft())
+        for number, transition in reversed(list(enumerate(transitions, 1))):
+            effect = transition.step and changed.effect_on(partial(self._take_step, transition))
+            if effect and effect.names:
+                when = "" if number == len(transitions) else f", in step {number}"
+                narration.explanation += f" Changed rule: {listed(list(map(changed.locate, effect.names)))}{when}."
+                return
+
+    def _take_step(self, transition: ExecutedEvent, rules: Raft) -> core.Step:
+        node = replace(cast(ModelNode, transition.before.processes[transition.event.pid]), crash_after=None)
+        step: Any = RaftProcess(rules, self._bounds).step(node, cast(Any, transition.event.input))
+        return core.Step(step.state.server, step.outputs)
 
     def conclude(self, narration: Narration, behaviour: Behaviour) -> None:
         super().conclude(narration, behaviour)
@@ -111,18 +128,10 @@ class RaftNarrator(Narrator):
 
     def _earlier_changes(self, transitions: Sequence[ExecutedEvent], explanation: str) -> list[str]:
         """Describe the changed rules that act before the stuck run. The property sees only the state they leave."""
-
-        def take_step(transition: ExecutedEvent, rules: Raft) -> core.Step:
-            node = cast(ModelNode, transition.before.processes[transition.event.pid])
-            step: Any = RaftProcess(rules, self._bounds).step(
-                replace(node, crash_after=None), cast(Any, transition.event.input)
-            )
-            return core.Step(step.state.server, step.outputs)
-
         changed = ChangedRules(self._bounds.raft(self._rules), self._bounds.raft())
         by_rule = {}
         for number, transition in enumerate(transitions, 1):
-            effect = transition.step and changed.effect_on(partial(take_step, transition))
+            effect = transition.step and changed.effect_on(partial(self._take_step, transition))
             if effect and not all(changed.locate(name) in explanation for name in effect.names):
                 occasion = f"Earlier, in step {number}, s{transition.event.pid} {LABELS.input(transition.event.input)}"
                 by_rule[effect.names] = changed.describe_effect(effect, occasion)

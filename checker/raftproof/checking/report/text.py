@@ -92,9 +92,7 @@ def _exploration_explanation(result: Result) -> str:
         return f"{explanation}; behaviours beyond it were not explored"
     if conclusion.is_positive:
         return conclusion.claim if result.verdict == "holds" else f"{conclusion.claim}; this is not a proof"
-    if result.verdict == "vacuous" and all(checked.verdict != "missing" for checked in result.properties):
-        return "no property is violated, but the check shows nothing (see the warning)"
-    return EXPLANATIONS[result.verdict]
+    return result._vacuity if result.verdict == "vacuous" else EXPLANATIONS[result.verdict]
 
 
 def violation_words(found: Counterexample) -> str:

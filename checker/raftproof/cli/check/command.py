@@ -15,6 +15,7 @@ from raftproof.checking.engine.modes import require_mergeable_states
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.symmetry import MAX_PERMUTATIONS
 from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.coverage.result import with_coverage
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.properties import on_request, raft_properties
 from raftproof.checking.raft.property_selection import select_properties
@@ -88,9 +89,10 @@ def check(options: CheckOptions) -> int:
     well, name the property with --property.
 
     If you leave --terms, --writes or --crashes unset, the command chooses values with which it ends in about a minute,
-    up to their defaults. With --changes, it may also add a new server. With --rules or --mutant, it always goes up to
-    the defaults. The check starts with smaller bounds, and grows in levels. --max-seconds and --max-states limit the
-    total over all levels. If the check stops early, the report names the largest bounds that were fully checked.
+    up to their defaults. It never chooses fewer than two terms, because most bugs need a change of leader. With
+    --changes, it may also add a new server. With --rules or --mutant, it always goes up to the defaults. The check
+    starts with smaller bounds, and grows in levels. --max-seconds and --max-states limit the total over all levels. If
+    the check stops early, the report names the largest bounds that were fully checked.
 
     By default, the bounds on crashes, heartbeats, compactions, leadership transfers and quorum timeouts are on/off
     switches: 0 allows none, and 1 or more allows any number. They become exact limits if you add an option that needs a
@@ -112,7 +114,7 @@ def check(options: CheckOptions) -> int:
       1  violated: the report shows a counterexample
       2  invalid options
       3  inconclusive: a limit was reached, only smaller bounds could be decided, or you pressed Ctrl-C
-      4  vacuous: an expected situation never occurred, or --rules or --mutant had no effect on any step
+      4  vacuous: an expected situation never occurred, a changed rule never ran, or no change had an effect
       5  deviates: the specification forbids a step, but no violation was found
 
     Examples:
@@ -200,10 +202,11 @@ def check_suite(options: CheckOptions) -> int:
         return run_suite(suite, tasks, options.variant, only, options.mode, options.symmetry, options.limits)
 
     results = watch_suite(suite, run, options)
-    code = exit_code(results.overall.conclusion)
+    result = with_coverage(results.overall, None, options.variant)
+    code = exit_code(result.conclusion)
     shown = ReportOptions(options.variant, options.save, options.verbose)
-    report = result_report(results.overall, None, shown, suite_rows(suite, results, options.variant))
-    if results.overall.verdict == "inconclusive" and (narrowed := first_narrowed(suite, results)):
+    report = result_report(result, None, shown, suite_rows(suite, results, options.variant))
+    if result.verdict == "inconclusive" and (narrowed := first_narrowed(suite, results)):
         report.add_section(*narrowing_advice(narrowed.bounds, options))
     write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
     print_text(report.text, options.json)
@@ -218,7 +221,7 @@ def watch_suite(
     """Run a suite, and print its explorations as they end."""
     # With --json -, stdout has only the document. The stream is chosen now, because Ray redirects stdout.
     write = partial(print, end="", file=sys.stderr if options.json == STDOUT else sys.stdout, flush=True)
-    printer = SuitePrinter(suite, options.verbose, write)
+    printer = SuitePrinter(suite, options.verbose, write, options.variant)
     with tasks_on(options.workers, options.ray) as tasks:
         printer.start()
         try:
@@ -284,7 +287,9 @@ def watch_levels(plan: Sequence[RaftCheck], options: CheckOptions) -> list[Level
         echo(levels_title(plan))
         is_distributed = options.ray is not None
         resources = Resources(options.limits, tasks, options.workers, options.cases, options.checkpoint, is_distributed)
-        levels = run_levels(plan, resources, LevelPrinter(echo if len(plan) > 1 else None))
+        levels = run_levels(
+            plan, resources, LevelPrinter(echo if len(plan) > 1 else None, plan[-1].bounds, options.variant)
+        )
     echo()
     return levels
 

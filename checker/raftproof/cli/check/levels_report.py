@@ -19,7 +19,7 @@ from raftproof.checking.report.commands.levels import (
     level_words,
     requested_words,
 )
-from raftproof.checking.report.commands.raft_check import ReportOptions, result_report
+from raftproof.checking.report.commands.raft_check import ReportOptions, deviation_notice, result_report
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.common.errors import UsageError
@@ -44,8 +44,10 @@ class CheckWithProgress(RaftCheck):
 class LevelPrinter(CheckObserver):
     """Shows the progress of a check on stderr. With `echo`, it also prints a line for each level."""
 
-    def __init__(self, echo: Callable[[str], None] | None) -> None:
+    def __init__(self, echo: Callable[[str], None] | None, last_bounds: Bounds, variant: str | None) -> None:
         self._echo = echo
+        self._last_bounds = last_bounds
+        self._variant = variant
 
     def searching(self) -> AbstractContextManager[ShowProgress | None]:
         return progress_on_stderr("check")
@@ -56,6 +58,8 @@ class LevelPrinter(CheckObserver):
     def on_level(self, level: LevelResult) -> None:
         if self._echo:
             self._echo(level_line(level))
+            if level.result.verdict == "deviates" and level.bounds != self._last_bounds:
+                self._echo(deviation_notice(level.result, self._variant))
 
 
 def levels_report(

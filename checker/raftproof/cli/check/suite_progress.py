@@ -8,6 +8,7 @@ from itertools import cycle
 from raftproof.checking.engine import Result
 from raftproof.checking.raft.suite import Exploration
 from raftproof.checking.raft.suite.results import without_difference_property
+from raftproof.checking.report.commands.raft_check import deviation_notice
 from raftproof.checking.report.commands.suite import exploration_line
 from raftproof.cli.control_characters import unescaped
 from raftproof.cli.progress import PLAIN_INTERVAL_SECONDS
@@ -21,8 +22,12 @@ MAX_LINES_FOR_EXPLORATIONS = 3
 class SuitePrinter:
     """Prints each exploration when it ends. As in pytest, a passing one gets only a mark, unless `verbose`."""
 
-    def __init__(self, suite: Sequence[Exploration], verbose: bool, write: Callable[[str], None]) -> None:
+    def __init__(
+        self, suite: Sequence[Exploration], verbose: bool, write: Callable[[str], None], variant: str | None
+    ) -> None:
         self._suite = suite
+        self._variant = variant
+        self._has_shown_deviation = False
         self._write = write
         self._has_line_for_each = verbose or len(suite) <= MAX_LINES_FOR_EXPLORATIONS
         self._finished = 0
@@ -53,6 +58,10 @@ class SuitePrinter:
             self.end_line()
             self._finished += 1
             self._write(exploration_line(exploration, result) + "\n")
+            goes_on = self._finished < len(self._suite)
+            if result is not None and result.deviation and goes_on and not self._has_shown_deviation:
+                self._has_shown_deviation = True
+                self._write(deviation_notice(result, self._variant) + "\n")
             return
         self._finished += 1
         self._write("✓" if self._marks_in_line else "  ✓")

@@ -9,6 +9,7 @@ import msgspec
 from raftproof.common.errors import RaftproofError
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.assertion_helpers import is_failure_helper
+from raftproof.judging.findings.symptoms import without_values
 from raftproof.model import Network
 from raftproof.oracle.trace_format import FORMAT, TraceHeader, TraceStep, WriteEvent
 
@@ -26,6 +27,8 @@ Capability = Literal[
     "lease_free_reads", "play", "own_timers", OptionalKind,
 ]  # fmt: skip
 Membership = Literal["voter", "learner", "removed"]
+
+MAX_PANIC_CHARACTERS = 200
 
 BEGIN = 0
 """The number of the request that begins a run; the source of the messages sent there."""
@@ -232,6 +235,12 @@ def without_helpers(traceback: tuple[StackFrame, ...]) -> tuple[StackFrame, ...]
     # If the adapter has called such a function of the library, the failure is still the library's.
     is_library_hidden = all(frame.in_adapter for frame in callers) and not all(frame.in_adapter for frame in traceback)
     return traceback if is_library_hidden or not callers else callers
+
+
+def panic_name(error: str, traceback: Sequence[StackFrame]) -> str:
+    """Return what all runs of one panic have in common: its message without values, and its function."""
+    places = [f"in {frame.function or PurePath(frame.file).name}" for frame in traceback[-1:]]
+    return " ".join([without_values(error)[:MAX_PANIC_CHARACTERS], *places])
 
 
 def failure_text(error: str, traceback: Sequence[StackFrame]) -> str:

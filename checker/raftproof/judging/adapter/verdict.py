@@ -154,7 +154,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     @property
     def baseline_summary(self) -> str:
         statuses = Counter(checked.status for checked in self.entries)
-        others = [f"{statuses[status]} {status}" for status in ("fixed", "outdated") if statuses[status]]
+        others = [f"{statuses[status]} {status}" for status in ("fixed", "outdated", "undecided") if statuses[status]]
         return ", ".join([f"{statuses['known']} known", *others]) if self.entries else ""
 
     @property
@@ -208,7 +208,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         duty_counts=duty_counts,
         idle_duties=idle_duties(suite, duty_counts),
         accepted=plan.baseline.accept,
-        entries=tuple(counted_entries(suite)),
+        entries=tuple(counted_entries(suite, has_new_findings=bool(findings))),
         earlier=tuple(suite.earlier),
         reproductions=(*suite.triage.shrunk, *suite.triage.waiting),
         # A slow adapter is not wrong, so after a timeout these errors only make the verdict inconclusive.
@@ -222,11 +222,13 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
     )
 
 
-def counted_entries(suite: AdapterSuite) -> Iterator[CheckedEntry]:
+def counted_entries(suite: AdapterSuite, has_new_findings: bool) -> Iterator[CheckedEntry]:
     for checked in suite.entries:
-        yield checked._replace(
-            matches=sum(result.matches[checked.pattern] for result in suite.results if checked.pattern)
-        )
+        if checked.status == "fixed" and has_new_findings:
+            yield checked._replace(status="undecided", remark="its schedule passes, but a new finding may be hiding it")
+        else:
+            matches = sum(result.matches[checked.pattern] for result in suite.results if checked.pattern)
+            yield checked._replace(matches=matches)
 
 
 def find_caveats(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:

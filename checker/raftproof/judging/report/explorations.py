@@ -59,6 +59,8 @@ def extent_rows(result: AdapterResult, verbose: bool) -> Iterator[Block]:
         yield ReportRow("bounds", f"{len(summaries)} explorations of at most {servers} and {terms} (see --verbose)")
         if any(summary.bounds.candidates or summary.bounds.cut for summary in summaries):
             yield ReportRow("", "in some (*), links are cut or only some servers campaign")
+    if any(summary.has_free_heartbeats for summary in summaries):
+        yield ReportRow("", "also a heartbeat after each change of a leader, because only heartbeats send its entries")
     if any(summary.growing_fields is not None for summary in summaries):
         growing = sorted({name for summary in summaries for name in summary.growing_fields or ()})
         limit = f"at most {MAX_HASH_ONLY_STEPS} steps per server that change only hidden state"

@@ -20,7 +20,11 @@ def known_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
     if judgement.entries:
         rows = [ReportRow(f"{checked.status} {checked.number}", entry_words(checked)) for checked in judgement.entries]
         is_current = all(checked.status == "known" for checked in judgement.entries)
-        remark = "" if is_current else "A fixed or outdated entry matches nothing, so you can delete it."
+        remark = (
+            ""
+            if is_current or judgement.findings
+            else "A fixed or outdated entry matches nothing, so you can delete it."
+        )
         yield CoverageSection("Baseline", rows, remark)
     if judgement.earlier:
         yield earlier_section(judgement)
@@ -82,7 +86,7 @@ def entry_tests(judgement: AdapterJudgement) -> Iterator[JunitCase]:
         elif checked.status == "fixed":
             yield JunitCase("known", name, message=f"fixed: {reason_of(checked)}", has_caveats=True)
         else:
-            yield JunitCase("known", name, "skipped", f"outdated: {checked.remark}")
+            yield JunitCase("known", name, "skipped", f"{checked.status}: {checked.remark}")
 
 
 def entry_details(checked: CheckedEntry) -> dict[str, Any]:

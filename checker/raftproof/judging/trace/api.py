@@ -10,7 +10,7 @@ from raftproof.common.errors import FormatError, UsageError, known_name
 from raftproof.common.line_reader import Lines, Record, RecordLines, open_lines
 from raftproof.common.saved_files import FileKind, explain_wrong_kind
 from raftproof.common.wording import find_name
-from raftproof.judging.judgement import JudgeInterrupt, Judgement, describe_allowed, describe_unallowed
+from raftproof.judging.judgement import JudgeInterrupt, Judgement, Violation, describe_allowed, describe_unallowed
 from raftproof.judging.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidator
 from raftproof.judging.trace.formats import FORMATS, FormatName, detect_format
 from raftproof.judging.trace.guards import allowed_guards
@@ -95,16 +95,9 @@ def judge_trace(
     with open_trace(source) as lines:
         validator = create_validator(lines, format, network, allow, strict)
         try:
-            for text in lines:
-                violation = validator.line(lines, text)
-                if observe:
-                    observe(validator, text)
-                if violation is not None:
-                    break
-                if progress and lines.number % PROGRESS_EVERY == 0:
-                    progress(validator.checked, time.monotonic() - started)
+            violation = judge_lines(validator, lines, observe, progress)
         except InconclusiveError as inconclusive:
-            why = f"{inconclusive} (line {lines.number})"
+            why = str(inconclusive)
         except KeyboardInterrupt:
             is_interrupted = True
             why = f"interrupted at line {lines.number:,}"
@@ -128,6 +121,44 @@ def judge_trace(
     if is_interrupted:
         raise JudgeInterrupt(judgement)
     return judgement
+
+
+def judge_lines(
+    validator: Validator,
+    lines: Lines,
+    observe: Callable[[Validator, str], None] | None,
+    progress: Callable[[int, float], None] | None,
+) -> Violation | None:
+    """Judge lines up to the first violation, and return it. Raises FormatError and InconclusiveError."""
+    started = time.monotonic()
+    for text in lines:
+        number = lines.number
+        require_sent_in_time(validator, lines, [text])
+        try:
+            violation = validator.line(lines, text)
+        except InconclusiveError as error:
+            require_sent_in_time(validator, lines, lines)
+            raise InconclusiveError(f"{error} (line {number})") from error
+        if observe:
+            observe(validator, text)
+        if violation is not None:
+            require_sent_in_time(validator, lines, lines)
+            return violation
+        if progress and number % PROGRESS_EVERY == 0:
+            progress(validator.checked, time.monotonic() - started)
+    return None
+
+
+def require_sent_in_time(validator: Validator, lines: Lines, texts: Iterable[str]) -> None:
+    """Raise FormatError if one of `texts` sends a message that an earlier line has received out of nowhere."""
+    for text in texts if validator.unsent else ():
+        for message in validator.messages_sent_in(lines, text):
+            if message in validator.unsent:
+                raise lines.error(
+                    f"the lines are out of order: the received message is sent only in line {lines.number}; "
+                    "expected the steps of all servers merged in time order",
+                    validator.unsent[message],
+                )
 
 
 @contextmanager

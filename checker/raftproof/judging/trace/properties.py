@@ -104,6 +104,11 @@ class SafetyProperties:
     def committed(self) -> SpecLog:
         return self._committed
 
+    @property
+    def lacks_data(self) -> bool:
+        """Whether entries were committed, but no entry has shown its command."""
+        return self._committed.last > 0 and not self._data
+
     def find_caveats(self, silent_servers: Collection[str], initial_entries: int = 0) -> Iterator[str]:
         """Yield warnings that the trace tests very little, such as "no leader was elected"."""
         if not self._leaders:

@@ -303,6 +303,10 @@ def require_fields(step: msg.TraceStep) -> None:
     for message in step.sends:
         if message.sender != step.server:
             raise MalformedStepError(f"{step.server} sends a message from {message.sender}")
+        if getattr(message, "commit_term", None) == 0 and getattr(message, "commit", 0):
+            raise MalformedStepError(
+                f'a {type(message).__name__} has "commit": expected the "commit_term" of that entry'
+            )
     if step.state.match and step.state.role != "leader":
         raise MalformedStepError(f"{step.server} reports match indexes but is not a leader")
 
@@ -310,7 +314,10 @@ def require_fields(step: msg.TraceStep) -> None:
 def require_known(step: msg.TraceStep, log: SpecLog) -> None:
     """Raise UnknownStateError if a server reports more entries than the trace has shown."""
     if step.state.last > log.last:
-        raise UnknownStateError(f"the log of {step.server} is unknown: it ends at {step.state.last}, not at {log.last}")
+        raise UnknownStateError(
+            f"the log of {step.server} is unknown: it ends at {step.state.last}, not at {log.last}, "
+            'but the field "log" lacks the new "entries"'
+        )
 
 
 def without_id(message: msg.Message) -> msg.Message:

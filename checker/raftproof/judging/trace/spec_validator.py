@@ -9,7 +9,7 @@ deviate, so the judgement goes on from the reported state. If it violates a safe
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Hashable, Iterable, Sequence
 from dataclasses import replace as with_fields
 from functools import partial
 from typing import NamedTuple
@@ -26,7 +26,7 @@ from raftproof.judging.trace.deviations import ObservedStep
 from raftproof.judging.trace.formats import SUPPORTED_FORMATS, require_no_history
 from raftproof.judging.trace.guards import Guard, allowed_guards, guard_of
 from raftproof.judging.trace.late_messages import find_unsent, is_timely
-from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
+from raftproof.judging.trace.network import MAX_REMEMBERED, NETWORKS, DuplicatingNetwork
 from raftproof.judging.trace.pending_writes import DiskGuarantees, own_count
 from raftproof.judging.trace.properties import SafetyMonitorState, Vote
 from raftproof.judging.trace.read_quorums import ReadConfirmations
@@ -102,6 +102,8 @@ class TraceValidator(SafetyValidator):
         self._all_sent = None if network is Network.DUPLICATING else DuplicatingNetwork()
         self._actions = ActionEvaluator(when_appended=self._when_appended, changed_at=last_change_of_voters)
         self._matches: dict[str, ReportedMatches] = {}
+        self.unsent: dict[Hashable, int] = {}
+        """The messages that were received without having been sent, each with the number of that line."""
         self._step: msg.TraceStep
         self._false_guards: list[FalseGuard] = []
         self._action_counts = defaultdict[str, int](int)
@@ -120,6 +122,8 @@ class TraceValidator(SafetyValidator):
     @property
     def caveats(self) -> tuple[str, ...]:
         caveats = list(self._properties.find_caveats(set(self._actions.servers) - self._servers.keys()))
+        if self._properties.lacks_data:
+            caveats.append('no entry has "data", so the commands were not compared')
         if beyond := self.queue_steps[False]:
             caveats.append(f"the proof does not cover the pending writes of {counted(beyond, 'step')}")
         return tuple(caveats)
@@ -174,9 +178,27 @@ class TraceValidator(SafetyValidator):
         """Judge the step in a line. Raises FormatError if it is invalid."""
         self._line = lines.number
         try:
-            return self.step(STEP.decode(text))
+            step = STEP.decode(text)
+            self._require_known_cluster(step)
+            return self.step(step)
         except (msgspec.DecodeError, MalformedStepError, RecursionError) as error:
             raise lines.error(f"invalid step in format {msg.FORMAT}: {error}") from error
+
+    def _require_known_cluster(self, step: msg.TraceStep) -> None:
+        """Raise MalformedStepError if a server leads although no server of the header has recorded a step."""
+        voters = self._initial.configuration.voters
+        if step.state.role == "leader" and step.server not in voters and voters.isdisjoint(self._servers):
+            raise MalformedStepError(
+                f'server {step.server} leads, but the header\'s "servers" are {msg.in_braces(voters)}, which have no '
+                "steps yet: expected the same names in the header and the steps, and the steps in time order"
+            )
+
+    def messages_sent_in(self, lines: Lines, text: str) -> list[Hashable]:
+        """Return the messages that a line sends, without judging it. An invalid line sends none."""
+        try:
+            return [without_id(message) for message in STEP.decode(text).sends]
+        except (msgspec.DecodeError, RecursionError):
+            return []
 
     def _deviation(self, false_guard: FalseGuard) -> Deviation:
         guard, violation, step, before, number = false_guard
@@ -420,6 +442,8 @@ class TraceValidator(SafetyValidator):
         try:
             content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)
         except StepViolation:
+            if len(self.unsent) < MAX_REMEMBERED:
+                self.unsent.setdefault(message, self._line)
             self._note_deviation(StepViolation("Network", "the sender has sent no such message", "never sent"))
             return self._content_if_sent_now(message)
         self._note_deviation(

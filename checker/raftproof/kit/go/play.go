@@ -94,6 +94,8 @@ type playedTape struct {
 	Events        []event     `json:"events,omitempty"`
 	RecoveryStart *int        `json:"recovery_start,omitempty"`
 	Down          *[]string   `json:"down,omitempty"`
+	Traceback     []frame     `json:"traceback,omitempty"`
+	Input         string      `json:"input,omitempty"`
 }
 
 // play runs a tape up to the first suspicion.
@@ -108,6 +110,7 @@ func (c *cluster[M]) play(tape request, patience int, withEvents bool) (played p
 			played.Suspicion = string(failure)
 		default:
 			played.Suspicion = fmt.Sprint("panic: ", failure)
+			played.Traceback, played.Input = traceback(), p.lastInput
 		}
 		played.Steps, played.Features, played.Events = p.steps, p.sightings, p.events
 	}()

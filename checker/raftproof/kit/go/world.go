@@ -98,6 +98,8 @@ type world[M any] struct {
 	clock                            *Clock
 	clocks                           clocks
 
+	lastInput string // the last request, or the type of the message that it delivered
+
 	network     string
 	sent        *messages[M]
 	letters     []letter
@@ -203,7 +205,10 @@ func (w *world[M]) execute(server int, r request) bool {
 	n := w.nodes[server]
 	w.steps, w.operationEvents, w.lastServer = w.steps+1, w.operationEvents+1, server
 	w.milestones, w.hasChanged = 0, false
+	w.lastInput = r.Do
 	switch r.Do {
+	case "deliver":
+		w.lastInput = w.letters[r.Message].name
 	case "propose":
 		r.Value = "w" + strconv.Itoa(w.steps)
 	case "read":

@@ -52,6 +52,7 @@ class Dumper:
 
     def __init__(self, ignored_fields: Collection[str] = ()) -> None:
         self._ignored_fields = frozenset(ignored_fields)
+        self.is_ignored = cache(self._is_ignored)
         self._enclosing: list[int] = []
         self._field = ""
         self._known: dict[msgspec.Struct, msgspec.Raw] = {}
@@ -62,7 +63,7 @@ class Dumper:
         self._field = name
         return msgspec.json.encode(self._plain(value))
 
-    def is_ignored(self, cls: type, field: str) -> bool:
+    def _is_ignored(self, cls: type, field: str) -> bool:
         return any(f"{base.__name__}.{field}" in self._ignored_fields for base in cls.__mro__)
 
     def _plain(self, value: Any) -> Any:

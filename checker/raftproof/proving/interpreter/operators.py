@@ -68,7 +68,7 @@ def equal(a: Value, b: Value) -> Term:
     if {kind(a), kind(b)} == {int, bool}:
         return number(a) == number(b)
     if kind(a) != kind(b):
-        return False
+        return isinstance(a, str) and isinstance(b, str) and a == b  # a role equals its name
     if isinstance(a, RecordValue):
         return all_of(*(equal(a.fields[name], b.fields[name]) for name in a.fields))
     if isinstance(a, Bytes):

@@ -182,8 +182,9 @@ def require_plain(cls: type) -> None:
         raise UnsupportedError(f"a Struct that is not frozen, or not compared by its fields ({cls.__name__})")
     if issubclass(cls, msgspec.Struct) and cls.__struct_config__.dict:
         raise UnsupportedError(f"a Struct with attributes other than its fields ({cls.__name__})")
+    built_in = (*BUILT_IN_BASES, str) if issubclass(cls, enum.Enum) else BUILT_IN_BASES
     for base in cls.__mro__:
-        for name, member in () if base in BUILT_IN_BASES else vars(base).items():
+        for name, member in () if base in built_in else vars(base).items():
             is_special = name.startswith("__") and name.endswith("__") and name not in HARMLESS_SPECIAL_NAMES
             if is_special and not is_generated(base, name, member):
                 raise UnsupportedError(f"a class with its own {name} ({base.__name__})")
@@ -194,8 +195,8 @@ def is_generated(cls: type, name: str, member: Any) -> bool:
     """Return whether a special method is one that the interpreter models."""
     if name == "__init__":
         return type(member) is FunctionType and not issubclass(cls, tuple | enum.Enum | msgspec.Struct)
-    if name == "__new__" and issubclass(cls, enum.Enum):
-        return member is enum.Enum.__new__
+    if name in ("__new__", "__format__", "__reduce_ex__") and issubclass(cls, enum.Enum):
+        return member is getattr(enum.Enum, name)
     if name == "__new__" and issubclass(cls, tuple):
         is_named = getattr(member.__func__, "__module__", None) == f"namedtuple_{cls.__name__}"
         return is_named and generated_codes(cls) == generated_codes(namedtuple("Fresh", vars(cls)["_fields"]))

@@ -186,6 +186,8 @@ class ConstantKind(NamedTuple):
     """The kind of a constant such as None or a string. Each constant is its own kind, so two are never merged."""
 
     value: Hashable
+    cls: type
+    """Distinguishes a member of an enum from the text that it equals."""
 
 
 def kind(value: Value) -> Any:
@@ -193,12 +195,12 @@ def kind(value: Value) -> Any:
     if isinstance(value, z3.ExprRef):
         return bool if isinstance(value, z3.BoolRef) else int
     if isinstance(value, RecordValue):
-        return (dict, tuple(value.fields)) if value.cls is dict else value.cls
+        return (dict, tuple(map(kind, value.fields))) if value.cls is dict else value.cls
     if isinstance(value, Items | Set):
         return value.cls
     if isinstance(value, Bytes):
         return bytes
-    return type(value) if type(value) in (bool, int) else ConstantKind(value)
+    return type(value) if type(value) in (bool, int) else ConstantKind(value, type(value))
 
 
 def kind_name(value: Value) -> str:

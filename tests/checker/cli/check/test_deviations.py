@@ -207,3 +207,15 @@ def test_sampled_runs_ignore_a_deviation_only_at_its_own_cluster_size() -> None:
     assert replace(batch, known_deviations=(known,)).check(()).counterexample != first.counterexample
     elsewhere = known._replace(servers=99)
     assert replace(batch, known_deviations=(elsewhere,)).check(()).counterexample == first.counterexample
+
+
+@pytest.mark.slow
+def test_the_first_forbidden_step_is_explained_before_the_next_exploration(capsys: Capture) -> None:
+    options = ["--rules=different:NoEntryAtElection", "--exploration=one server", "--exploration=crash points"]
+    options += ["--property=Refines the Specification", "--property=Election Safety"]
+    _, out, _ = run(["check", *options, "--workers=1"], capsys)
+    early = " ".join(out.partition("The check goes on")[0].split())
+    assert ("one server" in early) != ("crash points" in early)
+    assert "Raft forbids step" in early
+    assert "BecomeLeader" in early
+    assert "Changed rule: NoEntryAtElection." in early

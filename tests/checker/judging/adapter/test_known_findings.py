@@ -107,7 +107,7 @@ def test_an_entry_whose_schedule_passes_is_fixed_and_matches_nothing(file: Path)
     assert "0 known, 1 fixed" in replay_schedule(ReferenceAdapter(), schedule, baseline=file).headline
     half_fixed = panicking(lambda earlier: {"restart", "timeout"} <= set(earlier))
     judgement = replay_schedule(half_fixed, schedule, baseline=file)
-    assert (judgement.verdict, judgement.entries[0].status) == ("reject", "fixed")
+    assert (judgement.verdict, judgement.entries[0].status) == ("reject", "undecided")
 
 
 def test_an_entry_that_cannot_be_replayed_is_not_called_fixed(file: Path) -> None:

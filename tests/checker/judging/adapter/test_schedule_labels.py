@@ -20,8 +20,8 @@ def test_messages_have_no_invented_fields() -> None:
         (msg.PreVoteResponse(False, **link), "granted False"),
         (msg.RequestVoteResponse(True, 3, 1, **link), "granted True, commit 3, commit_term 1"),
         (msg.AppendEntriesResponse(False, **link), "success False"),
-        (msg.AppendEntriesResponse(True, **link), "success True, index 0"),
-        (msg.Heartbeat(**link), "commit 0"),
+        (msg.AppendEntriesResponse(True, 0, **link), "success True, index 0"),
+        (msg.Heartbeat(0, **link), "commit 0"),
     ):
         assert f"(term 1, {fields})" in str(message)
 

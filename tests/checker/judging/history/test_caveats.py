@@ -93,8 +93,11 @@ def test_transactions_on_registers_are_detected(second: int, model: str, tmp_pat
 
 @pytest.mark.parametrize("consistency", ["linearizable", "invariants"])
 @pytest.mark.parametrize("initial", [0, 3])
-def test_nil_is_the_initial_value_of_a_counter(consistency: str, initial: int, tmp_path: Path) -> None:
-    for start, verdict in (("ok read nil; ok add 5", "accept"), ("ok add 5; ok read nil", "reject")):
+def test_a_counter_that_is_read_as_nil_is_zero(consistency: str, initial: int, tmp_path: Path) -> None:
+    for start, verdict in (
+        ("ok read nil; ok add 5", "reject" if initial else "accept"),
+        ("ok add 5; ok read nil", "reject"),
+    ):
         run = write_run(tmp_path, f"{start}; ok read nil > {initial + 5}")
         assert judge_history(run, consistency=consistency, initial=initial).verdict == verdict
 

@@ -24,6 +24,11 @@ class Color(enum.Enum):
     BLUE = 3
 
 
+class Side(str, enum.Enum):
+    LEFT = "left"
+    RIGHT = "right"
+
+
 class Point(Struct, frozen=True):
     x: int
     y: int | None = None
@@ -319,6 +324,11 @@ def named_tuples(a: int):
 
 def enums(color: Color):
     return color is Color.RED, color != Color.BLUE, color.value, color in (Color.RED, Color.GREEN)
+
+
+def enums_that_equal_texts(side: Side, a: int):
+    either = "left" if a > 0 else side
+    return side == "left", side in ("right", "other"), either is Side.LEFT, either == side, {"left": 1}.get(side, 2)
 
 
 def classes(a: int):

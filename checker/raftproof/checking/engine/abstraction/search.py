@@ -14,9 +14,15 @@ from raftproof.checking.engine.abstraction.symmetry_check import verify_symmetry
 from raftproof.checking.engine.abstraction.voting import no_prediction, voting_cases
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.counterexamples import witness_depth
-from raftproof.checking.engine.interface import SearchOptions
+from raftproof.checking.engine.interface import SearchAborted, SearchOptions
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import TOO_LARGE, Counterexample, may_be_unreachable, may_be_violated
+from raftproof.checking.engine.result import (
+    ONLY_AUDITS_REMAIN,
+    TOO_LARGE,
+    Counterexample,
+    may_be_unreachable,
+    may_be_violated,
+)
 from raftproof.checking.engine.semantics import Semantics, describe
 from raftproof.checking.engine.symmetry import AsymmetryError, Symmetry
 from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind
@@ -43,7 +49,7 @@ class AbstractionSearch:
     all_states = None
     local_vectors = None
     stuck = None
-    warning = None
+    warning: str | None = None
 
     def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
         self.semantics = Semantics(system)
@@ -85,12 +91,19 @@ class AbstractionSearch:
             self.inconclusive_reason = self.inconclusive_reason or f"an abstract state causes {describe(error)}"
         self.visited_all = not (self.inconclusive_reason or self.counterexample)
 
+    def _audit_symmetry(self) -> None:
+        self.budget.activity = "verifying the symmetry"
+        try:
+            verify_symmetry(self._steps, self.monitor.steps_tell_names_apart)
+        except (LimitError, SearchAborted):
+            self.warning = ONLY_AUDITS_REMAIN  # so the user knows that a higher limit will do
+            raise
+
     def _explore_and_confirm(self) -> None:
         try:
             self._explore()
             if self.symmetry.is_used:
-                self.budget.activity = "verifying the symmetry"
-                verify_symmetry(self._steps, self.monitor.steps_tell_names_apart)
+                self._audit_symmetry()
             self.budget.activity = "confirming that the expected situations occur"
             self._confirm_witnesses()
         except AlarmError as alarm:

@@ -9,9 +9,9 @@ import json
 import linecache
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -30,6 +30,9 @@ if TYPE_CHECKING:
 
 DIFFERS = "A step differs from Raft's"
 
+CALLED = "called the rule "
+"""The prefix of an overridden rule's name in `Result.covered`."""
+
 CORE = {module.__name__: module for module in (raft, flow, members)}
 """The modules with rules."""
 
@@ -43,7 +46,8 @@ OPTIONS = {
     r"readindex|read\.origin|read_index_response": "--reads 1 --forwarding",
     r"(\b|_)read": "--reads 1",
     r"forwarded|to_leader|client_request": "--writes 1 --forwarding",
-    r"configuration|change|committed_in_term": "--changes 2 --spares 1 --learners",
+    r"configuration|change|number_of_ids|committed_in_term": "--changes 2 --spares 1 --learners",
+    r"may_write_last|lacks_only_new": "--crashes 1 --lost-entries",
     r"heartbeat": "--heartbeats 1",
     r"reject|conflict|log_matches": "--terms 3",
 }
@@ -109,18 +113,42 @@ def covered_by(
     return frozenset((*arcs, *duplicates, *situations_of(bounds, inputs, is_exhaustive)))
 
 
-def arcs_of(bounds: Bounds, variant: type[Raft], inputs: Mapping[ModelNode, Iterable[Any]]) -> frozenset[Arc]:
-    """Return the arcs that nodes take with their inputs."""
+def arcs_of(bounds: Bounds, variant: type[Raft], inputs: Mapping[ModelNode, Iterable[Any]]) -> Covered:
+    """Return the arcs that nodes take with their inputs, and the overridden rules that they call."""
     process = RaftProcess(bounds.raft(variant), bounds)
+    calls = record_calls(process.raft, overridden_rules(variant))
     files = source_files(variant)
     with new_measurement(files.values()) as measurement:
         with measurement.collect():
-            bounds.raft(variant).start(0)
+            bounds.raft(variant)
+            process.raft.start(0)
             for node, given in inputs.items():
                 for input in given:
                     process.step(node, input)
         data = measurement.get_data()
-        return frozenset((module, *arc) for module, file in files.items() for arc in data.arcs(file) or ())
+        return frozenset((module, *arc) for module, file in files.items() for arc in data.arcs(file) or ()) | calls
+
+
+def overridden_rules(variant: type[Raft]) -> list[str]:
+    rules = inspect.getmembers(Raft, inspect.isfunction)
+    return [name for name, rule in rules if name != "__init__" and getattr(variant, name) is not rule]
+
+
+def record_calls(rules: Raft, names: Iterable[str]) -> set[str]:
+    """Return a set that collects the calls of some rules. Arcs would miss a lambda, or a class from a notebook."""
+    calls = set()
+
+    def call(name: str, rule: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
+        calls.add(CALLED + name)
+        return rule(*arguments, **keywords)
+
+    vars(rules).update({name: partial(call, name, getattr(rules, name)) for name in names})
+    return calls
+
+
+def uncalled_rules(covered: Collection[Arc | str], variant: type[Raft]) -> list[str]:
+    """Return the names of the overridden rules that no covered step has called."""
+    return [name for name in overridden_rules(variant) if CALLED + name not in covered]
 
 
 def coverage_of(arcs: Iterable[Arc], variant: type[Raft], bounds: Bounds | None = None) -> Coverage:

@@ -19,16 +19,15 @@ from raftproof.checking.raft.stages.levels import has_properties, reduce_bounds
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.term_by_term import UNCOUNTED
 from raftproof.model import Network
-from raftspec.properties import LEADER_COMPLETENESS
 
 CHOSEN = ("terms", "writes", "crashes")
 """If the user names all of these bounds, nothing is chosen."""
 
 QUICK_S = 30
-"""The largest estimate of a quick check. It leaves room for the smaller levels, and for a machine half as fast."""
+"""The largest estimate of a quick check. It leaves room for the smaller levels, and for a machine half as fast.
 
-LONG_S = 60
-"""The estimate from which the user is told that a check will be long."""
+The user is told that any other check will be long.
+"""
 
 SMALL_CHECK_S = 0.7
 """The CPU time of three servers with two terms and no other event. The factors below were measured around that check;
@@ -99,8 +98,6 @@ def choose_quick_bounds(problem: RaftCheck, named: Collection[str], only: Sequen
     if problem.variant or full.has_custom_quorums or set(CHOSEN) <= set(named):
         return full
     choices = [bounds for bounds in alternatives_to(full, named) if has_properties(bounds, only)]
-    if only and LEADER_COMPLETENESS.name in problem.properties:  # it is only about the leaders of later terms
-        choices = [bounds for bounds in choices if bounds.terms == full.terms]
     fewest = min(count_idle_options(bounds) for bounds in choices)
     choices = [bounds for bounds in choices if count_idle_options(bounds) == fewest]
     choices.sort(key=usefulness, reverse=True)
@@ -112,15 +109,17 @@ def choose_quick_bounds(problem: RaftCheck, named: Collection[str], only: Sequen
 
 
 def alternatives_to(full: Bounds, named: Collection[str]) -> Iterator[Bounds]:
-    """Yield `full` with every smaller value of the unnamed bounds. If members change, a spare may join, too."""
-    free = [name for name in CHOSEN if name not in named]
-    ranges = [range(1 if name == "terms" else 0, getattr(full, name) + 1) for name in free]
+    """Yield `full` with every smaller value of the unnamed writes and crashes. If members change, a spare may join.
+
+    The terms stay, because most bugs need a change of leader.
+    """
+    free = [name for name in ("writes", "crashes") if name not in named]
+    ranges = [range(getattr(full, name) + 1) for name in free]
     for values in product(*ranges):
         bounds = reduce_bounds(full, dict(zip(free, values, strict=True)))
-        if bounds.candidates == full.candidates:
-            yield bounds
-            if bounds.changes and "spares" not in named and bounds.all_servers < MAX_SERVERS:
-                yield replace(bounds, spares=1)
+        yield bounds
+        if bounds.changes and "spares" not in named and bounds.all_servers < MAX_SERVERS:
+            yield replace(bounds, spares=1)
 
 
 def count_idle_options(bounds: Bounds) -> int:
@@ -128,7 +127,6 @@ def count_idle_options(bounds: Bounds) -> int:
     default = Bounds()
     limits_messages = (bounds.batch, bounds.batch_bytes) != (default.batch, default.batch_bytes)
     are_idle = (
-        bounds.transfers and bounds.terms < 2,
         bounds.compactions and not may_install_snapshots(bounds),
         bounds.forwarding and not (bounds.writes or bounds.reads),
         bounds.learners and not bounds.spares,
@@ -139,8 +137,8 @@ def count_idle_options(bounds: Bounds) -> int:
 
 
 def usefulness(bounds: Bounds) -> tuple[int, ...]:
-    """Return a sort key. Most bugs need a second leader, and the first event of a kind matters more than the second."""
-    return bounds.terms, bounds.spares, bounds.writes > 0, bounds.crashes > 0, bounds.writes, bounds.crashes
+    """Return a sort key. The first event of a kind matters more than the second."""
+    return bounds.spares, bounds.writes > 0, bounds.crashes > 0, bounds.writes, bounds.crashes
 
 
 def next_larger_bounds(problem: RaftCheck, named: Collection[str]) -> Bounds | None:
@@ -151,6 +149,6 @@ def next_larger_bounds(problem: RaftCheck, named: Collection[str]) -> Bounds | N
         free.remove("crashes")
     if not free:
         return None
-    name = "terms" if "terms" in free and bounds.terms == 1 else min(free, key=lambda name: getattr(bounds, name))
+    name = min(free, key=lambda name: getattr(bounds, name))
     raised: dict[str, Any] = {name: getattr(bounds, name) + 1}
     return replace(bounds, **raised)

@@ -42,10 +42,12 @@ from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, covered_by, differs_from_raft
+from raftproof.checking.raft.coverage.result import RaftResult, with_coverage
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.liveness.recovery import RECOVERY, RecoveryMonitor
-from raftproof.checking.raft.process import has_fixed_members
+from raftproof.checking.raft.process import ProcessWithRefusals, RaftProcess, has_fixed_members
 from raftproof.checking.raft.properties import on_request, raft_properties
+from raftproof.checking.raft.properties.mistaken_types import require_matching_types
 from raftproof.checking.raft.properties.reachability import reachability_of_changes
 from raftproof.checking.raft.properties.refinement import NAME
 from raftproof.checking.raft.property_selection import select_properties
@@ -122,9 +124,8 @@ class RaftCheck:
     @property
     def goes_by_terms(self) -> bool:
         """Whether the check explores term by term, which covers any number of crashes at no extra cost."""
-        if (
-            self.custom_properties
-        ):  # that search reorders steps and keeps another history, which a predicate could notice
+        # That search reorders steps and keeps another history, which a predicate could notice.
+        if self.custom_properties:
             return False
         return self.mode is None and self.tour is None and suits_terms(self.bounds, self.properties)
 
@@ -148,7 +149,10 @@ class RaftCheck:
         return variant_named(self.variant)
 
     def system(self, case: Case) -> System:
-        whole = replace(raft_system(self.bounds, variant_named(self.variant)), audit=needs_full_audit(self.variant))
+        sees_steps = any(checked.over == "step" for checked in self.custom_properties)
+        process = ProcessWithRefusals if sees_steps else RaftProcess
+        whole = raft_system(self.bounds, variant_named(self.variant), process)
+        whole = replace(whole, audit=needs_full_audit(self.variant))
         return replace(whole, constraint=CaseConstraint(self.bounds, case)) if case else whole
 
 
@@ -169,6 +173,8 @@ def new_check(
     available = [*raft_properties(bounds, rules), *(on_request(bounds, rules) if only else ())]
     own = tuple(checked for checked in only if isinstance(checked, Property))
     for checked in own:
+        if checked.over == "step":
+            require_matching_types(checked)
         # The later stages and the reports recognize a built-in property by its name.
         if checked.name in (DIFFERS, *CATALOGUE, *(built_in.name for built_in in available)):
             raise UsageError(
@@ -190,7 +196,7 @@ def check_raft(
     max_states: int | None = None,
     max_seconds: float | None = None,
     **changed_bounds: Any,
-) -> Result:
+) -> RaftResult:
     """Explore every behaviour of a Raft cluster, as `raftproof check` does if it is given all these bounds.
 
     Args:
@@ -204,8 +210,9 @@ def check_raft(
         **changed_bounds: Fields of `Bounds`, such as `servers=2`. They replace the values in `bounds`.
 
     Returns:
-        The verdict and the statistics. A counterexample may need larger bounds than those that you gave, so use
-        `Result.bounds` to execute it again.
+        The verdict, the statistics, and what was not covered. The verdict is "vacuous" if a method that `rules`
+        overrides never ran. A counterexample may need larger bounds than those that you gave, so use `Result.bounds` to
+        execute it again.
 
     Raises:
         UsageError: An argument is invalid, or a property is unknown or does not apply within the bounds.
@@ -234,7 +241,7 @@ class LevelResult(NamedTuple):
     """The bounds of a level, and the result of exploring it, which may be incomplete."""
 
     bounds: Bounds
-    result: Result
+    result: RaftResult
 
 
 @dataclass(frozen=True)
@@ -308,7 +315,7 @@ def run_levels(
         if previous is not None and previous.deviation and not (result.counterexample or result.deviation):
             bounds = bounds_containing(previous.deviation, problem)
             result = replace(result, deviation=previous.deviation, bounds=bounds.to_dict())
-        levels.append(LevelResult(problem.bounds, result))
+        levels.append(LevelResult(problem.bounds, with_coverage(result, problem.bounds, problem.variant)))
         observer.on_level(levels[-1])
         # Unlike time, depth is not used up: larger bounds may have a violation within the same number of steps.
         if result.counterexample or (result.limit and not result.has_reached(LimitKind.DEPTH)):

@@ -14,7 +14,7 @@ from raftproof.checking.engine import Mode, Result
 from raftproof.checking.engine.result import Arc
 from raftproof.checking.engine.runner import without_garbage_collection
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.coverage.core_branches import DIFFERS, coverage_of
+from raftproof.checking.raft.coverage.core_branches import DIFFERS, coverage_of, uncalled_rules
 from raftproof.checking.raft.process import RaftProcess
 from raftproof.checking.raft.rules_loader import code_of, variant_named
 from raftproof.checking.raft.stages.deviations import KnownDeviation, kind_of_deviation
@@ -167,7 +167,7 @@ class SuiteRun:
     Attributes:
         deviations: The deviations that need not be followed up again, by the position of their exploration.
         has_differed: Whether a step of the changed rules has differed from ours, so that the suite is not vacuous.
-        arcs: The parts of the rules that have run.
+        covered: The parts of the rules that have run.
         has_gaps: Whether some part has not. Measuring that executes each step a second time, under a tracer.
     """
 
@@ -177,7 +177,7 @@ class SuiteRun:
     symmetry: bool
     deviations: dict[int, KnownDeviation] = field(default_factory=dict)
     has_differed: bool = False
-    arcs: set[Arc] = field(default_factory=set)
+    covered: set[Arc | str] = field(default_factory=set)
     has_gaps: bool = True
 
     def deviations_known_at(self, position: int) -> list[KnownDeviation]:
@@ -209,6 +209,8 @@ class SuiteRun:
         self.has_differed |= any(
             checked.name == DIFFERS and checked.verdict == "holds" for checked in result.properties
         )
-        if self.has_gaps and not result.arcs <= self.arcs:
-            self.arcs |= result.arcs
-            self.has_gaps = bool(coverage_of(self.arcs, variant_named(self.variant)).gaps)
+        if self.has_gaps and not result.covered <= self.covered:
+            self.covered |= result.covered
+            rules = variant_named(self.variant)
+            arcs = [item for item in self.covered if not isinstance(item, str)]
+            self.has_gaps = bool(uncalled_rules(self.covered, rules) or coverage_of(arcs, rules).gaps)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from raftproof.checking.raft.liveness.continuations import lifting_text
 from raftproof.checking.raft.rules_loader import variant_text
-from raftproof.checking.raft.stages.default_bounds import LONG_S, estimate_seconds
+from raftproof.checking.raft.stages.default_bounds import QUICK_S, estimate_seconds
 from raftproof.checking.raft.stages.pipeline import LevelResult, RaftCheck
 from raftproof.checking.report.text import MARKS
 from raftproof.common.report.wrapping import wrapped, wrapped_list
@@ -13,20 +13,19 @@ from raftproof.common.wording import counted, counted_states
 LEVEL_MARKS = MARKS | {"vacuous": "-"}
 
 LONG_CHECK = (
-    "This check will probably be long: minutes at least, unless it finds a violation. Fewer --servers, --terms or "
+    "This check will probably be long: a minute or far more, unless it finds a violation. Fewer --servers, --terms or "
     "--writes make it much shorter."
 )
 
 
 def requested_words(problem: RaftCheck) -> str:
-    assert not isinstance(problem.variant, type)
     return problem.bounds.in_words(problem.goes_by_terms) + variant_text(problem.variant)
 
 
 def levels_title(plan: Sequence[RaftCheck]) -> str:
     lines = wrapped_list(f"{requested_words(plan[-1])}.".split(", "), ",", "Checking ")
     lines += wrapped(lifting_text(plan[-1].bounds, plan[-1].properties))
-    if estimate_seconds(plan[-1]) > LONG_S:
+    if estimate_seconds(plan[-1]) > QUICK_S:
         lines += wrapped(LONG_CHECK)
     if len(plan) > 1:
         lines += wrapped(f"The check starts small, and reaches these bounds in {len(plan)} passes:")

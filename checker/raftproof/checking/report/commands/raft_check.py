@@ -3,15 +3,15 @@
 import re
 import shlex
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from raftproof.checking.engine import Counterexample, Result, Simulation
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.coverage.core_branches import Coverage, coverage_of
+from raftproof.checking.raft.coverage.core_branches import Coverage
+from raftproof.checking.raft.coverage.result import RaftResult, checked_names, uncovered_parts
 from raftproof.checking.raft.coverage.situations import SituationCount, count_situations
-from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES, lifted_restrictions, lifting_text
+from raftproof.checking.raft.liveness.continuations import lifted_restrictions, lifting_text
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
 from raftproof.checking.raft.liveness.recovery_survey import (
     CHAIN_TICKS_PER_TIMEOUT,
@@ -21,8 +21,8 @@ from raftproof.checking.raft.liveness.recovery_survey import (
 )
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import has_fixed_members
-from raftproof.checking.raft.properties import ABOUT_MAJORITIES, raft_properties
-from raftproof.checking.raft.rules_loader import split_name, variant_named, variant_options, variant_text
+from raftproof.checking.raft.properties import ABOUT_MAJORITIES
+from raftproof.checking.raft.rules_loader import Variant, split_name, variant_named, variant_options, variant_text
 from raftproof.checking.report import itf_document, result_document
 from raftproof.checking.report.counterexample_file import narrated, recorded
 from raftproof.checking.report.counterexample_text import counterexample_text, mermaid
@@ -30,18 +30,16 @@ from raftproof.checking.report.coverage import (
     coverage_blocks,
     coverage_document,
     coverage_summary,
-    features_outside,
     situation_blocks,
-    unchecked_rules,
 )
+from raftproof.checking.report.raft_model_narrator import RaftNarrator
 from raftproof.checking.report.text import result_rows, verdict_paragraph
 from raftproof.common.files import write_file
 from raftproof.common.report.json_text import json_text
-from raftproof.common.report.model import Block, Paragraph, Report, ReportRow
+from raftproof.common.report.model import Block, Paragraph, Report, ReportRow, render
 from raftproof.common.report.wrapping import abridged, wrapped_list
 from raftproof.common.version import __version__
 from raftproof.common.wording import counted, listed
-from raftproof.model import PropertyKind
 from raftproof.narration.html_page import Page, html
 from raftproof.narration.records import Narration
 from raftproof.narration.svg import svg
@@ -55,11 +53,6 @@ NOT_PROVED = (
 
 NOT_COVERED = "Not covered: "
 
-BEYOND_SUITE = ("larger bounds", "most combinations of many features")
-
-BEYOND_RECOVERY = ("recovery under lossy links or clock drift",)
-"""Recovery's faults cut a link completely or not at all, and all its clocks tick at the same rate."""
-
 
 class SavedCounterexample(NamedTuple):
     """A counterexample as JSON values, and the file to replay, if it was saved."""
@@ -71,7 +64,7 @@ class SavedCounterexample(NamedTuple):
 class ReportOptions(NamedTuple):
     """What a report needs to know about the command line."""
 
-    variant: str | None
+    variant: Variant
     save: Path | None
     verbose: bool
     title_bounds: str = ""
@@ -79,16 +72,11 @@ class ReportOptions(NamedTuple):
 
 
 def result_report(
-    result: Result | Simulation, bounds: Bounds | None, options: ReportOptions, suite_rows: Sequence[Block] = ()
+    result: RaftResult | Simulation, bounds: Bounds | None, options: ReportOptions, suite_rows: Sequence[Block] = ()
 ) -> Report:
     """Return the report of a result, and save its counterexample. For the suite, `suite_rows` replace the bounds."""
     variant = options.variant
-    coverage = None
-    if isinstance(result, Result):
-        if result.complete and result.arcs:  # after an early end, a rule that never ran would mean nothing
-            coverage = coverage_of(result.arcs, variant_named(variant), bounds)
-        # The coverage of the source says more than the unused inputs.
-        result = replace(result, unused=None, warning=unchecked_rules(result, coverage) or result.warning)
+    assert not isinstance(variant, type)
     if result.counterexample:  # the search may have left the bounds after a deviation
         bounds = Bounds.from_dict(result.bounds)
     found = result.counterexample or result.deviation
@@ -97,14 +85,11 @@ def result_report(
     document = result_document(result, RaftLabels(), replayable) | {"mutant": variant}
     if bounds and (lifted := lifted_restrictions(bounds, checked_names(result))):
         document["lifted"] = lifted
-    qualifying = [*(() if bounds else suite_rows), *qualifying_rows(result, bounds, options)]
-    rows = result_rows(result, bounds_text(result, bounds, options), qualifying, options.verbose)
-    if coverage and isinstance(result, Result):
-        situations = [] if bounds else count_situations(result.covered)
-        document["coverage"] = coverage_document(coverage, situations)
-        rows += coverage_rows(coverage, situations, bounds, options.verbose)
-    if not found and result.verdict != "inconclusive":
-        rows += not_covered_lines(uncovered_parts(result, bounds, variant), options.verbose)
+    if isinstance(result, RaftResult):
+        document |= {"not_covered": list(result.not_covered), "unchecked_rules": list(result.unchecked_rules)}
+        if result.coverage:
+            document["coverage"] = coverage_document(result.coverage, situations_of(result, bounds))
+    rows = evidence_rows(result, bounds, options, suite_rows)
     report = Report(result.conclusion, document, [rows], ending=[verdict_paragraph(result)])
     if found and saved:
         narration = narrated(found, Bounds.from_dict(result.bounds), variant)
@@ -116,11 +101,49 @@ def result_report(
     return report
 
 
-def checked_names(result: Result | Simulation) -> list[str]:
-    """Return the properties that the verdict is about."""
-    if result.counterexample:
-        return [result.counterexample.violated]
-    return [checked.name for checked in result.properties]
+def raft_result_text(result: RaftResult, ghost: bool) -> str:
+    """Return the report for Python: the rows of `raftproof check --verbose`, and the counterexample or deviation."""
+    bounds = Bounds.from_dict(result.bounds)
+    options = ReportOptions(result.variant, save=None, verbose=True)
+    sections: list[list[Block]] = [[verdict_paragraph(result), *evidence_rows(result, bounds, options)]]
+    if found := result.counterexample or result.deviation:
+        source = next((checked.source for checked in result.properties if checked.name == found.violated), "")
+        narration = RaftNarrator(bounds, result.variant, ghost=ghost).counterexample(found, source)
+        sections.append([counterexample_text(found, narration)])
+    return render(*sections)
+
+
+def evidence_rows(
+    result: RaftResult | Simulation, bounds: Bounds | None, options: ReportOptions, suite_rows: Sequence[Block] = ()
+) -> list[Block]:
+    """Return the rows that say what was checked, and what was not."""
+    qualifying = [*(() if bounds else suite_rows), *qualifying_rows(result, bounds, options)]
+    rows = result_rows(result, bounds_text(result, bounds, options), qualifying, options.verbose)
+    if isinstance(result, RaftResult) and result.coverage:
+        rows += coverage_rows(result.coverage, situations_of(result, bounds), bounds, options.verbose)
+    if not (result.counterexample or result.deviation) and result.verdict != "inconclusive":
+        parts = (
+            result.not_covered if isinstance(result, RaftResult) else uncovered_parts(result, bounds, options.variant)
+        )
+        rows += not_covered_lines(parts, options.verbose)
+    return rows
+
+
+def situations_of(result: Result, bounds: Bounds | None) -> list[SituationCount]:
+    """Count the situations on the coverage checklist. Only the suite, which has no `bounds`, should reach them all."""
+    return [] if bounds else count_situations(result.covered)
+
+
+def deviation_notice(result: Result, variant: str | None) -> str:
+    """Return the lines that explain a forbidden step while the check goes on: the step, its guard and its rule."""
+    assert result.deviation is not None
+    narration = narrated(result.deviation, Bounds.from_dict(result.bounds), variant)
+    sentences = [
+        *(f"Raft forbids step {len(narration.steps)}: {step.text}." for step in narration.steps[-1:]),
+        narration.explanation,
+        "The check goes on to look for a violation. Ctrl-C shows all steps.",
+    ]
+    return render([Paragraph(sentence, " " * 6) for sentence in sentences])
 
 
 def bounds_text(result: Result | Simulation, bounds: Bounds | None, options: ReportOptions) -> str:
@@ -154,21 +177,6 @@ def coverage_rows(
         return coverage_summary(coverage, situations)
     advice = "larger bounds or the default suite" if bounds else "larger bounds"
     return [*coverage_blocks(coverage, advice), *situation_blocks(situations)]
-
-
-def uncovered_parts(result: Result | Simulation, bounds: Bounds | None, variant: str | None) -> list[str]:
-    """Return the properties and features that a result says nothing about, starting with the most important."""
-    checked = set(checked_names(result))
-    with_majorities = replace(bounds, election_rule=None, commit_rule=None) if bounds else Bounds()
-    available = raft_properties(with_majorities, variant_named(variant))
-    skipped = [known for known in available if known.kind is PropertyKind.ALWAYS and known.name not in checked]
-    parts = [counted(len(skipped), "other safety property", "other safety properties")] if skipped else []
-    if checked.isdisjoint(CONTINUING_PROPERTIES):
-        parts.append("liveness")
-    parts += features_outside(bounds) if bounds else BEYOND_SUITE
-    if isinstance(result, Result) and result.counts:
-        parts += BEYOND_RECOVERY
-    return parts or ["larger bounds"]
 
 
 def not_covered_lines(parts: Sequence[str], verbose: bool) -> list[str]:

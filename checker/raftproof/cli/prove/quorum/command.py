@@ -316,6 +316,8 @@ def question_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> str:
 def deployment_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> Deployment:
     zones = {zone: servers for zone, servers in zones_before(options).items() if servers}
     weights = {}
+    if "weights" in options and options.get("members"):
+        raise UsageError("--weights cannot be combined with a member list: each voter of etcd has one vote")
     if "weights" in options:
         numbers = o.parse_weights(options["weights"])
         names = [server for servers in zones.values() for server in servers] or [f"s{n}" for n in range(len(numbers))]

@@ -25,14 +25,15 @@ class CheckedEntry(NamedTuple):
     Attributes:
         number: Its position in the baseline, from 1.
         status: "known" if the schedule still shows the finding, and "fixed" if the symptom is gone. An entry is
-            "outdated" if its schedule cannot be replayed or fails in another way, and `remark` then says how.
+            "outdated" if its schedule cannot be replayed or fails in another way, and `remark` then says how. If the
+            run has new findings, a gone symptom is "undecided" instead, because a new bug may be preventing it.
         pattern: Recognizes the same bug in other runs. It is None unless the status is "known".
         matches: The number of other runs that it has matched.
     """
 
     number: int
     entry: KnownFinding
-    status: Literal["known", "fixed", "outdated"]
+    status: Literal["known", "fixed", "outdated", "undecided"]
     pattern: FailurePattern | None = None
     remark: str = ""
     matches: int = 0

@@ -77,6 +77,8 @@ class LibraryNode:
 
     Some transitions change only the library's internals, such as a message counter. `hash_only_steps` counts them, so
     that the search can limit them. Without such a limit, nodes that differ only in this count are treated as one.
+
+    `owes_heartbeat` is true for a leader that may have entries to send, if its library waits for a heartbeat to do so.
     """
 
     state: LibraryState
@@ -84,6 +86,7 @@ class LibraryNode:
     crash_after: int | None
     parent: ParentPointer
     hash_only_steps: int = 0
+    owes_heartbeat: bool = False
 
     def __repr__(self) -> str:
         return f"server {self.state.server} with the hash {self.state.hash[:8]}"
@@ -120,6 +123,8 @@ class StepContext(NamedTuple):
     """The kind of the client's request that the delivered message forwards."""
     leaves_a_trace: bool = True
     """Whether repeating the input can lead to a new state, because the server changed or the network counts copies."""
+    is_owed: bool = False
+    """Whether the input is a heartbeat that the leader owes, and that therefore does not count."""
 
 
 class ValidatedInput(NamedTuple):
@@ -161,6 +166,9 @@ class LibrarySteps:
     forever. `max_hash_only_steps` limits how many of them each server may take. If it is None, the search is aborted
     with EndlessStateError once a server has taken suspiciously many.
 
+    If the library `sends_at_heartbeats`, a leader gets a heartbeat beyond the bounds whenever another input has changed
+    its state. That heartbeat sends what other libraries send at once.
+
     `failure` stores the exception that aborted a search. `remembers_past` is passed on to `ServerValidator`.
     """
 
@@ -171,14 +179,16 @@ class LibrarySteps:
         allow: Collection[str],
         max_hash_only_steps: int | None = None,
         remembers_past: bool = False,
+        sends_at_heartbeats: bool = False,
     ) -> None:
+        self._sends_at_heartbeats = sends_at_heartbeats
         self._max_hash_only_steps = max_hash_only_steps
         self.library = library
         self.bounds = bounds
         self.remembers_past = remembers_past
         self.validator = ServerValidator(library.header, library.names[bounds.servers :], allow, remembers_past)
         self.failure: Exception | None = None
-        self._nodes: dict[tuple[LibraryState, int, int | None, int], LibraryNode] = {}
+        self._nodes: dict[tuple[LibraryState, int, int | None, int, bool], LibraryNode] = {}
         self._messages: dict[tuple[str | int | None, Content, bool, EventKind | None], LibraryMessage] = {}
         self._monitors: dict[MonitorState, MonitorState] = {}
         # Views, monitor states and contents are one object for each value, so their ids serve as keys.
@@ -211,7 +221,7 @@ class LibrarySteps:
         yield from (event("propose", number) for number in range(1, bounds.writes + 1))
         if server.role is core.Role.LEADER:
             yield from self._inputs_of_leader(server)
-        if bounds.heartbeats:
+        if bounds.heartbeats or node.owes_heartbeat:
             yield event("heartbeat")
         if bounds.quorum_timeouts:
             yield event("check_quorum")
@@ -284,7 +294,7 @@ class LibrarySteps:
         parent = ParentPointer(node.parent.pid, node, input)
         if isinstance(input, CrashWithin):
             return Step(
-                self._node(node.state, node.monitor, parent, node.hash_only_steps, input.outputs),
+                self._node(node.state, node.monitor, parent, node.hash_only_steps, node.owes_heartbeat, input.outputs),
                 (),
                 (ActionLabel(crashes=1),),
             )
@@ -324,19 +334,24 @@ class LibrarySteps:
         received: LibraryMessage | None = input.message if isinstance(input, Deliver) else None  # type: ignore[assignment]
         content = received.content if received else None
         forwarded = received.forwards if received else None
-        context = StepContext(forwarded, state is not node.state or self._counts_copies)
+        is_heartbeat = library_input.event.do == "heartbeat"
+        context = StepContext(
+            forwarded, state is not node.state or self._counts_copies, is_heartbeat and node.owes_heartbeat
+        )
         key = (id(node.monitor), id(node.state.view), library_input, report, id(content), context)
         if key not in self._validated:
             self._validated[key] = self._judge(node, library_input, report, content, context)
         monitor, contents, outputs = self._validated[key]
         is_hash_only = state is not node.state and state.view is node.state.view and monitor is node.monitor
-        hash_only_steps = node.hash_only_steps + (is_hash_only and not outputs)
+        hash_only_steps = node.hash_only_steps + (is_hash_only and not outputs and not context.is_owed)
         if self._max_hash_only_steps is None and hash_only_steps > ENDLESS_HASH_ONLY_STEPS:
             raise EndlessStateError(node.state, state)
         if self._max_hash_only_steps is not None and hash_only_steps > self._max_hash_only_steps:
             return DEFER
         sends = self._sends(report.sends, contents, parent, forwarded_request(was, library_input, forwarded))
-        return Step(self._node(state, monitor, parent, hash_only_steps), sends, outputs)
+        has_news = not is_heartbeat and (node.owes_heartbeat or state is not node.state)
+        owes_heartbeat = self._sends_at_heartbeats and has_news and is_leader(state.view.node)
+        return Step(self._node(state, monitor, parent, hash_only_steps, owes_heartbeat), sends, outputs)
 
     def _is_beyond_terms(self, before: core.ServerState, report: ReportedSteps) -> bool:
         for step in report.steps:
@@ -383,11 +398,13 @@ class LibrarySteps:
         monitor: MonitorState,
         parent: ParentPointer,
         hash_only_steps: int,
+        owes_heartbeat: bool,
         crash_after: int | None = None,
     ) -> LibraryNode:
-        key = (state, id(monitor), crash_after, 0 if self._max_hash_only_steps is None else hash_only_steps)
+        counted_steps = 0 if self._max_hash_only_steps is None else hash_only_steps
+        key = (state, id(monitor), crash_after, counted_steps, owes_heartbeat)
         if key not in self._nodes:
-            self._nodes[key] = LibraryNode(state, monitor, crash_after, parent, hash_only_steps)
+            self._nodes[key] = LibraryNode(state, monitor, crash_after, parent, hash_only_steps, owes_heartbeat)
         return self._nodes[key]
 
     def _sends(
@@ -470,7 +487,7 @@ def label_of(
     """
     do = library_input.event.do
     before = views[0].node
-    forwarded, leaves_a_trace = context
+    forwarded, leaves_a_trace, is_owed = context
     is_write = do == "propose" and library_input.event.number < FIRST_WRITES
     appends = any(view.node.server.log.last_index > before.server.log.last_index for view in views)
     members = before.server.log.configuration_at(before.server.log.last_index)
@@ -490,7 +507,7 @@ def label_of(
         writes=int((is_write or forwarded == "propose") and appends),
         forwards=int(do == "propose" and not appends and leaves_a_trace),
         read_rounds=int(is_leader(before) and "read" in (do, forwarded)),
-        heartbeats=int(do == "heartbeat" and not ends_joint),
+        heartbeats=int(do == "heartbeat" and not ends_joint and not is_owed),
         crashes=int(do == "crash" and library_input.event.crash_after is None),
         compactions=int(do == "compact"),
         transfers=int(do == "transfer"),

@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any, Literal
 
 from raftproof.checking.engine import Counterexample, Result, check
+from raftproof.checking.engine.result import ONLY_AUDITS_REMAIN
 from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.common.resource_limits import INTERRUPTED
@@ -26,7 +27,12 @@ from raftproof.judging.adapter.model_checking.state_dumps import growing_fields,
 from raftproof.judging.adapter.model_checking.system import library_properties, library_system, node_of
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterOptions, ClusterSetup, begin_run
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
-from raftproof.judging.adapter.schedules.macro_steps import cut_off_committed_entries
+from raftproof.judging.adapter.schedules.macro_steps import (
+    campaign,
+    complete,
+    cut_off_committed_entries,
+    deliver_until_quiet,
+)
 from raftproof.judging.findings.budget import OUT_OF_TIME
 from raftproof.judging.judgement import Violation
 from raftproof.judging.trace.guards import GUARDS
@@ -60,6 +66,7 @@ class ExplorationSummary:
             had to limit their changes. None if there are none, and empty if their names are unknown.
         multiplying_fields: If the search hit a limit, the internal fields that inflated the state space the most.
         deviations: The specification's preconditions that the library broke, possibly in an unreachable state.
+        has_free_heartbeats: Whether leaders got heartbeats beyond the bounds, because only those send their entries.
     """
 
     name: str
@@ -75,6 +82,7 @@ class ExplorationSummary:
     growing_fields: tuple[str, ...] | None = None
     multiplying_fields: tuple[str, ...] = ()
     deviations: tuple[str, ...] = ()
+    has_free_heartbeats: bool = False
 
 
 class LibraryExploration:
@@ -119,8 +127,10 @@ class LibraryExploration:
         self._growing_fields: tuple[str, ...] | None = None
         self._model_violation = ""
         self._remembers_past = False
+        self._only_audits_remain = False
         self._states = 0
         self._are_abstract = False
+        self._sends_at_heartbeats = sends_at_heartbeats(adapter, self._setup)
         self._begin()
 
     def _begin(self) -> None:
@@ -137,20 +147,26 @@ class LibraryExploration:
 
     def _new_steps(self) -> LibrarySteps:
         max_hash_only_steps = None if self._growing_fields is None else MAX_HASH_ONLY_STEPS
-        return LibrarySteps(self._library, self._bounds, self._allowed, max_hash_only_steps, self._remembers_past)
+        return LibrarySteps(
+            self._library,
+            self._bounds,
+            self._allowed,
+            max_hash_only_steps,
+            self._remembers_past,
+            self._sends_at_heartbeats,
+        )
 
     def explore(self, name: str = "", **options: Any) -> ExplorationSummary:
         """Run the exploration and return its summary. `options` are passed to `raftproof.check`.
 
         Raises AdapterError, NoResponseError and KeyboardInterrupt.
         """
-        summary = ExplorationSummary(name, self._bounds)
+        summary = ExplorationSummary(name, self._bounds, has_free_heartbeats=self._sends_at_heartbeats)
         try:
             summary = self._search_to_the_end(summary, options)
         except TimeLimitError:
-            summary = replace(
-                summary, states=self._states, abstract=self._are_abstract, ending="limit", reason=OUT_OF_TIME
-            )
+            reason = f"{OUT_OF_TIME}; {ONLY_AUDITS_REMAIN}" if self._only_audits_remain else OUT_OF_TIME
+            summary = replace(summary, states=self._states, abstract=self._are_abstract, ending="limit", reason=reason)
         except UnsoundHashError as error:
             summary = replace(summary, ending="unsound hash", reason=error.summary, explanation=error.lines)
         except MalformedStepError as error:
@@ -166,6 +182,7 @@ class LibraryExploration:
     def _search_to_the_end(self, summary: ExplorationSummary, options: dict[str, Any]) -> ExplorationSummary:
         while True:
             result = self._search(options)
+            self._only_audits_remain = result.is_positive or result.warning == ONLY_AUDITS_REMAIN
             self._states = result.states
             self._are_abstract = result.is_abstract
             summary = replace(summary, states=result.states, abstract=result.is_abstract)
@@ -200,11 +217,10 @@ class LibraryExploration:
             limit = f"{self._max_steps:,} steps of the library" if self._steps.failure else result.limit
             reason = f"a limit was reached ({limit})"
             return replace(summary, ending="limit", reason=reason, multiplying_fields=multiplying_fields(self._library))
-        summary = replace(summary, audited_steps=audit(self._library, 0 if self._max_steps else MIN_AUDITED))
         if result.verdict == "vacuous":
             missing = ", ".join(f'"{checked.name}"' for checked in result.properties if checked.verdict == "missing")
             return replace(summary, ending="vacuous", reason=f"never reached: {missing or 'any other state'}")
-        return summary
+        return replace(summary, audited_steps=audit(self._library, 0 if self._max_steps else MIN_AUDITED))
 
     # Counterexamples
 
@@ -261,6 +277,19 @@ class LibraryExploration:
         self._allowed |= GUARDS.keys() & unsafe
         self._begin()
         return ""
+
+
+def sends_at_heartbeats(adapter: Adapter, setup: ClusterSetup) -> bool:
+    """Return whether a new leader's write reaches the followers only with heartbeats, although no message is lost."""
+    cluster = AdapterCluster(adapter, setup, checks="nothing")
+    leader, *followers = setup.members
+    with suppress(*END_OF_RUN):  # the search will find the failure again
+        if followers and campaign(cluster, leader, setup.members):
+            complete(deliver_until_quiet(cluster, setup.members))
+            cluster.execute_at("propose", leader)
+            complete(deliver_until_quiet(cluster, setup.members))
+            return any(len(cluster.logs[follower]) < len(cluster.logs[leader]) for follower in followers)
+    return False
 
 
 def ends_alike(cluster: AdapterCluster, found: Counterexample, viewer: Viewer) -> bool:

@@ -100,9 +100,8 @@ class LibraryConstraint(BoundsConstraint):
         """
         if isinstance(input, Deliver):
             return False
-        label = label_of(
-            self._steps.library_input_of(before, input), (), [before.state.view], StepContext(leaves_a_trace=False)
-        )
+        context = StepContext(leaves_a_trace=False, is_owed=before.owes_heartbeat)
+        label = label_of(self._steps.library_input_of(before, input), (), [before.state.view], context)
         label = replace(label, writes=int(label.command is not None))
         log = before.state.view.node.server.log
         members = log.configuration_at(log.last_index)

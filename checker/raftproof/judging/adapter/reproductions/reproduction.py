@@ -4,7 +4,6 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from pathlib import PurePath
 from typing import NamedTuple
 
 import msgspec
@@ -12,7 +11,7 @@ import msgspec
 from raftproof.judging.adapter.cluster import AdapterCluster, Checks, Executed
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER, Stall
-from raftproof.judging.adapter.protocol import Adapter, StackFrame
+from raftproof.judging.adapter.protocol import Adapter, StackFrame, panic_name
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
 from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern, deviation_kind, pattern_of
 from raftproof.judging.adapter.reproductions.ingredients import ingredients_of, without_ingredient
@@ -23,11 +22,9 @@ from raftproof.judging.adapter.shrinking import complexity, shrunk, without_cloc
 from raftproof.judging.findings.budget import LimitReachedError
 from raftproof.judging.findings.deduplication import Finding
 from raftproof.judging.findings.proof_layers import DeviatingStep, may_affect
-from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom, without_values
+from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom
 from raftproof.judging.judgement import Deviation, Violation, unmet_requirement
 from raftspec import properties
-
-MAX_DETAIL_CHARACTERS = 200
 
 FALLBACKS = 6
 
@@ -148,12 +145,7 @@ def violation_symptom(run: FinishedRun) -> Symptom | None:
     if violation.requirement in (VALID_RESPONSES, TIMELY_RESPONSES):
         return Symptom("adapter", violation.requirement)
     if violation.requirement == properties.NO_PANIC.name:
-        places = [f"in {frame.function or PurePath(frame.file).name}" for frame in run.cluster.traceback[-1:]]
-        return Symptom(
-            "panic",
-            violation.requirement,
-            " ".join([without_values(run.cluster.failure)[:MAX_DETAIL_CHARACTERS], *places]),
-        )
+        return Symptom("panic", violation.requirement, panic_name(run.cluster.failure, run.cluster.traceback))
     return Symptom("safety", violation.requirement)
 
 

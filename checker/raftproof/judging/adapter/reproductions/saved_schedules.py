@@ -224,10 +224,22 @@ def write_schedule(saved: msgspec.Struct, path: Path) -> None:
 
 def read_schedule(path: Path) -> SavedSchedule:
     """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
-    saved = read_saved(path, FileKind.ADAPTER_SCHEDULE, SavedSchedule)
+    saved = read_saved(path, FileKind.ADAPTER_SCHEDULE, SavedSchedule, with_omitted_fields)
     if problem := problem_of_schedule(saved.schedule) or problem_of_steps(saved):
         raise FormatError(str(path), 0, problem)
     return saved
+
+
+def with_omitted_fields(record: dict[str, Any]) -> dict[str, Any]:
+    """Complete a message in a file from an earlier version, which did not write zeros and empty lists."""
+    match record.get("type"):
+        case "AppendEntries":
+            return {"entries": [], "commit": 0} | record
+        case "AppendEntriesResponse":
+            return {"index": 0} | record
+        case "Heartbeat":
+            return {"commit": 0} | record
+    return record
 
 
 def problem_of_schedule(schedule: Schedule) -> str:

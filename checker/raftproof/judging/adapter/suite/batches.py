@@ -115,7 +115,6 @@ class BatchRunner:
             self.result.skip_reason = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
         except (StoppedError, AdapterError):
             self._runs.add(FinishedRun(cluster))  # the replay may not show it again
-        self.result.cluster_sizes.add(len(setup.members))
         self._run_schedule(Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events)))
 
     def _run_short_scripts(self, part: ShortScriptsPart) -> None:
@@ -141,7 +140,6 @@ class BatchRunner:
                 script.run(cluster)
                 stall = run_liveness_test(cluster, (), patience=1, tests_leader=rng.chance(LEADER_TEST_CHANCE))
             self.result.liveness_tests += 1
-            self.result.cluster_sizes.add(script.members)
             runs.add_run(FinishedRun(cluster, stall))
 
     def _run_schedule(self, schedule: Schedule) -> None:

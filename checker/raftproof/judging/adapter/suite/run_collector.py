@@ -106,6 +106,7 @@ class RunCollector:
     def add_run(self, run: FinishedRun) -> None:
         """Collect the failures of a fully checked run, and include the run in the batch's statistics."""
         self.result.runs += 1
+        self.result.cluster_sizes.add(len(run.cluster.setup.members))
         self.result.abandoned_runs += bool(run.cluster.abandoned_because)
         self.result.statistics += statistics_of(run.cluster)
         self.confirm_and_add(run)

@@ -120,7 +120,6 @@ class TapeSearch:
             if down is not None and cluster.violation is None:
                 self._result.liveness_tests += 1
                 stall = run_liveness_test(cluster, down, patience=1, tests_leader=runs.rng.chance(LEADER_TEST_CHANCE))
-        self._result.cluster_sizes.add(len(tape.setup.members))
         run = FinishedRun(cluster, stall)
         runs.add_run(run)
         # The continuations of a tape that shows a bug would mostly show the same bug.
@@ -211,7 +210,7 @@ class TapeSearch:
                 if self._is_worth_judging(tape, suspicion):
                     self._follow_up(kit, tape, played)
             else:
-                suspicion = kit.failures[0].suspicion
+                suspicion = kit.failures[0].essence
                 self._trace_failure(kit.failures.pop(0))
             self._suspicion_costs[suspicion] += self._result.cost - cost
 
@@ -297,18 +296,18 @@ class TapeSearch:
 
     def _trace_failure(self, failure: PlayFailure) -> None:
         """Investigate a tape that has crashed or hung the adapter, by playing it again one request at a time."""
-        suspicion, error, tape = failure
+        suspicion, error, tape, essence = failure
         if tape is None:
             self._add_open_condition(
                 suspicion, f"{suspicion} when it plays several runs, but with none of them alone: {error}"
             )
-        elif suspicion == HANG or self._is_worth_judging(tape, suspicion):
+        elif suspicion == HANG or self._is_worth_judging(tape, essence):
             run, _ = self._judge(tape)
             found = next(failures_in(run)) if run else None
             has_failed = self._explains_failure(found, is_hang=suspicion == HANG)
             self._result.suspicions["confirmed" if has_failed else "dismissed"] += 1
             if has_failed:
-                self._note_suspect(suspect_of(tape, suspicion))
+                self._note_suspect(suspect_of(tape, essence))
             else:
                 text = f"{suspicion} when it plays {described(tape)}, but not with single requests: {error}"
                 self._add_open_condition(suspicion, text)

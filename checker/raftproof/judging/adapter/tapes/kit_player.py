@@ -10,7 +10,16 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import force_setattr
 
-from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterEvent, StoppedError, shown
+from raftproof.judging.adapter.protocol import (
+    Adapter,
+    AdapterError,
+    ClusterEvent,
+    StackFrame,
+    StoppedError,
+    panic_name,
+    shown,
+    without_helpers,
+)
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.tapes.features import Count, Sighting
 from raftproof.judging.adapter.tapes.operations import Tape
@@ -32,6 +41,8 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         events: All events, but only if the request has asked for them.
         recovery_start: The number of events before the liveness test, if it has begun.
         down: If the liveness test has failed, the servers that were down during it.
+        traceback: For a panic, the calls that led to it, the outermost first.
+        input: For a panic, the last request, or the type of the message that it delivered.
     """
 
     steps: Count
@@ -40,10 +51,13 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     events: tuple[ClusterEvent, ...] = ()
     recovery_start: Count | None = None
     down: tuple[str, ...] | None = None
+    traceback: tuple[StackFrame, ...] = ()
+    input: str = ""
 
     def __post_init__(self) -> None:
-        if self.is_panic:  # the values in its text differ between the runs of one bug
-            force_setattr(self, "suspicion", without_values(self.suspicion))
+        if self.is_panic:  # a baseline tells panics apart in the same way, so a known panic cannot hide a new one
+            name = panic_name(self.suspicion, without_helpers(self.traceback))
+            force_setattr(self, "suspicion", f"{name} at {self.input}" if self.input else name)
 
     @property
     def is_panic(self) -> bool:
@@ -74,6 +88,8 @@ class PlayFailure(NamedTuple):
     suspicion: str
     error: str
     tape: Tape | None
+    essence: str = ""
+    """The last words of a crashed adapter, without values. They tell one crash from another."""
 
 
 class KitPlayer:
@@ -97,8 +113,10 @@ class KitPlayer:
         """
         try:
             return self._ask(tapes, patience, with_events)
-        except (StoppedError, NoResponseError) as error:
-            failure = PlayFailure(CRASH if isinstance(error, StoppedError) else HANG, str(error), None)
+        except StoppedError as error:
+            failure = PlayFailure(CRASH, str(error), None, without_values(error.essence))
+        except NoResponseError as error:
+            failure = PlayFailure(HANG, str(error), None)
         if len(tapes) == 1:
             self.failures.append(failure._replace(tape=tapes[0]))
             self._on_steps(tapes[0].length)

@@ -9,12 +9,13 @@ rejects the trace.
 """
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from itertools import groupby
 
 import msgspec
 from msgspec.structs import replace
 
+from raftproof.common.errors import FormatError
 from raftproof.common.line_reader import Lines
 from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation, OpenCondition, Violation
@@ -43,7 +44,7 @@ from raftproof.judging.trace.etcd.possible_states import (
     require_match,
 )
 from raftproof.judging.trace.etcd.snapshots import INITIAL_TERM, ApplicationSnapshots, without_snapshot
-from raftproof.judging.trace.network import NETWORKS
+from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.judging.trace.properties import SafetyProperties
 from raftproof.judging.trace.statistics import EtcdTraceDetails
 from raftproof.model import Network
@@ -109,6 +110,9 @@ class EtcdTraceValidator:
         self._unrecorded_proposals = 0
         self._has_entries_beyond_term = False
         self._kinds: Counter[str] = Counter()
+        self._ever_sent = DuplicatingNetwork()
+        self.unsent: dict[Hashable, int] = {}
+        """The message that was received without having been sent, if any, with the number of that line."""
         self.checked = 0
         self.deviations: dict[str, Deviation] = {}  # always empty: a deviation is a violation
 
@@ -125,12 +129,23 @@ class EtcdTraceValidator:
         try:
             self._judge(self._snapshots.normalize(event), node)
         except StepViolation as violation:
+            is_unexpected = violation.action == "Network" and event.name.startswith("Receive")
+            if is_unexpected and event.msg and not self._ever_sent.latest(without_snapshot(event.msg)):
+                self.unsent[without_snapshot(event.msg)] = lines.number
             where = f"event {self.checked + 1:,} (line {lines.number:,})"
             known = before.described() if before else {}
             return Violation(where, str(event), violation.action, violation.reason, known, event.described())
         self.checked += 1
         self._kinds[event.name] += 1
         return None
+
+    def messages_sent_in(self, lines: Lines, text: str) -> list[Hashable]:
+        """Return the messages that a line sends, without judging it. An invalid line sends none."""
+        try:
+            event = read_event(lines, text, HANDLERS)
+        except FormatError:
+            return []
+        return [without_snapshot(event.msg)] if event.msg and event.name.startswith("Send") else []
 
     @property
     def details(self) -> EtcdTraceDetails:
@@ -534,6 +549,7 @@ class EtcdTraceValidator:
             elif earlier is not None:
                 sent.numbers = [*earlier.numbers, node.number + 1]
         self._network.send((message.source, message.to), without_snapshot(message), sent)
+        self._ever_sent.send((message.source, message.to), without_snapshot(message), True)
 
 
 def proposed_entries(node: EtcdServer, leader: SpecServer, grown: int) -> list[LogEntry]:

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Mutex;
 
+use serde::Serialize;
 use serde_json::{json, Value};
 
 const MAX_FRAMES: usize = 30;
@@ -14,7 +15,7 @@ const MAX_FRAMES: usize = 30;
 /// The texts of the panics during the present request. The first one may be that of a task of the library.
 static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// The traceback of the first of them. It is slow to capture, so a tape that the kit plays gets none.
+/// The traceback of the first of them. It is slow to capture, so the steps of an exploration get none.
 static TRACEBACK: Mutex<Vec<Value>> = Mutex::new(Vec::new());
 static WANTS_TRACEBACK: AtomicBool = AtomicBool::new(false);
 
@@ -55,18 +56,31 @@ fn uses_kit(file: &str, main_file: &str) -> bool {
     is_main || std::fs::read_to_string(file).is_ok_and(|source| source.contains("use kit::"))
 }
 
-/// Return the result of some work, or the texts of its panics.
-pub(crate) fn caught<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+/// The texts of the panics of some work, and the traceback of the first panic.
+#[derive(Serialize)]
+pub(crate) struct Failure {
+    pub error: String,
+    pub traceback: Vec<Value>,
+}
+
+/// Return the result of some work, or its failure.
+pub(crate) fn caught<T>(work: impl FnOnce() -> T, wants_traceback: bool) -> Result<T, Failure> {
+    forget_panics();
+    WANTS_TRACEBACK.store(wants_traceback, Ordering::Relaxed);
+    let result = catch_unwind(AssertUnwindSafe(work));
+    WANTS_TRACEBACK.store(false, Ordering::Relaxed);
+    let traceback = std::mem::take(&mut *TRACEBACK.lock().unwrap());
+    result.map_err(|_| Failure { error: PANICS.lock().unwrap().join("; then "), traceback })
+}
+
+/// Forget the panics so far, so that they do not lend their names to a later one.
+pub(crate) fn forget_panics() {
     PANICS.lock().unwrap().clear();
-    catch_unwind(AssertUnwindSafe(work)).map_err(|_| PANICS.lock().unwrap().join("; then "))
 }
 
 /// Return a response, or else the error response for its panic.
 pub(crate) fn or_error(respond: impl FnOnce() -> Value, wants_traceback: bool) -> Value {
-    WANTS_TRACEBACK.store(wants_traceback, Ordering::Relaxed);
-    let response = caught(respond);
-    WANTS_TRACEBACK.store(false, Ordering::Relaxed);
-    response.unwrap_or_else(|text| json!({"error": text, "traceback": std::mem::take(&mut *TRACEBACK.lock().unwrap())}))
+    caught(respond, wants_traceback).unwrap_or_else(|failure| json!(failure))
 }
 
 fn text_of(panic: &dyn Any) -> String {

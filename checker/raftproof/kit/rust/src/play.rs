@@ -43,6 +43,8 @@ pub struct PlayedTape {
     events: Vec<Value>,
     pub recovery_start: Option<usize>,
     pub down: Option<Vec<String>>,
+    traceback: Vec<Value>,
+    input: String,
 }
 
 /// Run a tape of a request up to the first suspicion. `members` creates the tape's servers.
@@ -54,11 +56,17 @@ pub fn play<S: Server>(
 ) -> PlayedTape {
     let mut player = Player { world: World::new(library, tape, request.events), faults: Faults::default() };
     let mut played = PlayedTape::default();
-    let outcome = caught(|| {
+    let work = || {
         player.world.start(members())?;
         player.play(request.patience.max(1), &mut played)
-    });
-    let suspicion = outcome.unwrap_or_else(|text| Err(format!("panic: {text}"))).err().unwrap_or_default();
+    };
+    let suspicion = match caught(work, true) {
+        Ok(watched) => watched.err().unwrap_or_default(),
+        Err(failure) => {
+            (played.traceback, played.input) = (failure.traceback, player.world.last_input.clone());
+            format!("panic: {}", failure.error)
+        }
+    };
     let mut world = player.world;
     world.discard();
     let events = world.events.unwrap_or_default();

@@ -7,6 +7,7 @@ use std::panic::{catch_unwind, AssertUnwindSafe};
 use serde_json::{json, Value};
 
 use crate::cluster::{is_unseen, restart, Member, Request};
+use crate::failures::forget_panics;
 use crate::monitors::Monitors;
 use crate::{Body, Entry, Host, Id, Library, Members, Server, State};
 
@@ -176,6 +177,8 @@ pub struct World<'a, S: Server> {
 
     pub steps: usize,
     pub last_server: Option<usize>,
+    /// The last request, or the type of the message that it delivered.
+    pub last_input: String,
     /// The milestones that the last event has reached.
     pub milestones: usize,
     pub has_changed: bool,
@@ -203,6 +206,7 @@ impl<'a, S: Server> World<'a, S> {
             last_arrived: Default::default(),
             steps: 0,
             last_server: None,
+            last_input: String::new(),
             milestones: 0,
             has_changed: false,
             crash_countdown: 0,
@@ -282,7 +286,9 @@ impl<'a, S: Server> World<'a, S> {
         self.steps += 1;
         self.monitors.operation_events += 1;
         (self.last_server, self.milestones, self.has_changed) = (Some(server), 0, false);
+        self.last_input.clone_from(&request.r#do);
         match request.r#do.as_str() {
+            "deliver" => MESSAGE_TYPES[self.letters[request.message].kind].clone_into(&mut self.last_input),
             "propose" => request.value = format!("w{}", self.steps),
             "read" => request.read = Some(format!("r{}", self.steps)),
             _ => {}
@@ -312,7 +318,7 @@ impl<'a, S: Server> World<'a, S> {
         let member = &mut self.members[server];
         self.failed |= Set::from(request.r#do == "fail") << server;
         if has(self.failed, server) {
-            return catch_unwind(AssertUnwindSafe(|| member.take(request, message))).ok();
+            return catch_unwind(AssertUnwindSafe(|| member.take(request, message))).map_err(|_| forget_panics()).ok();
         }
         Some(member.take(request, message))
     }

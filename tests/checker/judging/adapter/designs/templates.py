@@ -58,7 +58,9 @@ class PlainAdapter(plain_adapter.Adapter):
             return common | {"last_index": message.position, "last_term": message.position_term}
         if message.type == "PreVoteResponse":
             return common | {"granted": message.ok}
-        if message.type in ("Heartbeat", "HeartbeatResponse", "TimeoutNow"):
+        if message.type == "Heartbeat":
+            return common | {"commit": 0}
+        if message.type in ("HeartbeatResponse", "TimeoutNow"):
             return common
         return common | {"type": "Other", "what": message.type}
 

@@ -31,7 +31,7 @@ class OpenRead(NamedTuple):
 
 
 class Counter(Workload):
-    """An integer counter that supports `add` n and `read`. A read of nil stands for the initial value."""
+    """An integer counter that supports `add` n and `read`. A read of nil stands for 0."""
 
     name = "counter"
     functions = frozenset({"add", "read"})
@@ -43,8 +43,8 @@ class Counter(Workload):
         return state if self._number(result) in (state, UNKNOWN) else None
 
     def _number(self, result: Any) -> Any:
-        """Return the counter value that a read saw. A result of nil (no such key yet) means the initial value."""
-        return self.first if result is None else result
+        """Return the counter value that a read saw. A result of nil (no such key yet) means 0."""
+        return 0 if result is None else result
 
     def with_initial_value(self, value: Any) -> Model:
         return super().with_initial_value(self._number(value))

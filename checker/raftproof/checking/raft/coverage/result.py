@@ -1,0 +1,135 @@
+"""The result of a check of Raft, including what the check has left out. Python and the command line share it."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from raftimpl.core.raft import Raft
+from raftimpl.timers import Timers, timers_of
+from raftproof.checking.engine import Result, Simulation
+from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.coverage.core_branches import DIFFERS, Coverage, coverage_of, options_for, uncalled_rules
+from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
+from raftproof.checking.raft.properties import raft_properties
+from raftproof.checking.raft.rules_loader import Variant, variant_named
+from raftproof.common.wording import counted, listed
+from raftproof.model import PropertyKind
+
+FEATURE_NAMES = {
+    "writes": "writes",
+    "crashes": "crashes",
+    "changes": "membership changes",
+    "reads": "reads",
+    "compactions": "snapshots",
+    "pre_vote": "PreVote",
+    "heartbeats": "heartbeats",
+    "transfers": "leadership transfers",
+    "quorum_timeouts": "CheckQuorum",
+    "forwarding": "forwarded requests",
+    "learners": "learners",
+    "joint": "joint consensus",
+    "crash_points": "crashes in the middle of a step",
+}
+"""The feature that each bound turns on. The most important come first, because a short report names only a few."""
+
+
+BEYOND_SUITE = ("larger bounds", "most combinations of many features")
+
+BEYOND_RECOVERY = ("recovery under lossy links or clock drift",)
+"""Recovery's faults cut a link completely or not at all, and all its clocks tick at the same rate."""
+
+
+@dataclass(frozen=True)
+class RaftResult(Result):
+    """The result of `check_raft`: a `Result` that also says what was not checked."""
+
+    variant: Variant = None
+    """The changed rules that were checked, or None for the standard rules."""
+
+    coverage: Coverage | None = None
+    """How many of the core's rules ran, and which rules and branches did not. None if the search stopped early."""
+
+    not_covered: tuple[str, ...] = ()
+    """The properties and features that the verdict says nothing about, such as "reads", the most important first."""
+
+    unchecked_rules: tuple[str, ...] = ()
+    """The names of the overridden rules that no explored step has called. They make the verdict "vacuous"."""
+
+    @property
+    def _vacuity(self) -> str:
+        if self.unchecked_rules:
+            return f"no property is violated, but the changed {listed(self.unchecked_rules)} never ran"
+        return super()._vacuity
+
+
+def with_coverage(result: Result, bounds: Bounds | None, variant: Variant) -> RaftResult:
+    """Add to the result of a whole check what it has left out. `bounds` is None for the suite."""
+    rules = variant_named(variant)
+    coverage = None
+    unchecked: dict[str, str] = {}
+    if result.complete and result.arcs:  # after an early end, a rule that never ran would mean nothing
+        coverage = coverage_of(result.arcs, rules, bounds)
+        unchecked = dict(find_unchecked_rules(result, bounds, rules))
+    result = replace(
+        result,
+        unused=None,  # the coverage of the source says more than the unused inputs
+        is_vacuous=result.is_vacuous or bool(unchecked),
+        warning="; ".join(warnings_about_rules(result, coverage, unchecked)) or result.warning,
+    )
+    return RaftResult(
+        **vars(result),
+        variant=variant,
+        coverage=coverage,
+        not_covered=uncovered_parts(result, bounds, variant),
+        unchecked_rules=tuple(unchecked),
+    )
+
+
+def find_unchecked_rules(result: Result, bounds: Bounds | None, rules: type[Raft]) -> Iterator[tuple[str, str]]:
+    """Yield each overridden rule that never ran, with the options that would run it, or "" if none are known."""
+    for name in uncalled_rules(result.covered, rules):
+        yield name, options_for(name, bounds)
+    if timers_of(rules) is not Timers and not result.counts:
+        yield "timers", "--property recovery"
+
+
+def warnings_about_rules(result: Result, coverage: Coverage | None, unchecked: dict[str, str]) -> Iterator[str]:
+    """Yield warnings if the verdict says nothing about the changed rules, or about a part of them."""
+    if unchecked:
+        names = [f"{name} (try {options})" if options else name for name, options in unchecked.items()]
+        yield f"no explored step ran {listed(names, 'or')}"
+    gaps = coverage.gaps if coverage else ()
+    partly_run = dict.fromkeys(gap.rule for gap in gaps if gap.is_own and gap.rule.split(".")[-1] not in unchecked)
+    if any(checked.name == DIFFERS and checked.verdict == "missing" for checked in result.properties):
+        yield "no explored step differs from Raft's: the changed rules were not checked"
+    elif partly_run:
+        yield f"some changed code never ran, and was not checked, in {', '.join(partly_run)}"
+
+
+def checked_names(result: Result | Simulation) -> list[str]:
+    """Return the properties that the verdict is about."""
+    if result.counterexample:
+        return [result.counterexample.violated]
+    return [checked.name for checked in result.properties]
+
+
+def uncovered_parts(result: Result | Simulation, bounds: Bounds | None, variant: Variant) -> tuple[str, ...]:
+    """Return the properties and features that a result says nothing about, starting with the most important."""
+    checked = set(checked_names(result))
+    with_majorities = replace(bounds, election_rule=None, commit_rule=None) if bounds else Bounds()
+    available = raft_properties(with_majorities, variant_named(variant))
+    skipped = [known for known in available if known.kind is PropertyKind.ALWAYS and known.name not in checked]
+    parts = [counted(len(skipped), "other safety property", "other safety properties")] if skipped else []
+    if checked.isdisjoint(CONTINUING_PROPERTIES):
+        parts.append("liveness")
+    parts += features_outside(bounds) if bounds else BEYOND_SUITE
+    if isinstance(result, Result) and result.counts:
+        parts += BEYOND_RECOVERY
+    return tuple(parts) or ("larger bounds",)
+
+
+def features_outside(bounds: Bounds) -> list[str]:
+    """Return the features of Raft that no behaviour within the bounds uses."""
+    features = ["a change of leader"] if bounds.terms < 2 or bounds.all_servers < 2 else []
+    if bounds.changes and not bounds.spares:
+        features.append("adding a server")
+    return features + [feature for name, feature in FEATURE_NAMES.items() if not getattr(bounds, name)]

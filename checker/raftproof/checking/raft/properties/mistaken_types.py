@@ -1,0 +1,96 @@
+"""Refuse a user's step property that tests for a class which its arguments never have.
+
+The core, the model and the trace format each have classes for messages. A test for the wrong class is always false, so
+the property would hold whatever the servers do.
+"""
+
+import dis
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from functools import partial
+from inspect import getattr_static, getclosurevars
+from types import CodeType, FunctionType, MethodType, UnionType
+from typing import Any
+
+from raftimpl.core import types as core
+from raftproof.common.errors import UsageError
+from raftproof.common.worker_process import PACKAGES
+from raftproof.model import Deliver, Property, Send
+from raftproof.oracle.trace_format import MessageBase
+
+
+def require_matching_types(checked: Property) -> None:
+    """Raise UsageError if the predicate, or a function that it uses, names a wrong class and not the right one."""
+    if mistake := next(find_mistakes(mentioned_by(checked.function)), None):
+        raise UsageError(f"invalid property {checked.name!r}: {mistake}")
+
+
+def find_mistakes(mentioned: set[type | str]) -> Iterator[str]:
+    if core.Receive in mentioned and Deliver not in mentioned:
+        yield "no input is a raftimpl.core.Receive: expected raftproof.Deliver, which has a sender and a message"
+    if {Send, "outputs"} <= mentioned and mentioned.isdisjoint({core.Send, "sends"}):
+        yield "no item of step.outputs is a raftproof.Send: expected raftimpl.core.Send, or read step.sends"
+    if {core.Send, "sends"} <= mentioned and mentioned.isdisjoint({Send, "outputs"}):
+        yield "no item of step.sends is a raftimpl.core.Send: expected raftproof.Send, or read step.outputs"
+    reads_messages = not mentioned.isdisjoint({Deliver, Send, core.Send, "message"})
+    for cls in sorted((item for item in mentioned if isinstance(item, type)), key=repr):
+        if issubclass(cls, MessageBase):
+            yield f"its class {cls.__name__} is for traces and raftproof.testing: expected a message of raftimpl.core"
+        elif issubclass(cls, core.Message) and not reads_messages:
+            yield f"no input or output is itself a {cls.__name__}: expected a test of its attribute `message`"
+
+
+def mentioned_by(predicate: object) -> set[type | str]:
+    """Return the classes, the attribute names and the texts that a predicate and its helper functions refer to."""
+    seen: dict[int, object] = {}
+    waiting = [predicate]
+    while waiting:
+        value = waiting.pop()
+        if id(value) not in seen:
+            seen[id(value)] = value
+            with suppress(ValueError):  # a function has captured a variable that has no value yet
+                waiting += references_of(value)
+    return {value for value in seen.values() if isinstance(value, type | str)}
+
+
+def references_of(value: object) -> list[object]:
+    match value:
+        case FunctionType() if str(value.__module__).partition(".")[0] not in (*PACKAGES, *sys.stdlib_module_names):
+            variables = {**value.__globals__, **getclosurevars(value).nonlocals}
+            return [value.__defaults__, value.__kwdefaults__, *loaded_by(value.__code__, variables)]
+        case MethodType():
+            return [value.__func__]
+        case partial():
+            return [value.func, value.args, value.keywords]
+        case UnionType():
+            return list(value.__args__)
+        case dict():
+            return [*value, *value.values()]
+        case tuple() | list() | set() | frozenset():
+            return list(value)
+    return [getattr_static(value, "__wrapped__", None), getattr_static(type(value), "__call__", None)]
+
+
+def loaded_by(code: CodeType, variables: Mapping[str, Any]) -> Iterator[object]:
+    """Yield the values of a function's names, such as `core.Send`, and the names of the attributes that it reads."""
+    value = module = None
+    for instruction in dis.get_instructions(code):
+        name = instruction.argval
+        if isinstance(name, CodeType):  # a lambda or a comprehension
+            yield from loaded_by(name, variables)
+        match instruction.opname:
+            case "LOAD_GLOBAL" | "LOAD_DEREF":
+                value = variables.get(name)
+            case "LOAD_ATTR" | "LOAD_METHOD":
+                yield name
+                value = getattr(value, name, None)
+            case "UNPACK_SEQUENCE" | "BINARY_SUBSCR" | "BINARY_OP":  # an item of step.sends is also a pair
+                value = "message"
+            case "IMPORT_NAME":
+                module = sys.modules.get(name)
+            case "IMPORT_FROM":
+                value = getattr(module, name, None)
+            case _:
+                value = name if instruction.opname == "LOAD_CONST" else None
+        yield value
