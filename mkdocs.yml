@@ -70,6 +70,7 @@ nav:
       - Prove a quorum rule: guides/quorums.md
       - Find the bugs of another Raft: guides/adapter.md
       - Fail only for new bugs: guides/baseline.md
+      - Test a Python Raft that uses threads: guides/python-threads.md
       - Find the races of a Go Raft: guides/threads.md
       - Replicate your state machine: guides/library.md
       - Operate a cluster: guides/operations.md

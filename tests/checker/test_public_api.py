@@ -85,9 +85,10 @@ def test_a_history_may_be_records(options: dict[str, Any], judge: Judge) -> None
 
 def test_a_trace_may_be_records(judge: Judge) -> None:
     assert raftproof.judge_trace(iter(STARTS)).checked == 2
+    ask = {"type": "RequestVote", "from": "a", "to": "b", "term": 1, "last_index": 0, "last_term": 0}
     campaign = {"server": "a", "event": "timeout", "state": NEW_STATE | {"term": 1, "vote": "a", "role": "candidate"}}
     with pytest.raises(pytest.fail.Exception, match="Terms Never Go Back"):
-        judge.trace([*STARTS, campaign, STARTS[1]])
+        judge.trace([*STARTS, campaign | {"sends": [ask]}, STARTS[1]])
 
 
 @pytest.mark.parametrize("wrong", [{"tpye": "ok"}, {"value": b"bytes"}, {"value": float("nan")}, "a line", None])

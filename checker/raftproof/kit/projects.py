@@ -114,7 +114,7 @@ LANGUAGES = {
 }
 """The languages, each under the name of its directory in `TEMPLATES`."""
 
-STYLES = {"steps": tuple(LANGUAGES), "event-loop": ("python", "javascript", "java")}
+STYLES = {"steps": tuple(LANGUAGES), "event-loop": ("python", "javascript", "java"), "threads": ("python",)}
 """The ways to connect a library, each with its languages. docs/guides/adapter.md helps to choose one."""
 
 COPIED_KIT = f"""\
@@ -143,7 +143,7 @@ def write_project(language: str, directory: Path, style: str = "steps") -> None:
 def render_project(name: str, style: str = "steps") -> dict[Path, str]:
     """Return the text of each file, by its path within the project."""
     language = LANGUAGES[name]
-    files = read_sources(TEMPLATES / (name if style == "steps" else f"{name}_event_loop"))
+    files = read_sources(TEMPLATES / (name if style == "steps" else f"{name}_{style.replace('-', '_')}"))
     if language.kit:
         files |= {"kit" / path: text for path, text in read_sources(KITS / language.kit).items()}
     values = language._asdict() | {

@@ -324,6 +324,7 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     Optional: `applied` is the change of the state machine, which counts as the list of all entries that it has got. It
     is empty before each start. `answers` are the reads that the step answers. `refused` names the requests of clients
     that the step refuses: a read by its name, a write by its value, and the others as "change" or "transfer".
+    `acknowledged` has the values of the writes whose clients the step tells that they are committed.
 
     With pending writes, `state` and `log` are those in memory. `disk` is necessary if the disk has changed, and
     `pending` is the number of writes whose end the server has not learned. There are three more events: "sync" (a write
@@ -347,6 +348,7 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     pending: Number = 0
     timer: str | None = None
     failed_call: Message | None = None
+    acknowledged: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         received = f" {self.message.content_text()} from server {self.message.sender}" if self.message else ""

@@ -20,7 +20,7 @@ if find_spec("hypothesis") is None:
 
 from raftproof.oracle.trace_format import AppendEntries, AppendEntriesResponse, RequestVote, RequestVoteResponse
 from raftproof.testing.cluster_schedules import RandomSchedule, schedules, script
-from raftproof.testing.clusters import assert_follows_raft
+from raftproof.testing.clusters import HarmlessDeviationWarning, assert_follows_raft
 from raftproof.testing.delivery_strategy import deliveries
 from raftproof.testing.handlers import assert_allowed
 from raftproof.testing.records import Delivery, Entry, State
@@ -30,6 +30,7 @@ __all__ = [
     "AppendEntriesResponse",
     "Delivery",
     "Entry",
+    "HarmlessDeviationWarning",
     "RandomSchedule",
     "RequestVote",
     "RequestVoteResponse",

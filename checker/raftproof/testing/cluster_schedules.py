@@ -2,7 +2,7 @@
 
 import re
 from ast import literal_eval
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, get_args
@@ -53,6 +53,7 @@ class RandomSchedule:
 
     def run(self, adapter: Adapter, may_tick: bool = True) -> FinishedRun:
         """Play the schedule, and then let the cluster recover. The run ends early at a violation."""
+        require_number("servers", self.servers, 1, MAX_SERVERS)
         rng = Rng(self.seed)
         capabilities = capabilities_of(adapter, ClusterSetup().resized(self.servers))
         options = ClusterOptions(ticks=may_tick and "tick" in capabilities.can and rng.chance(TICKS_CHANCE))
@@ -70,7 +71,9 @@ class RandomSchedule:
 
 
 @checks_arguments
-def schedules(servers: int | None = None) -> st.SearchStrategy[RandomSchedule]:
+def schedules(
+    servers: int | Collection[int] | st.SearchStrategy[int] | None = None,
+) -> st.SearchStrategy[RandomSchedule]:
     """Return a Hypothesis strategy for random runs of a cluster. Pass each drawn schedule to `assert_follows_raft`.
 
     A schedule has about 200 events: timeouts, writes, crashes, and messages that are lost, repeated or reordered. It
@@ -78,7 +81,8 @@ def schedules(servers: int | None = None) -> st.SearchStrategy[RandomSchedule]:
     cluster must elect a leader and commit a write.
 
     Args:
-        servers: The number of initial voters, from 1 to 9. By default, it varies from 1 to 5, and is often 3.
+        servers: The number of initial voters, from 1 to 9: one number, several such as `[3, 4, 5]`, or a strategy.
+            By default, it varies from 1 to 5, and is often 3. Many bugs need more than 3 servers.
 
     Raises:
         UsageError: `servers` is invalid.
@@ -88,9 +92,14 @@ def schedules(servers: int | None = None) -> st.SearchStrategy[RandomSchedule]:
         >>> find(schedules(servers=3), lambda schedule: True)
         RandomSchedule(seed=0, servers=3)
     """
-    if servers is not None:
-        require_number("servers", servers, 1, MAX_SERVERS)
-    strategy = st.builds(RandomSchedule, seed=st.integers(0, 2**32 - 1), servers=st.just(servers) if servers else SIZES)
+    if isinstance(servers, int | Collection):
+        sizes = [servers] if isinstance(servers, int) else sorted(servers)
+        if not sizes:
+            raise UsageError("invalid servers: expected at least one size")
+        for size in sizes:
+            require_number("servers", size, 1, MAX_SERVERS)
+        servers = st.sampled_from(sizes)
+    strategy = st.builds(RandomSchedule, seed=st.integers(0, 2**32 - 1), servers=SIZES if servers is None else servers)
     return register_strategy(strategy, is_worth_shrinking=False)
 
 

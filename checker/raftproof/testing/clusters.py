@@ -1,11 +1,19 @@
 """Test a whole cluster: run one schedule, check every step, and explain a failure step by step."""
 
+import io
+import re
+import threading
+import warnings
 from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import redirect_stdout
 from dataclasses import replace
 from typing import Any
+from weakref import WeakSet
 
 from raftimpl.core.raft import Raft
 from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.errors import UsageError
+from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import listed_briefly
 from raftproof.judging.adapter.api import judgement_of_replay
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, entries_for, is_accepted
@@ -23,13 +31,16 @@ from raftproof.judging.adapter.reproductions.reproduction import (
     violation_symptom,
 )
 from raftproof.judging.adapter.suite.capability_checks import needed_checks, run_capability_checks
+from raftproof.judging.adapter.verdict import NO_DATA_RACES
 from raftproof.judging.findings.symptoms import REPLAY, Symptom
 from raftproof.judging.report.adapters import shown_reproduction
 from raftproof.judging.report.text import narration_block
 from raftproof.kit import Cluster, Host, Server
 from raftproof.narration.terminal_layout import SEE_THE_PAGE
+from raftproof.oracle.errors import InconclusiveError
 from raftproof.testing.cluster_schedules import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
 from raftproof.testing.integration import CAVEATS, is_reported
+from raftproof.testing.mistakes import find_mistakes
 from raftproof.testing.reports import advice_row, example_lines, report_columns
 
 Tested = type[Server] | Callable[[Host], Server] | type[Raft] | Cluster
@@ -50,6 +61,15 @@ ROWS_OF_A_SUITE = ("found by", "occurs", "neglected", "unsafe", "accept")
 """The report rows that a pytest failure omits, because they refer to a whole suite or to command-line options."""
 
 
+NO_ANSWERS = "the answers to writes were not checked, because no server called host.acknowledge"
+
+ACKNOWLEDGING_CLUSTERS = WeakSet[Cluster]()
+
+
+class HarmlessDeviationWarning(UserWarning):
+    """A server takes a step that the specification does not allow, but that cannot break safety."""
+
+
 @checks_arguments
 def assert_follows_raft(
     server: Tested, schedule: RandomSchedule | WrittenSchedule, *, allow: Collection[str] = ()
@@ -59,11 +79,12 @@ def assert_follows_raft(
     Every step must be allowed by the specification, keep the safety properties, and meet the promised duties: those
     that the server's `promises` returns, and the common ones in docs/reference/duties.md. After the faults of
     a random schedule, the cluster must recover. A failure shows the shrunk schedule step by step, names its cause, and
-    ends with an `@example` that repeats it.
+    ends with an `@example` that repeats it. A harmless deviation is only a `HarmlessDeviationWarning`, which
+    `pytest -W error` turns into a failure.
 
     Args:
-        server: Your subclass of `raftproof.kit.Server` or `raftproof.kit.EventLoopServer`, or a function that takes a
-            `Host` and returns such a server. `raftproof.Raft` or a subclass tests the reference with those rules.
+        server: Your subclass of `raftproof.kit.Server`, `EventLoopServer` or `ThreadedServer`, or a function that takes
+            a `Host` and returns such a server. `raftproof.Raft` or a subclass tests the reference with those rules.
         schedule: A schedule from the strategy `schedules`, or from `script`.
         allow: The names of the deviations and neglected duties to accept, as a failure prints them. A violated property
             cannot be accepted.
@@ -72,7 +93,7 @@ def assert_follows_raft(
         AssertionError: The cluster has violated a property, deviated from the specification, or stalled.
         Exception: If your server raises an exception, that exception is raised again, with the steps as a note. So
             `pytest --pdb` stops in your code.
-        UsageError: An argument is invalid.
+        UsageError: An argument is invalid, a method returns an invalid value, or a server escapes the simulation.
 
     Examples:
         >>> from raftproof.testing import script
@@ -88,30 +109,103 @@ def assert_follows_raft(
     __tracebackhide__ = True
     allowed = entries_for(allow)
     adapter = cluster_of(server)
-    adapter.error = None
-    try:
-        run = schedule.run(adapter)
-    except AdapterError as error:  # the run could not begin
-        raise adapter.error or error from None
-    symptom = next(symptoms_of(run, allowed), None)
+    run = checked_run(adapter, schedule)
+    symptom = next(failures_of(run, allowed), None)
     if symptom is None:
         require_working_features(adapter, run, allowed)
         adapter.close()
         require_complete(run)
         require_distinct_data(run)
+        note_caveats(adapter, run)
         if isinstance(schedule, WrittenSchedule):
             note_skipped_events(schedule, run)
+        warn_of_deviations(adapter, run, allowed, schedule)
         return
-    report = symptom.requirement
-    if isinstance(schedule, WrittenSchedule):
-        report = narrate(run, symptom)
-    elif is_reported():
-        report = shrink_and_narrate(adapter, run, symptom, schedule)
+    report = report_of(adapter, run, symptom, schedule)
     # The cluster is not closed, so that a debugger finds the servers as they were. The next run closes it.
     if symptom.kind == "panic" and adapter.error is not None:
         adapter.error.add_note(report)
         raise adapter.error
     raise AssertionError(report)
+
+
+def checked_run(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule) -> FinishedRun:
+    """Run a schedule. Raise UsageError if the result would say more about the adapter than about the library."""
+    __tracebackhide__ = True
+    adapter.error = None
+    threads = set(threading.enumerate())
+    try:
+        run = schedule.run(adapter)
+    except AdapterError as error:  # the run could not begin
+        raise mistake_of(adapter, str(error)) from None
+    except InconclusiveError as error:
+        raise UsageError(f"{error}. If it loads the files of an earlier run, keep them in self.host.folder") from None
+    symptom = violation_symptom(run)
+    if symptom and symptom.kind == "adapter" and run.cluster.violation:
+        mistake = mistake_of(adapter, run.cluster.violation.reason)
+        mistake.add_note(f"This happened when {run.cluster.violation.event}.")
+        raise mistake
+    if symptom and symptom.kind == "stall" and (real := set(threading.enumerate()) - threads):
+        name = min(type(thread).__name__ for thread in real)
+        raise UsageError(f"a server has started a real {name}, which is not simulated: expected a ThreadedServer")
+    if symptom and symptom.kind != "panic" and adapter._may_have_event_loop:  # a real clock may be to blame
+        with adapter._runtime.patches.refusing_originals():
+            replay(adapter, run.schedule, "nothing", patience=1)
+    return run
+
+
+def mistake_of(adapter: Cluster, problem: str) -> BaseException:
+    """Return the error for an invalid response, in terms of the user's methods if possible."""
+    if "error" in adapter.response and adapter.error is not None:
+        return adapter.error
+    plain = re.sub(r"invalid response to (\{.*?\}|\w+): |\. The response: .*", "", problem).replace("`$.", "`")
+    return next(find_mistakes(adapter.response), UsageError(re.sub(r"steps\[\d+\]\.", "", plain)))
+
+
+def report_of(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule | WrittenSchedule) -> str:
+    __tracebackhide__ = True
+    if not (isinstance(schedule, WrittenSchedule) or is_reported()):
+        return symptom.requirement
+    with redirect_stdout(io.StringIO()):  # what the library prints in further runs would bury the report
+        if isinstance(schedule, WrittenSchedule):
+            return narrate(run, symptom)
+        return shrink_and_narrate(adapter, run, symptom, schedule)
+
+
+def failures_of(run: FinishedRun, allowed: Sequence[AcceptedDeviation]) -> Iterator[Symptom]:
+    """Yield the symptoms that fail a test: all but the harmless deviations."""
+    for symptom in symptoms_of(run, allowed):
+        deviation = run.cluster.deviations[symptom.requirement] if symptom.deviation else None
+        if deviation is None or deviation.is_unsafe or deviation.is_neglect:
+            yield symptom
+
+
+def warn_of_deviations(
+    adapter: Cluster, run: FinishedRun, allowed: Sequence[AcceptedDeviation], schedule: RandomSchedule | WrittenSchedule
+) -> None:
+    """Warn of each kind of harmless deviation. The text is the same in every run, so pytest shows it once."""
+    __tracebackhide__ = True
+    for name, symptom in {symptom.requirement: symptom for symptom in symptoms_of(run, allowed)}.items():
+        text = f'harmless deviation {name}: run with -W error to see the steps, or pass allow=["{name}"]'
+        try:
+            warnings.warn(text, HarmlessDeviationWarning, stacklevel=4)
+        except HarmlessDeviationWarning as warning:
+            warning.add_note(report_of(adapter, run, symptom, schedule))
+            raise
+
+
+def note_caveats(adapter: Cluster, run: FinishedRun) -> None:
+    cluster = run.cluster
+    if "threads" in cluster.can:
+        CAVEATS[NO_DATA_RACES] = None
+    for request, reason in cluster.unsupported.items():
+        if request in ("propose", "crash"):
+            CAVEATS[f"{request} was not tested: {reason}"] = None
+    if any(step.acknowledged for step in cluster.steps):
+        ACKNOWLEDGING_CLUSTERS.add(adapter)
+        CAVEATS.pop(NO_ANSWERS, None)
+    elif adapter not in ACKNOWLEDGING_CLUSTERS and any(entry.data for entry in cluster.committed_log):
+        CAVEATS[NO_ANSWERS] = None
 
 
 def cluster_of(server: Any) -> Cluster:
@@ -146,7 +240,7 @@ def require_working_features(adapter: Cluster, run: FinishedRun, allowed: Sequen
     features = needed_checks(cluster.can, cluster.duties.counts)
     for schedule in run_capability_checks(adapter, cluster.setup, cluster.can, features):
         trial = replay(adapter, schedule)
-        for symptom in symptoms_of(trial, allowed):
+        for symptom in failures_of(trial, allowed):
             raise AssertionError(f"a declared feature has no effect: {narrate(trial, symptom)}")
 
 
@@ -211,11 +305,22 @@ def plainest_run(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule:
 
 def narrate(run: FinishedRun, symptom: Symptom) -> str:
     """Describe a failure as `raftproof judge adapter` does, but without the traceback, which pytest shows itself."""
+    threads = list(thread_rows(run))  # before further runs replace the servers
     found = reproduction_of(run, symptom, REPLAY, find_turning_point(run))
     shown = shown_reproduction(found, judgement_of_replay(run, ()))
-    shown = replace(shown, rows=[row for row in shown.rows if row.label not in ROWS_OF_A_SUITE], traceback=())
+    shown = replace(shown, rows=[row for row in shown.rows if row.label not in ROWS_OF_A_SUITE] + threads, traceback=())
     if symptom.kind == "deviation":
         deviation = next(cause.deviation for cause in found.causes if cause.deviation.guard == symptom.requirement)
         rows = [*shown.rows, advice_row(symptom.requirement, deviation.is_unsafe)]
         shown = replace(shown, reason=explanation_of(deviation), rows=rows)
     return "\n".join(line.removesuffix(SEE_THE_PAGE) for line in narration_block("", shown, [], report_columns()))
+
+
+def thread_rows(run: FinishedRun) -> Iterator[ReportRow]:
+    """For a stall, yield where the threads wait, which reveals a deadlock between servers or a lost signal."""
+    if "threads" in run.cluster.can:
+        members: dict[str, Any] = getattr(run.cluster.adapter, "members", {}) if run.stall else {}
+        for name, member in members.items():
+            if member.waiting_places:
+                yield ReportRow(f"server {name}", f"has threads that wait at {', '.join(member.waiting_places)}")
+        yield ReportRow("note", NO_DATA_RACES)

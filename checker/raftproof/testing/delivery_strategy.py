@@ -7,7 +7,7 @@ a server is paired with all messages that have been sent to that server so far.
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from itertools import combinations
 from typing import cast, get_args
 
@@ -67,10 +67,25 @@ def deliveries(*types: type[Figure2Message]) -> st.SearchStrategy[Delivery]:
 
     def by_situation() -> st.SearchStrategy[Delivery]:
         groups = [group for group in reached_deliveries() if type(group[0].message) in (types or known)]
-        return st.sampled_from([st.sampled_from(group) for group in groups]).flatmap(lambda group: group)
+        largest = max(size_of(group[0]) for group in groups)
+        return st.builds(
+            partial(choose, groups), st.sampled_from(groups), st.integers(0, 2**16), st.integers(0, 20 * largest)
+        )
 
     # The runs take a few seconds, so they wait until a test needs them.
     return register_strategy(st.deferred(by_situation), is_worth_shrinking=True)
+
+
+def choose(groups: list[list[Delivery]], group: list[Delivery], position: int, max_size: int) -> Delivery:
+    """Return a delivery from `group`, or from the most similar group that has one within `max_size`.
+
+    Hypothesis shrinks a number well, but rarely finds the few smaller groups in which a test fails too.
+    """
+    if size_of(group[0]) > max_size:
+        wanted = kind_of(*group[0])
+        alike = [other for other in groups if kind_of(*other[0]) == wanted]
+        group = next((other for other in reversed(alike) if size_of(other[0]) <= max_size), alike[0])
+    return group[position % len(group)]
 
 
 @cache
@@ -184,7 +199,11 @@ def situation_of(state: State, message: Figure2Message) -> Hashable:
             details = message.term >= state.term and compare_entries(state, message)
         case msg.AppendEntriesResponse():
             details = message.success, state.role == "leader" and compare_progress(state, message)
-    return type(message), order(message.term, state.term), state.role, details
+    return kind_of(state, message), details
+
+
+def kind_of(state: State, message: Figure2Message) -> Hashable:
+    return type(message), message.term > state.term, message.term < state.term, state.role
 
 
 def order(*numbers: int) -> tuple[int, ...]:

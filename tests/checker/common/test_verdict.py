@@ -179,7 +179,14 @@ EXAMPLES: dict[type, Example] = {
     MachineResult: Example(lambda: MachineResult(None, 1, (), Counter(commands=1)), {"counts": Counter()}),
 }
 
-INHERIT_THEIR_CONCLUSION = {"SavedResult", "QuorumStage", "CustomQuorumStage", "SpecificationStage", "RulesStage"}
+INHERIT_THEIR_CONCLUSION = {
+    "RaftResult",
+    "SavedResult",
+    "QuorumStage",
+    "CustomQuorumStage",
+    "SpecificationStage",
+    "RulesStage",
+}
 
 PARTS_OF_RESULTS = {
     "PropertyResult",

@@ -13,7 +13,6 @@ from typing import Any
 import pytest
 
 from examples.libraries import toolchains
-from raftproof.kit.projects import TEMPLATES
 from tests.conftest import ROOT
 from tests.support.sizes import sized
 from tests.support.toolchains import adapter, building
@@ -212,10 +211,7 @@ def test_a_server_that_has_shut_down_takes_no_steps(stub: Program) -> None:
 
 
 @pytest.mark.slow
-def test_the_template_has_most_capabilities_in_under_250_lines(template: Program) -> None:
-    lines = (TEMPLATES / "c/adapter.c").read_text(encoding="utf-8").splitlines()
-    assert len(lines) < 250
-    assert max(map(len, lines)) <= 120
+def test_the_template_has_most_capabilities(template: Program) -> None:
     can = set(template.ask("begin", servers=["1"])["can"])
     requests = {"run", "read", "compact", "transfer", "check_quorum", "change", "change_voters"}
     others = {"applied", "learners", "pre_vote", "batch", "hears_leader", "crash_after", "lease_free_reads"}

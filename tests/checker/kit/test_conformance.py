@@ -40,7 +40,8 @@ OF_EVENT_LOOPS = {"unreachable"}
 OF_TICK_ONLY_SERVERS = {"own_timers"}
 """test_own_timers.py tests this capability."""
 
-COVERED = OUTSIDE_THE_SERVERS | OF_EVENT_LOOPS | OF_TICK_ONLY_SERVERS
+OF_THREADS = {"threads"}  # see python/test_threads.py
+COVERED = OUTSIDE_THE_SERVERS | OF_THREADS | OF_EVENT_LOOPS | OF_TICK_ONLY_SERVERS
 
 Function = TypeVar("Function")
 
@@ -129,7 +130,7 @@ def test_a_kit_declares_everything(stub: Stub, language: str) -> None:
     response = stub.begin(spares=["3"])
     assert (response.implementation, response.kit) == ("stub", f"{language} {__version__}")
     lacking = set() if language in ("go", "rust") else {"play"}
-    assert set(response.can) == set(get_args(Capability)) - lacking - OF_EVENT_LOOPS - OF_TICK_ONLY_SERVERS
+    assert set(response.can) == set(get_args(Capability)) - lacking - OF_THREADS - OF_EVENT_LOOPS - OF_TICK_ONLY_SERVERS
     assert response.options == {"limit": (2**40, 1), "offset": (7, 0, -1)}
     assert response.clock == DeclaredClock(1, 5, 9, 0.25)
     header = response.header

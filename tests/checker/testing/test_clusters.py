@@ -77,6 +77,7 @@ def test_a_bug_is_found_and_its_script_fails_again(bug: str) -> None:
         one_per_property(mutants_detected_by(ADAPTER_JUDGE)),
     ),
 )
+@pytest.mark.filterwarnings("ignore:harmless deviation")
 def test_the_script_of_a_mutant_fails_again(name: str) -> None:
     """Scripts of the reference contain every kind of event and option."""
     if report := first_report(MUTANTS[name].variant, examples=20):

@@ -194,7 +194,7 @@ CANDIDATE = State("2", term=3, vote="2", role="candidate", log=LOG, votes={"2"})
 LEADER = State("2", term=2, vote="2", role="leader", log=LOG, match={"1": 0, "3": 0}, next={"1": 2, "3": 2})
 HEADER = {"sender": "1", "to": "2", "term": 2}
 REPLY = {"sender": "2", "to": "1", "term": 2}
-HEARTBEAT = AppendEntries(**HEADER, prev_index=2, prev_term=2)
+HEARTBEAT = AppendEntries(**HEADER, prev_index=2, prev_term=2, entries=(), commit=0)
 VOTE = RequestVoteResponse(sender="1", to="2", term=3, granted=True)
 ACKNOWLEDGEMENT = AppendEntriesResponse(**HEADER, success=True, index=2)
 REJECTION = AppendEntriesResponse(**HEADER, success=False)
@@ -205,7 +205,7 @@ NEGLECTS = {
     "campaign-for-a-reason": (CANDIDATE, REJECTION, CANDIDATE.replace(term=4), []),
     "grant-a-free-vote": (FOLLOWER, RequestVote(**HEADER, last_index=2, last_term=2), FOLLOWER, []),
     "follow-the-leader": (FOLLOWER, HEARTBEAT, FOLLOWER, []),
-    "acknowledge-all-entries": (FOLLOWER, HEARTBEAT, FOLLOWER, [AppendEntriesResponse(**REPLY, success=True)]),
+    "acknowledge-all-entries": (FOLLOWER, HEARTBEAT, FOLLOWER, [AppendEntriesResponse(**REPLY, success=True, index=0)]),
     "keep-campaigning": (CANDIDATE, HEARTBEAT, CANDIDATE.replace(role="follower"), []),
     "count-votes": (OF_FIVE, VOTE, OF_FIVE, []),
     "win-with-a-quorum": (CANDIDATE, VOTE, CANDIDATE.replace(votes={"1", "2"}), []),
@@ -228,7 +228,7 @@ def test_each_duty_has_a_step_that_neglects_only_that_duty(name: str) -> None:
 
 
 def test_a_violated_property_cannot_be_allowed() -> None:
-    heartbeat = AppendEntries(**HEADER, prev_index=1, prev_term=1, commit=3)
+    heartbeat = AppendEntries(**HEADER, prev_index=1, prev_term=1, entries=(), commit=3)
     handle = handler(HANDLER_BUGS["takes rule 5 literally"])
     report = failure_of(handle, Delivery(FOLLOWER, heartbeat), allow=["HandleAppendEntries.commit-index"])
     assert "its commit index went back from 2 to 1" in (report or "")
@@ -236,7 +236,7 @@ def test_a_violated_property_cannot_be_allowed() -> None:
 
 @pytest.mark.parametrize("stored", [Entry(2, "other"), Entry(2)])
 def test_an_entry_must_keep_its_data(stored: Entry) -> None:
-    request = AppendEntries(**HEADER, prev_index=2, prev_term=2, entries=(Entry(2, "c"),))
+    request = AppendEntries(**HEADER, prev_index=2, prev_term=2, entries=(Entry(2, "c"),), commit=0)
     response = AppendEntriesResponse(**REPLY, success=True, index=3)
     assert_allowed(FOLLOWER, request, FOLLOWER.replace(log=[*LOG, Entry(2, "c")]), response)
     with pytest.raises(AssertionError, match="Log Matching"):

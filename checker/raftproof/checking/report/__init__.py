@@ -4,7 +4,8 @@ Read `text` first: it formats the verdict and the statistics of a result, which 
 and `fault_tolerance` compose the reports of whole commands, and `api` has `describe` and `assert_holds`.
 
 `model_narrator` and `raft_model_narrator` describe a counterexample in sentences, `counterexample_text` prints it, and
-`counterexample_file` saves and replays it. `graph` builds state graphs, and `graph_files` exports them.
+`counterexample_file` saves and replays it. `result_narration` chooses the narrator.
+`graph` builds state graphs, and `graph_files` exports them.
 """
 
 from typing import TYPE_CHECKING

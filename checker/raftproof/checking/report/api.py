@@ -1,19 +1,15 @@
 """The reports of the Python API: a result as text, or as a failed assertion."""
 
-from raftproof.checking.engine import Counterexample, Result, Simulation
+from raftproof.checking.engine import Result, Simulation
 from raftproof.checking.report.counterexample_text import counterexample_text
-from raftproof.checking.report.labels import ActionLabels, Labels
-from raftproof.checking.report.model_narrator import Narrator
+from raftproof.checking.report.labels import Labels
+from raftproof.checking.report.result_narration import narration_of
 from raftproof.checking.report.text import result_text, verdict_paragraph
 from raftproof.common.argument_checks import require_type
 from raftproof.common.errors import UsageError
 from raftproof.common.report.model import render
 from raftproof.common.report.wrapping import SCREEN_LINES
 from raftproof.common.verdict import HasVerdict, VerificationError
-from raftproof.narration.records import Narration
-
-RAFT_STATE_MODULE = "raftproof.checking.raft.process"
-"""The module of the Raft model's states. Comparing its name saves user-defined models from importing it."""
 
 
 def describe(result: HasVerdict, labels: Labels | None = None, *, ghost: bool = False) -> str:
@@ -107,27 +103,3 @@ def require_result(value: object, function: str) -> None:
             f"invalid argument of {function}: expected one result, as returned by check, check_quorum_rule or "
             f"judge_history, but got {got}"
         )
-
-
-def narration_of(
-    result: Result | Simulation, found: Counterexample, labels: Labels | None = None, ghost: bool = False
-) -> Narration:
-    """Narrate the counterexample of a result, for either a user-defined model or the Raft model."""
-    source = next((checked.source for checked in result.properties if checked.name == found.violated), "")
-    start = found.states[0]
-    if not all(type(state).__module__ == RAFT_STATE_MODULE for state in start.processes):
-        if labels is None and isinstance(result, Result) and result.mode == "variables":
-            labels = ActionLabels()
-        return Narrator(labels=labels, ghost=ghost).counterexample(found, source)
-
-    from raftproof.checking.raft import Bounds
-    from raftproof.checking.raft.system import HistoryVariables
-    from raftproof.checking.report.raft_model_narrator import LABELS, RaftNarrator, narrator_without_bounds
-
-    if not isinstance(start.ghost, HistoryVariables):  # Raft's servers in a custom constraint
-        return Narrator(labels=labels or LABELS, ghost=ghost).counterexample(found, source)
-    try:
-        narrator = RaftNarrator(Bounds.from_dict(dict(result.bounds)), ghost=ghost)
-    except UsageError:  # `check` was not given the bounds
-        narrator = narrator_without_bounds(len(start.processes), ghost)
-    return narrator.counterexample(found, source)

@@ -7,8 +7,8 @@ from typing import Any
 import msgspec
 
 from raftproof.checking.engine import Counterexample, PropertyResult, Result, SimulatedProperty, Simulation
-from raftproof.checking.report.api import narration_of
 from raftproof.checking.report.labels import Labels, fields_of
+from raftproof.checking.report.result_narration import narration_of
 from raftproof.checking.report.text import limit_text
 from raftproof.common.saved_files import FileKind
 from raftproof.common.version import __version__

@@ -22,7 +22,7 @@ def adapter(
     style: str = o.OUTPUT.option(
         "NAME",
         "How the library runs. Use steps if your code tells it when a timer expires. Use event-loop if it sets its own "
-        "timers, with asyncio, setTimeout or a ScheduledExecutorService.",
+        "timers, with asyncio, setTimeout or a ScheduledExecutorService. Use threads for Python's threading.",
         default="steps",
     ),
 ) -> int:
@@ -49,4 +49,6 @@ def adapter(
     )
     if style == "steps" and name in STYLES["event-loop"]:
         typer.echo("If your library sets its own timers, start again with --style event-loop.")
+    if style == "steps" and name in STYLES["threads"]:
+        typer.echo("If it starts threads, use --style threads.")
     return SUCCESS

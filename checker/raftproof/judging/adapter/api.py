@@ -15,6 +15,7 @@ from raftproof.common.worker_pool import tasks_on
 from raftproof.judging.adapter.baseline.comparison import (
     CheckedEntry,
     check_entries,
+    final_entries,
     new_entries,
     new_failures_in,
     patterns_of,
@@ -320,7 +321,7 @@ def judgement_of_replay(
         deviation_counts=dict(counts),
         duty_counts=cluster.duties.counts,
         accepted=accepted,
-        entries=tuple(entries),
+        entries=final_entries(entries, bool(findings)),
         reproductions=tuple(reproductions),
         adapter_errors=errors,
         caveats=("the test was limited to one schedule",),

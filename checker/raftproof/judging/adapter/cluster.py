@@ -195,6 +195,7 @@ class AdapterCluster:
         self.abandoned_because = ""
         self._synced = dict.fromkeys(self.servers, 0)  # of the pending writes, those that are on the disk
         self._first_configuration = TraceConfiguration(frozenset(setup.members))
+        self._deliveries: dict[tuple[str, str | int | None], Executed] = {}
         self._is_judged = checks != "nothing"
         self._undeclared = set(get_args(OptionalKind)) - self.can
         self._undeclared |= set(get_args(TimerKind)) if setup.options.ticks else PAUSE_EVENTS
@@ -327,12 +328,12 @@ class AdapterCluster:
         try:
             if event.do in self.made_of_ticks:
                 self._tick_until_timer(event)
+                self._check_duties(self.executed[-1])
             else:
                 response = self._ask(request | dict(extra) if extra else request)
                 if response.steps is None:
                     return self._on_unsupported(event, response.unsupported or "")
-                self._note_effects(event, message, response.steps)
-            self._check_duties()
+                self._note_response(event, message, response.steps)
         except StoppedError as error:
             self._on_stop(event, error)
         except (AdapterError, NoResponseError) as error:
@@ -430,6 +431,29 @@ class AdapterCluster:
             raise StoppedError(response.error)
         return response
 
+    def _note_response(self, event: ClusterEvent, message: Message | None, steps: Sequence[TraceStep]) -> None:
+        """Check the steps of an event. With threads, they may go on to receive messages that were delivered earlier."""
+        executed = self.executed[-1]
+        parts: list[tuple[Executed, list[TraceStep]]] = [(executed, [])]
+        if message is not None and "threads" in self.can:
+            self._deliveries[event.server, message.id] = executed
+        for position, step in enumerate(steps):
+            delivery = self._deliveries.get((event.server, step.message.id)) if step.message else None
+            if delivery is not None and (position or delivery is not executed):
+                late_event = replace(delivery.event, number=event.number)
+                parts.append((executed._replace(event=late_event, message=delivery.message), []))  # shares its lists
+            parts[-1][1].append(step)
+        is_waiting = message is not None and "threads" in self.can and not any(step.message for step in steps)
+        for part, own_steps in parts:
+            known = len(executed.steps)
+            if part is executed:
+                self._note_effects(event, message, own_steps)
+            else:
+                self._record(part, own_steps)
+            self._check_duties(
+                part._replace(steps=executed.steps[known:]) if known else part, len(parts) == 1 and not is_waiting
+            )
+
     def _note_effects(self, event: ClusterEvent, message: Message | None, steps: Sequence[TraceStep]) -> None:
         if message is not None:
             self.messages.arrive(message)
@@ -445,12 +469,13 @@ class AdapterCluster:
             self.clocks.stop(event.server)
         self._record(self.executed[-1], steps)
 
-    def _check_duties(self) -> None:
-        executed = self.executed[-1]
+    def _check_duties(self, executed: Executed, is_whole_reaction: bool = True) -> None:
         if self._is_judged and self.violation is None:
             known = len(self.duties.neglects)
             view = self._view_after(executed)
             self.duties.observe(len(self.executed) - 1, executed.event, executed.message, executed.steps, view)
+            if not is_whole_reaction:  # the server may meet the duty in another part
+                del self.duties.neglects[known:]
             neglects = self.duties.neglects[known:]
             executed.deviations.extend(self.deviation_of(neglect) for neglect in neglects if neglect.is_promised)
 

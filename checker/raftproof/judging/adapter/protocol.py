@@ -24,7 +24,7 @@ EventKind = Literal[
 ]
 Capability = Literal[
     "crash_after", "hears_leader", "pre_vote", "batch", "change", "learners", "applied", "run", "pending_writes",
-    "lease_free_reads", "play", "own_timers", OptionalKind,
+    "lease_free_reads", "play", "own_timers", "threads", OptionalKind,
 ]  # fmt: skip
 Membership = Literal["voter", "learner", "removed"]
 
@@ -262,6 +262,8 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     error: str | None = None
     traceback: tuple[StackFrame, ...] = ()
     """For an error: the calls that led to it, the outermost first."""
+    usage: bool = False
+    """For an error: whether the kit was used wrongly, so that the error says nothing about the library."""
     unsupported: str | None = None
     implementation: str | None = msgspec.field(default=None, name="peer")
     header: TraceHeader | None = None
@@ -325,6 +327,8 @@ def ask_adapter(adapter: Adapter, request: Mapping[str, Any]) -> AdapterResponse
         raise AdapterError(
             f"{adapter.name}: invalid response to {shown(request)}: {problem}. The response: {shown(said)}"
         )
+    if response.usage and request["do"] != "begin":
+        raise AdapterError(f"{adapter.name}: {response.error}")
     return response
 
 

@@ -140,6 +140,7 @@ def outputs_of(step: TraceStep) -> Iterator[str]:
         yield f"applies entries up to {step.applied.keep + len(step.applied.entries)}"
     for answer in step.answers:
         yield f"answers {answer.read} with {counted(answer.applied, 'entry', 'entries')} applied"
+    yield from (f"acknowledges write {value}" for value in step.acknowledged)
     if step.refused:
         yield f"refuses {listed([f'the {name}' if name in ('change', 'transfer') else name for name in step.refused])}"
     if step.sends:

@@ -446,7 +446,7 @@ QUESTIONS = (
     Question(
         QuestionScripts.data,
         "Do different values have different data?",
-        "report the proposed value, or its hash, as the data of the entry",
+        "report the proposed value, or a command that contains it, as the data of the entry",
     ),
     Question(
         QuestionScripts.heartbeat,

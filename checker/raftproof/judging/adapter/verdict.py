@@ -9,7 +9,7 @@ from typing import NamedTuple
 from raftproof.common.report import hooks
 from raftproof.common.wording import counted, listed
 from raftproof.judging.adapter import liveness
-from raftproof.judging.adapter.baseline.comparison import CheckedEntry
+from raftproof.judging.adapter.baseline.comparison import CheckedEntry, final_entries
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation
 from raftproof.judging.adapter.capabilities import Capabilities
 from raftproof.judging.adapter.coverage.inputs import BASIC_REQUESTS, InputCounts, UnseenInput, find_unseen_inputs
@@ -21,7 +21,7 @@ from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.self_check import QuestionResult
 from raftproof.judging.adapter.suite.batch_kinds import ScriptPart, ShortScriptsPart, SuitePart, TapePart
 from raftproof.judging.adapter.suite.results import BatchResult, SuspicionStage
-from raftproof.judging.adapter.suite.run_statistics import NEEDED_REQUESTS, WRITES_FAILED
+from raftproof.judging.adapter.suite.run_statistics import NEEDED_REQUESTS, WRITES_ACKNOWLEDGED, WRITES_FAILED
 from raftproof.judging.adapter.suite.save_folder_replay import EarlierFinding
 from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, Method
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
@@ -40,12 +40,15 @@ METHOD_NOUNS = {"self-check": "the self-check", "random": "random schedules", "t
 
 MAIN_FEATURES = {
     "entries committed": "commits",
+    WRITES_ACKNOWLEDGED: "acknowledged writes",
     "restarts": "restarts",
     "snapshots installed": "snapshot transfers",
     "membership changes": "membership changes",
     "reads answered": "reads",
 }
 """The statistics that the first line of a report mentions if they are 0, with their names in that line."""
+
+NO_DATA_RACES = "threads switch only where they block, so data races are not covered"
 
 ALWAYS_SKIPPED = SkippedPart("real disk and network code, and races within a server", "an adapter cannot exercise them")
 
@@ -208,7 +211,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         duty_counts=duty_counts,
         idle_duties=idle_duties(suite, duty_counts),
         accepted=plan.baseline.accept,
-        entries=tuple(counted_entries(suite, has_new_findings=bool(findings))),
+        entries=final_entries(counted_entries(suite), bool(findings)),
         earlier=tuple(suite.earlier),
         reproductions=(*suite.triage.shrunk, *suite.triage.waiting),
         # A slow adapter is not wrong, so after a timeout these errors only make the verdict inconclusive.
@@ -222,13 +225,11 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
     )
 
 
-def counted_entries(suite: AdapterSuite, has_new_findings: bool) -> Iterator[CheckedEntry]:
+def counted_entries(suite: AdapterSuite) -> Iterator[CheckedEntry]:
     for checked in suite.entries:
-        if checked.status == "fixed" and has_new_findings:
-            yield checked._replace(status="undecided", remark="its schedule passes, but a new finding may be hiding it")
-        else:
-            matches = sum(result.matches[checked.pattern] for result in suite.results if checked.pattern)
-            yield checked._replace(matches=matches)
+        yield checked._replace(
+            matches=sum(result.matches[checked.pattern] for result in suite.results if checked.pattern)
+        )
 
 
 def find_caveats(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
@@ -247,6 +248,8 @@ def find_caveats(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[s
         yield f"known findings ended {counted(shortened, 'run')} early"
     if "applied" not in can:
         yield "the state machine was not checked"
+    if "threads" in can:
+        yield NO_DATA_RACES
     yield from coverage_caveats(suite, judgement)
 
 
@@ -398,7 +401,7 @@ def method_of(part: SuitePart) -> Method | None:
 
 
 def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
-    for do in liveness.NEEDED_REQUESTS:
+    for do in (*liveness.NEEDED_REQUESTS, "propose"):
         if do in unsupported:
             yield f"the adapter does not support {do}, which every cluster needs"
 
@@ -429,6 +432,8 @@ def skipped_parts(suite: AdapterSuite) -> Iterator[SkippedPart]:
     can = suite.capabilities.can
     if "applied" not in can:
         yield SkippedPart("the state machine", 'the adapter does not report it ("applied")')
+    if suite.results and not any(result.statistics[WRITES_ACKNOWLEDGED] for result in suite.results):
+        yield SkippedPart("the answers to writes", 'the adapter reported none ("acknowledged")')
     yield from (SkippedPart(f'the capability "{name}"', reason) for name, reason in suite.capabilities.cannot.items())
     for result in suite.results:
         yield from (SkippedPart(f"the request {do}", reason) for do, reason in result.unsupported.items())

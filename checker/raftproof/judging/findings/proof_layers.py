@@ -19,6 +19,7 @@ class ProofLayer(IntEnum):
     LOGS = 1
     COMMITS = 2
     READS = 3
+    ANSWERS = 4
 
 
 LAYER_OF_PROPERTY = {
@@ -41,6 +42,7 @@ LAYER_OF_ACTION = {
         ProofLayer.COMMITS,
     ),
     "ConfirmRead": ProofLayer.READS,
+    "Answer to a Write": ProofLayer.ANSWERS,
 }
 """All other actions are in the lowest layer, so any property may depend on them."""
 
@@ -64,6 +66,12 @@ LAYER_OF_GUARD = {
 """The exceptions to `LAYER_OF_ACTION`: guards that belong to a different layer than their action does."""
 
 
+ONLY_EFFECT = {
+    ProofLayer.READS: properties.LINEARIZABLE_READS.name,
+    ProofLayer.ANSWERS: properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name,
+}
+
+
 class DeviatingStep(NamedTuple):
     """A deviation and the step in which it occurs. Steps count from 1, and step 0 is the start of the cluster."""
 
@@ -74,13 +82,10 @@ class DeviatingStep(NamedTuple):
 def may_affect(deviation: Deviation, requirement: str) -> bool:
     """Return whether a deviation from the specification could have helped to violate `requirement`.
 
-    A mistake in serving a read changes no state, so it can violate only requirements about reads. Any other deviation
-    might affect anything.
+    A wrong answer to a read or a write changes no state, so it can violate only one property. Any other deviation might
+    affect anything.
     """
-    return layer_of(deviation) is not ProofLayer.READS or requirement in (
-        properties.LINEARIZABLE_READS.name,
-        deviation.guard,
-    )
+    return requirement in (ONLY_EFFECT.get(layer_of(deviation), requirement), deviation.guard)
 
 
 def layer_of(deviation: Deviation) -> ProofLayer:

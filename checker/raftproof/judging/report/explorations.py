@@ -95,7 +95,7 @@ def caveat_rows(result: AdapterResult) -> Iterator[Block]:
 
 
 def not_covered(result: AdapterResult) -> list[str]:
-    parts = ["liveness", "timers", "slow disks"]
+    parts = ["liveness", "timers", "slow disks", "answers to writes"]
     return parts if "applied" in result.capabilities.can else [*parts, "the state machine"]
 
 

@@ -73,10 +73,12 @@ def judge_trace(
         A server forgets its term in a crash.
 
         >>> new = {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
+        >>> candidate = new | {"term": 1, "vote": "a", "role": "candidate"}
+        >>> ask = {"type": "RequestVote", "from": "a", "to": "b", "term": 1, "last_index": 0, "last_term": 0}
         >>> records = [
         ...     {"format": "raftproof/trace/1", "servers": ["a", "b", "c"]},
         ...     {"server": "a", "event": "start", "state": new},
-        ...     {"server": "a", "event": "timeout", "state": new | {"term": 1, "vote": "a", "role": "candidate"}},
+        ...     {"server": "a", "event": "timeout", "state": candidate, "sends": [ask]},
         ...     {"server": "a", "event": "start", "state": new},
         ... ]
         >>> judgement = judge_trace(records)

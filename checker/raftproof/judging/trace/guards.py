@@ -36,6 +36,11 @@ UNCHANGED = "Unchanged Variables"
 PENDING_WRITES = "Pending Writes"
 """The action name to report when a vote, an acknowledgement or a commit relies on data that is not on disk."""
 
+ANSWER_WRITE = "Answer to a Write"
+"""The action name to report when a server acknowledges a client's write, for which the specification has no action."""
+
+UNCOMMITTED_WRITE = "acknowledge-an-uncommitted-write"
+
 UNCONFIRMED_READ = "read-without-a-quorum"
 """The guard that is checked only for an adapter that declares "lease_free_reads"."""
 
@@ -135,6 +140,7 @@ NEEDED = {
         "change-before-an-own-commit": "where changes count at once, an entry of the leader's term is committed",
     },
     "ConfirmRead": {UNCONFIRMED_READ: "confirmed"},
+    ANSWER_WRITE: {UNCOMMITTED_WRITE: "committed"},
     PENDING_WRITES: {
         "acknowledge-before-the-write": "acknowledgement",
         "vote-before-the-write": "vote",

@@ -6,7 +6,8 @@ commit index and the match indexes only grow, unless the log is truncated. It is
 before each change of the term or role, and before each truncation.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
 import msgspec
@@ -70,13 +71,13 @@ class ServerPast(msgspec.Struct, frozen=True):
         unsent: Responses and pre-vote requests that the server may have built, but has not sent yet.
         closed_term: The last term in which the server led, or stored or deleted a membership change. It must not resume
             a campaign for that term.
-        fallback: The state before the last step, if a crash may undo that step: see `may_be_undone`.
+        fallbacks: The earlier states to which a crash may return the server, oldest first: see `possible_disks`.
     """
 
     states: tuple[PastState, ...] = ()
     unsent: tuple[Unsent, ...] = ()
     closed_term: int = 0
-    fallback: SpecServer | None = None
+    fallbacks: tuple[SpecServer, ...] = ()
 
     def with_state(self, left: SpecServer, kept: int, has_pending_writes: bool) -> "ServerPast":
         """Return a copy that also remembers `left`, the state that the server is just leaving.
@@ -87,7 +88,7 @@ class ServerPast(msgspec.Struct, frozen=True):
         if kept < left.log.last:
             states = tuple(PastState(state.server, min(state.kept, kept)) for state in states)
         closed_term = left.current_term if left.leader else self.closed_term
-        return ServerPast((*states, PastState(left, kept)), self.unsent, closed_term)
+        return ServerPast((*states, PastState(left, kept)), self.unsent, closed_term, self.fallbacks)
 
     def with_unsent(self, messages: Iterable[Unsent]) -> "ServerPast":
         new = [message for message in messages if message not in self.unsent]
@@ -100,7 +101,7 @@ class ServerPast(msgspec.Struct, frozen=True):
         library writes to disk asynchronously (`has_pending_writes`), those states may never have been saved, so they
         are forgotten.
         """
-        return ServerPast(closed_term=self.closed_term) if has_pending_writes else replace(self, fallback=None)
+        return ServerPast(closed_term=self.closed_term) if has_pending_writes else replace(self, fallbacks=())
 
     def may_hold(self, message: msg.Message) -> bool:
         """Return whether the server may have built `message` in an earlier step without sending it."""
@@ -180,35 +181,53 @@ def find_unsent(step: msg.TraceStep, after: SpecServer) -> Iterator[Unsent]:
         yield UnsentResponse(kind, request.sender, request.term, is_positive=True)
 
 
-def may_be_undone(step: msg.TraceStep, before: SpecServer, log: SpecLog) -> bool:
-    """Return whether a crash directly after `step` may legally lose the step's disk writes.
+def possible_disks(earlier: Sequence[SpecServer], step: msg.TraceStep, log: SpecLog) -> tuple[SpecServer, ...]:
+    """Return those of the `earlier` states that may still be on the disk after `step`, which ends with `log`.
 
-    A server must persist its term, vote and entries before it sends a message that depends on them. But the messages
-    that `step` sends may all be older ones that depend on none of its writes. Then the server need not have finished
-    writing when it crashes.
+    Figure 2 asks for a write only before a response. So a crash may undo the steps that no message, commit or answer
+    has revealed: for everyone else, their inputs might as well have been lost.
     """
-    state = step.state
-    if not step.sends or state.role == "leader" or (before.leader and state.term == before.current_term):
-        return False
-    if log is before.log and state.term == before.current_term and state.vote == before.voted_for:
-        return False
+    if step.answers or step.acknowledged:
+        return ()
+    return tuple(disk for disk in earlier[-MAX_PAST_STATES:] if not reveals_more_than(disk, step, log))
+
+
+def reveals_more_than(disk: SpecServer, step: msg.TraceStep, log: SpecLog) -> bool:
+    """Return whether a step commits or sends something that relies on more than the state `disk`."""
+    state, saved = step.state, log.common_with(disk.log)
+    if not step.sends:
+        return state.commit > saved
+    if state.role == "leader" or (disk.leader and state.term == disk.current_term):
+        return True
     for message in step.sends:
-        if message.term > before.current_term and type(message) not in PRE_VOTES:
-            return False
-        if message.term == state.term:
+        if message.term > disk.current_term and type(message) not in PRE_VOTES:
+            return True
+        if message.term == disk.current_term:
+            is_current = message.term == state.term
             is_vote = type(message) is msg.RequestVoteResponse and message.granted
-            is_new_vote = is_vote and message.to != before.voted_for
-            has_new_entries = (msg.acknowledged_index(message) or 0) > log.common_with(before.log)
-            if is_new_vote or has_new_entries or type(message) in SENDER_ROLES:
-                return False
-    return True
+            has_new_entries = (msg.acknowledged_index(message) or 0) > (saved if is_current else disk.log.last)
+            acts_in_role = is_current and type(message) in SENDER_ROLES
+            if (is_vote and message.to != disk.voted_for) or has_new_entries or acts_in_role:
+                return True
+    return False
 
 
-def undo_step(before: SpecServer, after: SpecServer, disk: msg.TraceState, log: SpecLog) -> SpecServer:
+def undo_steps(states: Sequence[SpecServer], disk: msg.TraceState, log: SpecLog) -> SpecServer:
+    """Return the latest moment within `states` that explains a restart with `disk` and `log`, or else the last."""
+    last = states[-1]
+    if (disk.term, disk.vote, log) == (last.current_term, last.voted_for, last.log):
+        return last
+    if last.leader and disk.term == last.current_term:  # the action LoseEntries decides what a leader may lose
+        return last
+    moments = (undo_step(before, after, disk, log) for after, before in pairwise(reversed(states)))
+    return next(filter(None, moments), last)
+
+
+def undo_step(before: SpecServer, after: SpecServer, disk: msg.TraceState, log: SpecLog) -> SpecServer | None:
     """Return the state of a server that crashed partway through the step from `before` to `after`.
 
     `disk` and `log` are what the server restarted with. If they cannot result from saving only a part of that step's
-    writes, return `after`.
+    writes, return None.
     """
     server = after if disk.term == after.current_term else before
     first_vote = before.voted_for if disk.term == before.current_term else None
@@ -216,6 +235,6 @@ def undo_step(before: SpecServer, after: SpecServer, disk: msg.TraceState, log: 
     is_prefix = log.last in (log.common_with(before.log), log.common_with(server.log))
     is_vote_possible = disk.term == server.current_term and disk.vote in (first_vote, server.voted_for)
     if not (is_vote_possible and is_prefix and log.last >= shortest):
-        return after
+        return None
     commit = min(server.commit_index, log.common_with(server.log))
     return replace(server, voted_for=disk.vote, log=log, commit_index=commit, acknowledged=before.acknowledged)

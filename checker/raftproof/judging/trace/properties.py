@@ -204,9 +204,7 @@ class SafetyProperties:
         vote = self._votes.get(server)
         guaranteed = max(vote.term if vote else 0, self._acknowledged.get(server, NOTHING_ACKNOWLEDGED).term)
         term = min(before.current_term, max(guaranteed, after.current_term))
-        if server in self._led_terms and self._led_terms[server].term > term:
-            del self._led_terms[server]
-            self._forget_unsent(server, term)
+        self.forget_leadership(server, term)
         return replace(before, current_term=term, commit_index=0)
 
     def note_sent(self, message: msg.AppendEntries) -> None:
@@ -214,13 +212,16 @@ class SafetyProperties:
         last = message.prev_index + len(message.entries)
         self._last_sent[message.term] = max(last, self._last_sent.get(message.term, 0))
 
-    def _forget_unsent(self, server: str, after_term: int) -> None:
+    def forget_leadership(self, server: str, after_term: int) -> None:
         """Forget the entries that `server` created as leader but never sent, in all terms after `after_term`.
 
         The server crashed before these terms reached its disk, and is back in `after_term`. It may therefore lead them
         again and create different entries, which is harmless if nobody saw the old ones. If it sent no AppendEntries at
         all in a term, we also forget that it led that term.
         """
+        if server not in self._led_terms or self._led_terms[server].term <= after_term:
+            return
+        del self._led_terms[server]
         for known in (self._data, self._members):
             for entry in [entry for entry in known if entry.term > after_term]:
                 if self._leaders.get(entry.term) == server and entry.at > self._last_sent.get(entry.term, 0):

@@ -12,7 +12,8 @@ from msgspec.structs import replace
 
 from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation, Violation
-from raftproof.judging.trace.late_messages import ServerPast, may_be_undone, undo_step
+from raftproof.judging.trace.acknowledged_writes import AcknowledgedWrites
+from raftproof.judging.trace.late_messages import ServerPast, possible_disks, undo_steps
 from raftproof.judging.trace.linearizable_reads import LinearizableReads
 from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.judging.trace.properties import SafetyProperties, check_installed
@@ -56,6 +57,7 @@ class SafetyValidator:
         self._initial = SpecServer(configuration=members, configurations=(AppliedConfiguration(0, members),))
         self._properties = SafetyProperties()
         self._reads = LinearizableReads()
+        self._client_writes = AcknowledgedWrites()
         self._snapshots = DuplicatingNetwork()
         self._pasts = defaultdict[str, ServerPast](ServerPast)
         self._remembers_past = True
@@ -117,18 +119,34 @@ class SafetyValidator:
         for message in step.sends:
             if type(message) is msg.AppendEntries and message.entries:
                 self._check_content(step, message.prev_index, message.entries, is_sent=True)
+        self._check_writes(step, known, after)
         self._servers[step.server] = after
+
+    def _check_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
+        writes, committed = self._client_writes, self._properties.committed
+        if step.log or step.disk:
+            writes.note_logs(step)
+        for value in filter(None, step.acknowledged):  # a no-op has no client
+            servers = self._servers | {step.server: after}
+            if deviation := writes.acknowledge(value, step.server, servers, committed, self._has_pending_writes):
+                self._note_deviation(deviation)
+        if step.acknowledged or after.commit_index > before.commit_index:
+            writes.check_losses(committed)
+
+    def _note_deviation(self, violation: StepViolation) -> None:
+        """Ignore a deviation. Only `TraceValidator` reports them."""
 
     def _state_at_crash(self, start: msg.TraceStep, reported: SpecServer) -> SpecServer:
         """Return the state in which a server crashed, to compare its restart against.
 
-        This is the last `reported` state, unless the crash interrupted the disk writes that led to it.
+        This is the last `reported` state, unless the crash has undone steps that nothing had revealed.
         """
-        fallback = self._pasts[start.server].fallback
-        if fallback is None:
+        fallbacks = self._pasts[start.server].fallbacks
+        if not fallbacks:
             return reported
-        server = undo_step(fallback, reported, start.state, self._log_after(reported.log, start, None))
+        server = undo_steps([*fallbacks, reported], start.state, self._log_after(reported.log, start, None))
         self._properties.lose_unsynced(start.server, kept=server.log.common_with(reported.log))
+        self._properties.forget_leadership(start.server, after_term=server.current_term)
         return server
 
     def _without_old_guarantees(self, step: msg.TraceStep, after: SpecServer) -> Sequence[msg.Message]:
@@ -153,16 +171,16 @@ class SafetyValidator:
         past = self._pasts[step.server]
         has_new_role = before.leader != (state.role == "leader") or before.candidate != (state.role == "candidate")
         is_disk_unchanged = log is before.log and before.current_term == state.term and before.voted_for == state.vote
-        if is_disk_unchanged and not has_new_role and past.fallback is None and step.event != "start":
+        if is_disk_unchanged and not has_new_role and not past.fallbacks and step.event != "start":
             return  # most steps end here
         kept = log.last if log is before.log else log.common_with(before.log)
         if has_new_role or before.current_term != state.term or kept < before.log.last:
             past = past.with_state(before, kept, self._has_pending_writes)
         if log is not before.log and log.changes != before.log.changes:
             past = replace(past, closed_term=max(past.closed_term, state.term))
-        fallback = before if not self._has_pending_writes and may_be_undone(step, before, log) else None
-        if fallback is not past.fallback:
-            past = replace(past, fallback=fallback)
+        if not self._has_pending_writes:
+            fallbacks = possible_disks(past.fallbacks if is_disk_unchanged else (*past.fallbacks, before), step, log)
+            past = replace(past, fallbacks=fallbacks) if fallbacks or past.fallbacks else past
         self._pasts[step.server] = past.after_crash(self._has_pending_writes) if step.event == "start" else past
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:

@@ -99,6 +99,9 @@ class ServerValidator(TraceValidator):
     def _send(self, message: msg.Message, content: Content) -> None:
         self._sent.append(content)
 
+    def _check_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
+        """Do nothing: whether a write is committed depends on the logs of all servers."""
+
     def _check_reads(self, step: msg.TraceStep) -> None:
         """Do nothing: checking that reads are linearizable needs all servers, so it is left to the caller."""
 

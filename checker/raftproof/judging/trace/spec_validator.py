@@ -442,7 +442,9 @@ class TraceValidator(SafetyValidator):
         try:
             content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)
         except StepViolation:
-            if len(self.unsent) < MAX_REMEMBERED:
+            # A finding from before the first such message does not depend on the order of the lines, and must stay.
+            has_finding = any(found.is_unsafe and not found.is_allowed for found in self.deviations.values())
+            if (self.unsent or not has_finding) and len(self.unsent) < MAX_REMEMBERED:
                 self.unsent.setdefault(message, self._line)
             self._note_deviation(StepViolation("Network", "the sender has sent no such message", "never sent"))
             return self._content_if_sent_now(message)

@@ -86,7 +86,8 @@ static void put_message(const MessageTable *table, uint64_t id) {
 static void prepare(TestedServer *server, const Request *request) {
     kit_effects.left = request && request->crashes ? request->crash_after : UINT64_MAX;
     kit_effects.has_crashed = kit_effects.has_lost_write = false;
-    kit_effects.packets->size = kit_effects.answers->size = kit_effects.refused->size = kit_effects.scratch->size = 0;
+    kit_effects.packets->size = kit_effects.answers->size = kit_effects.scratch->size = 0;
+    kit_effects.refused->size = kit_effects.acknowledged->size = 0;
     server->host.hears_leader = request && request->hears_leader;
 }
 
@@ -330,7 +331,7 @@ static void put_writes(const TestedServer *server) {
 }
 
 static bool has_effect(const TestedServer *server, const Observation *seen) {
-    bool tells_client = kit_effects.answers->size || kit_effects.refused->size;
+    bool tells_client = kit_effects.answers->size || kit_effects.refused->size || kit_effects.acknowledged->size;
     return kit_effects.packets->size || tells_client || server->write_count || has_new_disk(server) ||
            memcmp(&server->state, &seen->state, sizeof(KitState)) != 0 || !are_equal(server->log, seen->log) ||
            !are_equal(server->applied, server->host.applied);
@@ -352,6 +353,7 @@ static void put_step(const TestedServer *server, const Request *request, const O
     if (library->reports_applied) put_change(server, ",\"applied\":", server->applied, server->host.applied);
     if (kit_effects.answers->size) put_answers();
     put_names(",\"refused\":", kit_effects.refused);
+    put_names(",\"acknowledged\":", kit_effects.acknowledged);
     if (begun->pending_writes) put_writes(server);
     put_sends(server, seen->log, messages);
     kit_put("}");
@@ -397,7 +399,8 @@ static void take_step(TestedServer *server, const Request *request, const Messag
     give_input(server, request, messages);
     observe(server, &memory);
     if (reports) put_step(server, request, seen, messages);
-    if (kit_effects.has_lost_write && !kit_effects.packets->size) seen = correct_unseen_step(server, seen, step_start);
+    bool is_revealed = kit_effects.packets->size || kit_effects.acknowledged->size;
+    if (kit_effects.has_lost_write && !is_revealed) seen = correct_unseen_step(server, seen, step_start);
     if (!reports) kit_response->size = step_start;
     server->state = seen->state;
     kit_copy(&server->log, seen->log);
@@ -616,6 +619,7 @@ int kit_main(const KitLibrary *calls) {
     kit_effects.packets = kit_new_buffer(STEP_BYTES);
     kit_effects.answers = kit_new_buffer(STEP_BYTES);
     kit_effects.refused = kit_new_buffer(STEP_BYTES);
+    kit_effects.acknowledged = kit_new_buffer(STEP_BYTES);
     kit_effects.scratch = kit_new_buffer(STEP_BYTES);
     promised = kit_new_buffer(STEP_BYTES);
     return kit_supervise(respond);

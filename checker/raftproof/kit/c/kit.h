@@ -246,6 +246,10 @@ void kit_answer(KitHost *host, uint64_t read);
 // Answer a read with the result of another server, whose state machine had `applied` entries when it executed the read.
 void kit_relay_answer(KitHost *host, uint64_t read, size_t applied);
 
+// Report that the library has promised a client that its write is committed, and not merely accepted.
+// The data of the write's entry must contain the value.
+void kit_acknowledge(KitHost *host, const void *value, size_t size);
+
 // Report that the library has refused a client's request, now or after it had accepted the request at first.
 // `request` is the value of a write, "change" for a membership change, or "transfer". The kit copies it.
 void kit_refuse(KitHost *host, const char *request);

@@ -165,6 +165,13 @@ void kit_relay_answer(KitHost *host, uint64_t read, size_t applied) {
     if (!kit_effects.has_crashed) kit_put_bytes(kit_effects.answers, &answer, sizeof answer);
 }
 
+void kit_acknowledge(KitHost *host, const void *value, size_t size) {
+    (void)host;
+    if (kit_effects.has_crashed) return;
+    kit_put_bytes(kit_effects.acknowledged, value, size);
+    kit_put_bytes(kit_effects.acknowledged, "", 1);
+}
+
 void kit_refuse(KitHost *host, const char *request) {
     (void)host;
     if (!kit_effects.has_crashed) kit_put_bytes(kit_effects.refused, request, strlen(request) + 1);

@@ -118,6 +118,7 @@ typedef struct {
     bool has_crashed, has_lost_write;
     Buffer *packets, *answers, *scratch;
     Buffer *refused; // the names of the refused requests, each with its terminating zero
+    Buffer *acknowledged; // likewise, the values of the acknowledged writes
 } Effects;
 
 extern Effects kit_effects;

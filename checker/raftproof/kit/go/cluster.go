@@ -344,7 +344,7 @@ func (m *member[M]) wholeStep(r request) []step {
 	m.look()
 	s := m.newStep(events[r.Do], log)
 	s.Applied, s.Answers, s.Read = m.names.change(applied, m.applied), m.host.answers, r.Read
-	s.Refused = m.host.refused
+	s.Refused, s.Acknowledged = m.host.refused, m.host.acknowledged
 	if r.Do == "deliver" {
 		s.Message = m.messages.described[r.Message]
 	}
@@ -360,7 +360,7 @@ func (m *member[M]) wholeStep(r request) []step {
 		s.Disk, s.Pending = m.names.diskChange(before, m.disk), len(m.host.writes)
 	}
 	isAlwaysShown := !slices.Contains(quietEvents, s.Event)
-	tellsClient := len(s.Answers) > 0 || len(s.Refused) > 0
+	tellsClient := len(s.Answers) > 0 || len(s.Refused) > 0 || len(s.Acknowledged) > 0
 	hasOutput := s.Log != nil || s.Applied != nil || len(s.Sends) > 0 || tellsClient || s.Disk != nil || s.Pending > 0
 	if isAlwaysShown || hasOutput || !reflect.DeepEqual(state, m.state) {
 		return []step{s}
@@ -368,7 +368,9 @@ func (m *member[M]) wholeStep(r request) []step {
 	return []step{}
 }
 
-func (m *member[M]) isUnseen() bool { return m.host.hasLostWrite && len(m.host.sent) == 0 }
+func (m *member[M]) isUnseen() bool {
+	return m.host.hasLostWrite && len(m.host.sent)+len(m.host.acknowledged) == 0
+}
 
 // unseenStep reports a step that has lost a write before it sent anything. So only its earlier writes count.
 func (m *member[M]) unseenStep(r request) []step {

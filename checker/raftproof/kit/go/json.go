@@ -57,18 +57,19 @@ type header struct {
 }
 
 type step struct {
-	Server  string            `json:"server"`
-	Event   string            `json:"event"`
-	Message json.RawMessage   `json:"message,omitempty"`
-	Read    string            `json:"read,omitempty"`
-	State   state             `json:"state"`
-	Log     *change           `json:"log,omitempty"`
-	Applied *change           `json:"applied,omitempty"`
-	Answers []answer          `json:"answers,omitempty"`
-	Refused []string          `json:"refused,omitempty"`
-	Sends   []json.RawMessage `json:"sends"`
-	Disk    *disk             `json:"disk,omitempty"`
-	Pending int               `json:"pending,omitempty"`
+	Server       string            `json:"server"`
+	Event        string            `json:"event"`
+	Message      json.RawMessage   `json:"message,omitempty"`
+	Read         string            `json:"read,omitempty"`
+	State        state             `json:"state"`
+	Log          *change           `json:"log,omitempty"`
+	Applied      *change           `json:"applied,omitempty"`
+	Answers      []answer          `json:"answers,omitempty"`
+	Refused      []string          `json:"refused,omitempty"`
+	Acknowledged []string          `json:"acknowledged,omitempty"`
+	Sends        []json.RawMessage `json:"sends"`
+	Disk         *disk             `json:"disk,omitempty"`
+	Pending      int               `json:"pending,omitempty"`
 }
 
 type disk struct {

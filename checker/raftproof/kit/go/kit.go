@@ -175,6 +175,7 @@ type Host[M any] struct {
 	sent         []envelope[M]
 	answers      []answer
 	refused      []string
+	acknowledged []string
 	effectsLeft  int // writes and messages until the crash
 	hasLostWrite bool
 	writes       []any // pending, the oldest first
@@ -221,6 +222,14 @@ func (h *Host[M]) Answer(read string, applied uint64) {
 	}
 }
 
+// Acknowledge reports that the library has promised a client that its write is committed, and not merely accepted.
+// The data of the write's entry must contain the value.
+func (h *Host[M]) Acknowledge(value string) {
+	if h.effectsLeft >= 0 {
+		h.acknowledged = append(h.acknowledged, value)
+	}
+}
+
 // Refuse reports that the library has refused a client's request, now or after it had accepted the request at first.
 // The request is the name of a read, the value of a write, "change" for a membership change, or "transfer".
 func (h *Host[M]) Refuse(request string) {
@@ -231,7 +240,7 @@ func (h *Host[M]) Refuse(request string) {
 
 // prepare forgets the effects of the last request.
 func (h *Host[M]) prepare(r *request) {
-	h.sent, h.answers, h.refused = h.sent[:0], nil, nil
+	h.sent, h.answers, h.refused, h.acknowledged = h.sent[:0], nil, nil, nil
 	h.HearsLeader, h.hasLostWrite, h.effectsLeft = r.HearsLeader, false, math.MaxInt
 	if r.CrashAfter != nil {
 		h.effectsLeft = *r.CrashAfter

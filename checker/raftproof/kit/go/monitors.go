@@ -6,6 +6,7 @@ package kit
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // A suspicion ends a tape, as the value of a panic.
@@ -117,6 +118,11 @@ func (w *world[M]) checkStep(server int, r *request, before *State) {
 		suspectIf(!isKnown || read.server != server, "a read is answered at another server")
 		suspectIf(answer.Applied < uint64(read.needed), "a read is stale")
 		w.reads[answer.Read] = begunRead{server, 0} // the client ignores further answers
+	}
+	for _, value := range n.host.acknowledged {
+		isWrite := func(entry Entry) bool { return strings.Contains(entry.Data, value) }
+		isStored := slices.ContainsFunc(n.log, isWrite) || slices.ContainsFunc(w.committed, isWrite)
+		suspectIf(!isStored, "an acknowledged write is missing")
 	}
 	w.changes += bit(w.hasChanged)
 	w.newestTerm = max(w.newestTerm, now.Term)

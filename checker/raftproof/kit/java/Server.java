@@ -139,6 +139,14 @@ abstract class Server {
     }
 
     /**
+     * Reports that the library has promised a client that its write is committed, and not merely accepted.
+     * The data of the write's entry must contain the value.
+     */
+    final void acknowledge(String value) {
+        if (effectsLeft >= 0) acknowledged.add(value);
+    }
+
+    /**
      * Reports that the library has refused a client's request, now or after it had accepted the request at first.
      *
      * @param request the name of a read, the value of a write, "change" for a membership change, or "transfer"
@@ -162,6 +170,7 @@ abstract class Server {
     private final List<Cluster.Envelope> outbox = new ArrayList<>();
     private final List<Json> answers = new ArrayList<>();
     private final List<String> refused = new ArrayList<>();
+    private final List<String> acknowledged = new ArrayList<>();
     private final List<Object> writes = new ArrayList<>(); // pending, the oldest first
     private int stored; // how many of them are on the disk
     private Cluster.Envelope received;
@@ -226,6 +235,7 @@ abstract class Server {
     void stop() throws Exception {
         if (isUp) crash();
         isUp = false;
+        acknowledged.clear();
         refused.clear(); // a library may fail its requests as it shuts down, but a crash tells no client
         writes.clear();
         stored = 0;
@@ -294,7 +304,7 @@ abstract class Server {
     /** Returns whether the present step has sent, answered, refused or begun to write anything. */
     final boolean hasOutput() {
         boolean hasWrites = !writes.isEmpty() && !cluster.begun.pendingWrites();
-        return hasWrites || !outbox.isEmpty() || !answers.isEmpty() || !refused.isEmpty();
+        return hasWrites || !outbox.isEmpty() || !answers.isEmpty() || !refused.isEmpty() || !acknowledged.isEmpty();
     }
 
     /** Returns whether a simulated crash has cut the present request short. */
@@ -322,7 +332,7 @@ abstract class Server {
             completeWrite();
             settle();
         }
-        if (hasLostWrite && outbox.isEmpty()) showDisk(event);
+        if (hasLostWrite && outbox.isEmpty() && acknowledged.isEmpty()) showDisk(event);
         else show(event);
     }
 
@@ -344,6 +354,7 @@ abstract class Server {
                     .with("sends", outbox.isEmpty() ? null : outbox.stream().map(cluster::register).toList())
                     .with("answers", answers.isEmpty() ? null : List.copyOf(answers))
                     .with("refused", refused.isEmpty() ? null : List.copyOf(refused))
+                    .with("acknowledged", acknowledged.isEmpty() ? null : List.copyOf(acknowledged))
                     .with("message", received == null ? null : received.shown())
                     .with("failed_call", cause.get("failed_call"));
             if (cluster.begun.pendingWrites()) {
@@ -365,6 +376,7 @@ abstract class Server {
         read = null;
         outbox.clear();
         answers.clear();
+        acknowledged.clear();
         refused.clear();
     }
 
@@ -391,6 +403,7 @@ abstract class Server {
         received = null;
         read = null;
         answers.clear();
+        acknowledged.clear();
         refused.clear();
         cause = Json.of();
         if (isUnchanged) return;

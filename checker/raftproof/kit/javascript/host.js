@@ -47,6 +47,7 @@ class Host {
     this.sent = [];
     this.answers = [];
     this.refused = [];
+    this.acknowledged = [];
   }
 
   /** Whether a simulated crash has cut the present step short. */
@@ -73,6 +74,14 @@ class Host {
   /** Answer a read from a state machine that has applied this number of entries. */
   answer(read, applied) {
     if (this.#effectsLeft >= 0) this.answers.push({ read, applied });
+  }
+
+  /**
+   * Report that the library has promised a client that its write is committed, and not merely accepted.
+   * The data of the write's entry must contain the value.
+   */
+  acknowledge(value) {
+    if (this.#effectsLeft >= 0) this.acknowledged.push(value);
   }
 
   /**

@@ -95,7 +95,8 @@ class Member {
     const before = this.known;
     await this.#observe();
     const steps = this.#reportStep(request, before);
-    return host.hasLostWrite && host.sent.length === 0 ? this.#reportSavedPart(steps, before) : steps;
+    const isRevealed = host.sent.length + host.acknowledged.length > 0;
+    return host.hasLostWrite && !isRevealed ? this.#reportSavedPart(steps, before) : steps;
   }
 
   receive(sender, message) {
@@ -166,6 +167,7 @@ class Member {
       applied: changeOf(event === "start" ? [] : before.applied, applied),
       answers: host.answers.length > 0 ? host.answers : undefined,
       refused: host.refused.length > 0 ? host.refused : undefined,
+      acknowledged: host.acknowledged.length > 0 ? host.acknowledged : undefined,
       ...(host.hasPendingWrites && { disk: this.#diskChange(), pending: host.writes.length }),
     };
     const sends = host.sent.map(({ to, message }) =>

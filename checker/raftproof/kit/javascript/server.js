@@ -12,7 +12,7 @@
  * - `start()`: create the library's server from the disk alone.
  * - `crash()`: drop all but the disk. Leave it out if "crash" is unsupported.
  * - `timeout()`, `heartbeat()`: let the timer expire. If the library counts ticks, you can define only `tick` instead.
- * - `propose(value)`: request a write. If the library refuses it, call `host.refuse`.
+ * - `propose(value)`: request a write. Report the library's answer with `host.acknowledge` or `host.refuse`.
  * - `receive(sender, message)`: deliver a message.
  * - `state()`: return term, vote, role and commit.
  * - `log()`: return all entries from index 1 on, or a promise of them.

@@ -214,8 +214,9 @@ class LoopMember extends Member {
 
   async #hasVisibleEffect() {
     const { server, known } = this;
-    const { sent, answers, refused, writes, hasPendingWrites, hasCrashed } = server.host;
-    if (sent.length + answers.length + refused.length > 0 || hasCrashed || server.failedCall) return true;
+    const { sent, answers, refused, acknowledged, writes, hasPendingWrites, hasCrashed } = server.host;
+    const outputs = sent.length + answers.length + refused.length + acknowledged.length;
+    if (outputs > 0 || hasCrashed || server.failedCall) return true;
     if (writes.length > 0 && !hasPendingWrites) return true;
     const state = serialized({ ...server.state(), last: (await server.log()).length });
     return !isDeepStrictEqual(state, known.state) || ((await server.applied?.()) ?? []).length !== known.applied.length;

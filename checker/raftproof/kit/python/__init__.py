@@ -2,7 +2,9 @@
 
 - `server`: the class for a library that does no I/O, and the `Host` through which it sends messages.
 - `event_loop`: the class for a library that runs on asyncio. `stepped_loop` is its event loop, and
-  `monotonic_clocks` makes the `time` module follow that loop.
+  `patches` makes the `time` module follow that loop.
+- `threaded_server`: the class for a library with threads. `threads` runs them on that loop, `thread_patches` connects
+  them to the standard library, and `observed_threads` reports their steps.
 - `cluster`: begins runs, and routes requests.
 - `observed_server`: turns requests into calls, and their effects into steps. `timers` does so for an event loop.
 - `failures`: describes an exception. `unread_exceptions` finds those that asyncio would only log.

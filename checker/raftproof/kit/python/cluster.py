@@ -3,9 +3,9 @@
 import random
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, redirect_stdout
-from functools import cached_property
-from typing import Any
+from contextlib import AbstractContextManager, contextmanager, nullcontext, redirect_stdout
+from functools import cache, cached_property
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -15,11 +15,31 @@ from raftproof.common.version import __version__
 from raftproof.kit.python.dump import Dumper, UnreadableError, hash_of
 from raftproof.kit.python.event_loop import EventLoopServer, LibraryTiming
 from raftproof.kit.python.failures import describe_failure
-from raftproof.kit.python.monotonic_clocks import CLOCK_VARIABLES
 from raftproof.kit.python.observed_server import FAILURES, Messages, ObservedServer
+from raftproof.kit.python.patches import CLOCK_PATCHES, Patches
 from raftproof.kit.python.server import Host, Json, Server
+from raftproof.kit.python.threaded_server import ThreadedServer
 from raftproof.kit.python.timers import ObservedLoopServer, measure_timing
 from raftproof.kit.python.unread_exceptions import UnreadExceptions
+
+
+class Runtime(NamedTuple):
+    """How the kit runs servers that own their timers: on an event loop, or in threads."""
+
+    observe: type[ObservedLoopServer]
+    patches: Patches
+    supervising: Callable[[], AbstractContextManager[None]] = nullcontext
+
+
+EVENT_LOOP = Runtime(ObservedLoopServer, CLOCK_PATCHES)
+
+
+@cache
+def thread_runtime() -> Runtime:
+    from raftproof.kit.python.observed_threads import ObservedThreadedServer  # other adapters need no greenlets
+    from raftproof.kit.python.thread_patches import THREAD_PATCHES, supervising_threads
+
+    return Runtime(ObservedThreadedServer, THREAD_PATCHES, supervising_threads)
 
 
 @checks_arguments
@@ -34,6 +54,7 @@ class Cluster:
 
     Attributes:
         error: The last exception that a server has raised. The protocol reports only its text and its traceback.
+        response: The last response.
     """
 
     _uses_random = True
@@ -45,6 +66,8 @@ class Cluster:
         self.members: dict[str, ObservedServer] = {}
         self.error: BaseException | None = None
         self._may_have_event_loop = True  # a factory reveals the class of its servers only when it is called
+        self._has_threads = isinstance(new_server, type) and issubclass(new_server, ThreadedServer)
+        self.response: Json = {}
         self._random_state = random.Random(0).getstate()
         self._has_own_random_state = False
 
@@ -57,14 +80,22 @@ class Cluster:
         return {name: value for name, value in vars(self).items() if name not in of_this_run} | {
             "members": {},
             "error": None,
+            "response": {},
         }
 
     def ask(self, request: Mapping[str, Any]) -> Json:
         """Execute one request of the adapter protocol, and return the response."""
         if request["do"] == "begin" and self._may_have_event_loop:
-            CLOCK_VARIABLES.search_new_modules()
+            self._runtime.patches.search_new_modules()
+            if "_dumper" not in vars(self):  # the first run in this process
+                self._runtime.patches.search_modules_behind(self.new_server)
         with self._own_random_state(), self._own_clocks():
-            return self._execute(request)
+            self.response = self._execute(request)
+        return self.response
+
+    @property
+    def _runtime(self) -> Runtime:
+        return thread_runtime() if self._has_threads else EVENT_LOOP
 
     @contextmanager
     def _own_random_state(self) -> Iterator[None]:
@@ -86,7 +117,7 @@ class Cluster:
     def _own_clocks(self) -> Iterator[None]:
         """Make servers on an event loop independent of real time, and of the moments when garbage is collected."""
         if self._may_have_event_loop:
-            with CLOCK_VARIABLES.simulated(), UnreadExceptions.observing_collector():
+            with self._runtime.patches.applied(), self._runtime.supervising(), UnreadExceptions.observing_collector():
                 yield
         else:
             yield
@@ -121,9 +152,11 @@ class Cluster:
         self._seed()
         self._sent = Messages()
         self._distinct = Messages(Dumper())
-        self.members = {
-            name: self._member(name, self._sent) for name in (*request["servers"], *request.get("spares", ()))
-        }
+        servers = [self._create(name) for name in (*request["servers"], *request.get("spares", ()))]
+        if isinstance(servers[0], ThreadedServer) and not self._has_threads:  # their locks are real, so begin again
+            self._has_threads = True
+            return self.ask(request)
+        self.members = {server.host.name: self._observe(server, self._sent) for server in servers}
         self._may_have_event_loop = any(isinstance(member, ObservedLoopServer) for member in self.members.values())
         first = next(iter(self.members.values()))
         server = first.server
@@ -153,20 +186,23 @@ class Cluster:
         if self._uses_random:
             random.seed(self._begun.get("seed", 0))
 
-    def _member(self, name: str, messages: Messages) -> ObservedServer:
+    def _create(self, name: str) -> Server:
         server = self.new_server(Host(name, self._begun))
         if not isinstance(server, Server):
             raise UsageError(f"the server factory returned {server!r}: expected an instance of raftproof.kit.Server")
         if not hasattr(server, "host"):
             raise UsageError(f"{type(server).__name__} has no host: expected it to call super().__init__(host)")
+        return server
+
+    def _observe(self, server: Server, messages: Messages) -> ObservedServer:
         has_pending_writes = self._begun.get("pending_writes", False)
         if isinstance(server, EventLoopServer):
-            return ObservedLoopServer(server, messages, server.timing or self._timing, has_pending_writes)
+            return self._runtime.observe(server, messages, server.timing or self._timing, has_pending_writes)
         return ObservedServer(server, messages, has_pending_writes)
 
     @cached_property
     def _timing(self) -> LibraryTiming:
-        return measure_timing(self.new_server)
+        return measure_timing(self.new_server, self._runtime.observe, self._runtime.patches)
 
     def _run(self, request: Mapping[str, Any]) -> list[Json]:
         """Handle the model checker's request "run": rebuild a server from its past inputs, and give it new inputs.
@@ -174,7 +210,7 @@ class Cluster:
         Returns the steps and the state hash after each new input, stopping at the first failure.
         """
         self._seed()
-        member = self._member(request["server"], self._distinct)
+        member = self._observe(self._create(request["server"]), self._distinct)
         try:
             for earlier in request["history"]:
                 member.repeat(earlier)
@@ -210,7 +246,7 @@ class Cluster:
 
     def _failure(self, error: BaseException) -> Json:
         self.error = error
-        return describe_failure(error)
+        return describe_failure(error) | ({"usage": True} if isinstance(error, UsageError) else {})
 
 
 def serve(cluster: Cluster) -> None:

@@ -5,7 +5,7 @@ import datetime
 import enum
 import struct
 from collections import deque
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from decimal import Decimal
 from functools import cache
 from hashlib import sha256
@@ -52,7 +52,7 @@ class Dumper:
 
     def __init__(self, ignored_fields: Collection[str] = ()) -> None:
         self._ignored_fields = frozenset(ignored_fields)
-        self.is_ignored = cache(self._is_ignored)
+        self.is_ignored: Callable[[type, str], bool] = cache(self._is_ignored)
         self._enclosing: list[int] = []
         self._field = ""
         self._known: dict[msgspec.Struct, msgspec.Raw] = {}
@@ -76,7 +76,7 @@ class Dumper:
         if isinstance(value, type | ModuleType):
             return value.__name__
         if isinstance(value, Host):
-            return "the host"
+            return {name: hash_of(content) for name, content in value.saved_files().items()} or "the host"
         if id(value) in self._enclosing:
             return f"the enclosing object {self._enclosing.index(id(value))}"
         self._enclosing.append(id(value))

@@ -135,10 +135,6 @@ class EventLoopServer(Server):
     def start(self) -> Any:
         """Start the library's server, using only what is stored on disk."""
 
-    @abstractmethod
-    def propose(self, value: str) -> Any:
-        """Propose a client's write. If the library refuses it, catch the exception, and call `self.host.refuse`."""
-
     def receive(self, sender: str, message: Any) -> Any:
         """Deliver a message that a peer has passed to `host.send`."""
         raise NotImplementedError("the library sends messages, so its adapter must define receive")

@@ -3,6 +3,7 @@
 import linecache
 import sys
 from collections.abc import Mapping
+from os.path import basename
 from traceback import walk_tb
 from types import FrameType, ModuleType
 from typing import Any
@@ -33,7 +34,20 @@ def describe_failure(error: BaseException) -> Json:
 def is_runtime(frame: FrameType) -> bool:
     """Return whether a frame belongs to the kit or to the standard library."""
     module: str = frame.f_globals.get("__name__", "")
-    return module.startswith(KIT) or module.partition(".")[0] in sys.stdlib_module_names
+    return module.startswith((KIT, "time_machine")) or module.partition(".")[0] in sys.stdlib_module_names
+
+
+def user_frame(frame: FrameType | None) -> FrameType | None:
+    """Return the innermost caller that belongs neither to the kit nor to the standard library, if there is one."""
+    while frame is not None and is_runtime(frame):
+        frame = frame.f_back
+    return frame
+
+
+def user_line(frame: FrameType) -> str:
+    """Return the place of the `user_frame`, such as "raft.py:42"."""
+    frame = user_frame(frame) or frame
+    return f"{basename(frame.f_code.co_filename)}:{frame.f_lineno}"
 
 
 def uses_kit(namespace: Mapping[str, Any]) -> bool:

@@ -3,6 +3,7 @@
 from asyncio import CancelledError
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from copy import copy
 from inspect import iscoroutinefunction
 from typing import Any
 
@@ -51,6 +52,9 @@ EVENTS = {
 
 QUIET_EVENTS = ("timeout", "heartbeat", "propose", "other")
 """These steps are reported only if they have a visible effect."""
+
+STATE_KEYS = {"term", "vote", "role", "commit"}
+MUTABLE_KEYS = ("match", "votes")
 
 MAX_TICKS = 100
 """A library that still works after this number of iterations without an input has failed."""
@@ -188,12 +192,40 @@ class ObservedServer:
         if self._is_up:
             with suppress(*FAILURES):
                 self.take({"do": "crash"})
+        self._unwind()
+        self.server.host.remove_folder()
+
+    def _unwind(self) -> None:
+        """End the code that is still waiting, if the server has tasks or threads."""
+
+    def _read_state(self) -> Json:
+        """Return a copy of the server's state, which later steps cannot change. Raises UsageError."""
+        host = self.server.host
+        reported: object = self.server.state()
+        if not isinstance(reported, dict) or not reported.keys() >= STATE_KEYS:
+            expected = 'a dict with the keys "term", "vote", "role" and "commit"'
+            raise UsageError(f"state() of server {host.name} returned {reported!r}: expected {expected}")
+        state = reported | {name: copy(reported[name]) for name in MUTABLE_KEYS if reported.get(name) is not None}
+        if type(members := state.get("configuration")) is dict:
+            state["configuration"] = {kind: copy(servers) for kind, servers in members.items()}
+        if state["vote"] is not None and state["vote"] not in host.first_members and state["vote"] not in host.spares:
+            expected = f"None or one of {[*host.first_members, *host.spares]}"
+            raise UsageError(f"state() of server {host.name} returned vote {state['vote']!r}: expected {expected}")
+        if "last" not in state:
+            state["last"] = len(self._read_entries("log"))
+        return state
+
+    def _read_entries(self, method: str) -> list[Json]:
+        entries = getattr(self.server, method)()
+        if not hasattr(entries, "__iter__"):
+            raise UsageError(f"{method}() of server {self.server.host.name} returned {entries!r}: expected a list")
+        return [entry.copy() if type(entry) is dict else entry for entry in entries]
 
     def look(self) -> None:
         """Remember the server's current state, so that the next step reports only what has changed since."""
-        self._state = self.server.state()
-        self._log = list(self.server.log())
-        self._applied = list(self.server.applied()) if hasattr(self.server, "applied") else []
+        self._state = self._read_state()
+        self._log = self._read_entries("log")
+        self._applied = self._read_entries("applied") if hasattr(self.server, "applied") else []
 
     def steps(self, request: Mapping[str, Any]) -> list[Json]:
         """Execute a request; return its steps."""
@@ -228,7 +260,8 @@ class ObservedServer:
         raise RuntimeError(f"server {self.server.host.name} is not idle after {MAX_TICKS} ticks")
 
     def _is_unseen(self) -> bool:
-        return self.server.host.has_lost_write and not self.server.host.sent
+        host = self.server.host
+        return host.has_lost_write and not (host.sent or host.acknowledged)
 
     def _read_disk(self) -> None:
         self.take({"do": "crash"})
@@ -246,6 +279,7 @@ class ObservedServer:
             "applied": change_of(applied, self._applied),
             "answers": host.answers,
             "refused": host.refused,
+            "acknowledged": host.acknowledged,
             "read": request.get("read"),
             "failed_call": request.get("failed_call"),
             "disk": self._has_pending_writes and self._disk_change(),
@@ -273,12 +307,15 @@ class ObservedServer:
         before = self._state
         log = self._log
         whole = self._whole_step(request)
+        has_written = self.server.host.has_written
         in_memory = (self._state["term"], self._state["vote"], self._log)
         self._read_disk()
-        saved = self.server.state()
-        self._log = list(self.server.log())
+        saved = self._read_state()
+        self._log = self._read_entries("log")
         on_disk = (saved["term"], saved["vote"], self._log)
-        if on_disk == (before["term"], before["vote"], log):
+        # A disk that this step has not touched may also lack earlier steps. The restart will show that.
+        if on_disk == (before["term"], before["vote"], log) or not has_written:
+            self._log = log
             return []
         if on_disk == in_memory:
             return whole
@@ -292,9 +329,12 @@ class ObservedServer:
     def _described(self, message: Any) -> Json:
         description: object = self._describe(message)
         if not isinstance(description, dict):  # such as a message of `raftproof.testing`
-            description = msgspec.to_builtins(description)
+            with suppress(TypeError):
+                description = msgspec.to_builtins(description)
         if not isinstance(description, dict):
             raise UsageError(f'describe() returned {description!r}: expected a dict with a "type" and a "term"')
+        if description.get("prev_index") == 0:  # Python's log[-1] gives this index a term, which means nothing
+            return description | {"prev_term": 0}
         return description
 
 

@@ -1,10 +1,17 @@
 """The two interfaces of an adapter: `Server` for calls into the library, and `Host` for calls from the library."""
 
 import math
+import weakref
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from shutil import rmtree
+from tempfile import mkdtemp
 from typing import Any, ClassVar, NamedTuple
+
+from raftproof.common.errors import UsageError
 
 Json = dict[str, Any]
 
@@ -49,12 +56,14 @@ class Host:
         self.ticks: bool = begin.get("ticks", False)
         self.writes: list[Any] = []
         self.stored = 0
+        self._removal: Callable[[], object] | None = None
         self.prepare({})
 
     def prepare(self, request: Mapping[str, Any]) -> None:
         """Reset the host for the next request. The kit calls this method; adapters do not."""
         self.hears_leader: bool = request.get("hears_leader", False)
         self.has_lost_write = False
+        self.has_written = False
         self._effects_left: float = request.get("crash_after", math.inf)
         self.begin_step()
 
@@ -63,6 +72,24 @@ class Host:
         self.sent: list[Sent] = []
         self.answers: list[Json] = []
         self.refused: list[str] = []
+        self.acknowledged: list[str] = []
+
+    @cached_property
+    def folder(self) -> Path:
+        """A directory for this server's files. It is empty in each new run, and survives the server's crashes."""
+        folder = Path(mkdtemp(prefix=f"raftproof-server-{self.name}-"))
+        self._removal = weakref.finalize(self, rmtree, folder, ignore_errors=True)
+        return folder
+
+    def saved_files(self) -> dict[str, bytes]:
+        """Return the content of each file in `folder`. The kit calls this method; adapters do not."""
+        files = sorted(self.folder.rglob("*")) if self._removal else []
+        return {str(file.relative_to(self.folder)): file.read_bytes() for file in files if file.is_file()}
+
+    def remove_folder(self) -> None:
+        """Delete `folder` at the end of a run. The kit calls this method; adapters do not."""
+        if self._removal:
+            self._removal()
 
     @property
     def has_crashed(self) -> bool:
@@ -75,6 +102,7 @@ class Host:
         If the result is False, skip the write: raftproof is simulating a crash before the data reaches the disk.
         """
         self._effects_left -= 1
+        self.has_written |= self._effects_left >= 0
         self.has_lost_write |= self._effects_left < 0
         return self._effects_left >= 0
 
@@ -89,7 +117,7 @@ class Host:
     def send(self, to: str, message: Any) -> None:
         """Send a message. Do not modify the message afterwards, because it may be delivered several times."""
         if to not in self.first_members and to not in self.spares:
-            raise ValueError(f"cannot send to {to!r}: expected one of {[*self.first_members, *self.spares]}")
+            raise UsageError(f"cannot send to {to!r}: expected one of {[*self.first_members, *self.spares]}")
         self._effects_left -= 1
         if self._effects_left >= 0:
             self.sent.append(Sent(self.name, to, message))
@@ -104,6 +132,15 @@ class Host:
         """
         if self._effects_left >= 0:
             self.answers.append({"read": read, "applied": applied})
+
+    def acknowledge(self, value: str) -> None:
+        """Report that the library has promised a client that its write is committed, and not merely accepted.
+
+        Args:
+            value: The value that raftproof passed to `Server.propose`. The "data" of the write's entry must contain it.
+        """
+        if self._effects_left >= 0:
+            self.acknowledged.append(value)
 
     def refuse(self, request: str) -> None:
         """Report that the library has refused a client's request, now or after it had accepted the request at first.
@@ -139,7 +176,7 @@ class ObservedVote:
 class Server(ABC):
     """One server of a Raft library, with its disk and state machine. Subclass this class to test your library.
 
-    If the library sets its own timers with asyncio, subclass `EventLoopServer` instead.
+    If the library sets its own timers with asyncio, subclass `EventLoopServer`. For threads, use `ThreadedServer`.
 
     raftproof calls your methods to deliver messages, fire timeouts and simulate crashes. It reuses your object
     after a crash, and treats any exception as a failure of the library. Your methods send messages through `self.host`.
@@ -226,9 +263,9 @@ class Server(ABC):
     def start(self) -> None:
         """Start the library's server with an empty state machine, using only what is stored on disk."""
 
-    @abstractmethod
     def crash(self) -> None:
         """Discard all volatile state, keeping only the disk."""
+        raise self._lacks("crash", "the library has no disk")
 
     def timeout(self) -> None:
         """Let the election timer expire. If the library owns its timers, define `advance_clock` instead."""
@@ -238,9 +275,13 @@ class Server(ABC):
         """Let one heartbeat interval pass. If the library owns its timers, define `advance_clock` instead."""
         raise NotImplementedError
 
-    @abstractmethod
-    def propose(self, value: str) -> None:
-        """Propose a client's write to the library, which may refuse it."""
+    def propose(self, value: str) -> Any:
+        """Propose a client's write. Report the library's answer with `self.host.acknowledge` or `self.host.refuse`."""
+        raise self._lacks("propose", "the library has only elections")
+
+    def _lacks(self, method: str, reason: str) -> UsageError:
+        setting = f'unsupported = {{"{method}": "{reason}"}}'
+        return UsageError(f"{type(self).__name__} has no method {method}: expected that method, or {setting}")
 
     @abstractmethod
     def receive(self, sender: str, message: Any) -> None:
@@ -264,15 +305,20 @@ class Server(ABC):
 
     @abstractmethod
     def state(self) -> Json:
-        """Return the server's state as a dict with the keys "term", "vote", "role", "commit" and "last"."""
+        """Return the server's state as a dict with the keys "term", "vote", "role" and "commit".
 
-    @abstractmethod
+        The optional keys are "match", "votes", "configuration" and "last", which defaults to the length of the log.
+        """
+
     def log(self) -> Sequence[Json]:
         """Return all log entries, starting at index 1.
 
         The result must also include the entries that were compacted into a snapshot. To be able to return those
-        entries, store them in the snapshot itself.
+        entries, store them in the snapshot itself. Only a library without writes may omit this method.
         """
+        if "propose" not in self.unsupported:
+            raise UsageError(f"{type(self).__name__} has no method log: expected it to return the list of entries")
+        return []
 
     @abstractmethod
     def describe(self, message: Any) -> Json:

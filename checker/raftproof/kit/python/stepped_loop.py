@@ -7,11 +7,9 @@ from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import Context
 from heapq import heappop, heappush
-from pathlib import PurePath
-from types import FrameType
 from typing import Any, NamedTuple, NoReturn
 
-from raftproof.kit.python.failures import is_runtime
+from raftproof.kit.python.failures import user_line
 from raftproof.kit.python.unread_exceptions import ErrorContext, UnreadExceptions
 
 MAX_CALLBACKS = 100_000
@@ -35,11 +33,10 @@ class Timer(NamedTuple):
     number: int
     handle: asyncio.TimerHandle
     delay: float
-    file: str
-    line: int
+    place: str
 
     def __str__(self) -> str:
-        return f"{round(self.delay * 1000)} ms at {PurePath(self.file).name}:{self.line}"
+        return f"{round(self.delay * 1000)} ms at {self.place}"
 
 
 class SteppedLoop(asyncio.BaseEventLoop):
@@ -72,7 +69,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
         outer = asyncio._get_running_loop()
         asyncio._set_running_loop(self)
         try:
-            with time_machine.travel(EPOCH_S + self.now, tick=False):  # for the other clocks, see `monotonic_clocks`
+            with time_machine.travel(EPOCH_S + self.now, tick=False):  # for the other clocks, see `patches`
                 yield
                 self._run_ready()
         finally:
@@ -113,6 +110,26 @@ class SteppedLoop(asyncio.BaseEventLoop):
     def _end_input(self, task: asyncio.Task[Any]) -> None:
         if not task.cancelled() and (error := task.exception()):
             self._errors.append(error)
+
+    def report(self, error: BaseException) -> None:
+        """Keep an unhandled exception for `take_errors`."""
+        self._errors.append(error)
+
+    def forget_ready(self) -> None:
+        self._ready.clear()
+
+    def set_timer(
+        self, delay: float, callback: Any, place: str, args: Any = (), context: Context | None = None
+    ) -> asyncio.TimerHandle:
+        """Schedule a callback. Reports name the timer by the `place` in the library that has set it."""
+        handle = asyncio.TimerHandle(self.now + delay, callback, args, self, context)
+        # Like a real timer, it takes some time, or a loop that sleeps for the rounding error would never end.
+        delay = max(delay, 1e-6)
+        timer = Timer(self.now + delay, self._timers_set, handle, delay, place)
+        self._timers_set += 1
+        heappush(self._timers, timer)
+        self._new_timers.append(timer)
+        return handle
 
     def last_deadline(self, until: float) -> float:
         """Return the deadline of the last timer that is due by `until`, or the current time if that is later."""
@@ -179,17 +196,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
         return asyncio._get_running_loop() is self
 
     def call_at(self, when: float, callback: Any, *args: Any, context: Context | None = None) -> asyncio.TimerHandle:  # type: ignore[override]
-        handle = asyncio.TimerHandle(when, callback, args, self, context)
-        frame: FrameType = sys._getframe(1)
-        while is_runtime(frame) and frame.f_back:
-            frame = frame.f_back
-        # Like a real timer, it takes some time, or a loop that sleeps for the rounding error would never end.
-        delay = max(when - self.now, 1e-6)
-        timer = Timer(self.now + delay, self._timers_set, handle, delay, frame.f_code.co_filename, frame.f_lineno)
-        self._timers_set += 1
-        heappush(self._timers, timer)
-        self._new_timers.append(timer)
-        return handle
+        return self.set_timer(when - self.now, callback, user_line(sys._getframe(1)), args, context)
 
     def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
         task = super().create_task(coro, **options)

@@ -7,11 +7,12 @@ import math
 import random
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from copy import deepcopy
 from itertools import count, pairwise
 from typing import Any
 
+from raftproof.common.errors import UsageError
 from raftproof.kit.python.event_loop import (
     EventLoopServer,
     LibraryTiming,
@@ -22,8 +23,9 @@ from raftproof.kit.python.event_loop import (
     result_of,
 )
 from raftproof.kit.python.observed_server import FAILURES, Messages, ObservedServer
+from raftproof.kit.python.patches import Patches
 from raftproof.kit.python.server import Host, Json, Server
-from raftproof.kit.python.stepped_loop import SteppedLoop
+from raftproof.kit.python.stepped_loop import BRIEF_PAUSE_S, SteppedLoop
 
 VOTE_REQUESTS = ("RequestVote", "PreVote")
 FROM_LEADER = ("AppendEntries", "Heartbeat", "InstallSnapshot")
@@ -44,6 +46,7 @@ UNKNOWN_TIMING = "the kit could not find a heartbeat well below the election tim
 MEASURED_SERVERS = ("1", "2", "3", "4", "5")
 MEASURED_CLUSTERS = 12
 MEASURED_DELIVERIES = 200
+MAX_POLLING_S = 1.0
 
 MAX_RETRY_FACTOR = 3
 """A candidate that takes this many times as long as any follower is waiting for its calls, not for its timer."""
@@ -89,8 +92,7 @@ class ObservedLoopServer(ObservedServer):
     def knows(self, do: str) -> bool:
         return do in ("tick", "unreachable") or super().knows(do)
 
-    def discard(self) -> None:
-        super().discard()
+    def _unwind(self) -> None:
         for loop in (*self._crashed_loops, self.server.loop):
             with suppress(*FAILURES):
                 loop.unwind()
@@ -133,10 +135,19 @@ class ObservedLoopServer(ObservedServer):
             steps += [step | cause for step in report({"do": "other", **cause})]
             if has_crashed:
                 break
+            steps += [] if "crash_after" in request else self._delayed_steps()
             host.begin_step()
         if "crash_after" in request:
             self.take({"do": "crash"})
         return steps
+
+    @property
+    def _has_delayed_work(self) -> bool:
+        return False
+
+    def _delayed_steps(self) -> list[Json]:
+        """Do the work that needs a step of its own, and return those steps. Only threads have such work."""
+        return []
 
     # Inputs
 
@@ -150,7 +161,10 @@ class ObservedLoopServer(ObservedServer):
             server.loop = SteppedLoop(server.loop.now)
             server.waiting_calls, self._may_idle_until = [], 0.0
         else:
-            self._run(lambda: getattr(server, method)(*arguments))
+            self._run(lambda: self._start_input(method, *arguments))
+
+    def _start_input(self, method: str, *arguments: Any) -> Any:
+        return getattr(self.server, method)(*arguments)
 
     def _run(self, action: Callable[[], Any]) -> None:
         """Run an input and all the work that follows from it. The input may return a coroutine."""
@@ -169,6 +183,8 @@ class ObservedLoopServer(ObservedServer):
 
     def _raise_errors(self) -> None:
         for error in self.server.loop.take_errors(self.server, self.server.fatal_exceptions):
+            if isinstance(error, UsageError):
+                raise error
             self.server.on_exception(error)
 
     def _receive(self, sender: str, message: Any) -> None:
@@ -196,7 +212,7 @@ class ObservedLoopServer(ObservedServer):
 
     def _failure_of(self, call: RemoteCall) -> Json:
         self.server.failed_calls.clear()
-        return {"failed_call": {**self._describe(call), "from": self.server.host.name, "to": call.peer}}
+        return {"failed_call": {**self._described(call), "from": self.server.host.name, "to": call.peer}}
 
     # Timers
 
@@ -208,10 +224,11 @@ class ObservedLoopServer(ObservedServer):
         applied = len(self._applied)
         while timer := server.loop.fire_next(until):
             self._raise_errors()
-            has_output = host.sent or host.answers or host.refused or host.has_crashed or server.failed_calls
+            tells_client = host.answers or host.refused or host.acknowledged
+            has_output = host.sent or tells_client or host.has_crashed or server.failed_calls
             has_writes = host.writes and not self._has_pending_writes
             has_applied = hasattr(server, "applied") and len(server.applied()) != applied
-            if has_output or has_writes or has_applied or server.state() != self._state:
+            if has_output or has_writes or has_applied or self._has_delayed_work or self._read_state() != self._state:
                 server.loop.skip_brief_pauses()
                 self._raise_errors()
                 yield {"timer": str(timer), **(self._failure_of(server.failed_calls[0]) if server.failed_calls else {})}
@@ -232,7 +249,7 @@ class ObservedLoopServer(ObservedServer):
         self._may_idle_until = 0.0
         fired = 0
         for cause in self._fire_timers(until):
-            sends = [self._describe(sent.message)["type"] for sent in self.server.host.sent]
+            sends = [self._described(sent.message).get("type") for sent in self.server.host.sent]
             fired += bool(sends)
             yield cause
             if fired == MAX_TIMERS or leads != self._leads() or any(kind in VOTE_REQUESTS for kind in sends):
@@ -288,14 +305,15 @@ def is_late(message: Any) -> bool:
 class MeasuredCluster:
     """A cluster without faults, in which the kit watches the library's timers."""
 
-    def __init__(self, new_server: Callable[[Host], Server], seed: int) -> None:
+    def __init__(self, new_server: Callable[[Host], Server], observe: type[ObservedLoopServer], seed: int) -> None:
         self._messages = Messages()
+        self._polling_s = 0.0
         self._waiting: deque[Json] = deque()
         self.members: dict[str, ObservedLoopServer] = {}
         for name in MEASURED_SERVERS:
             server = new_server(Host(name, {"servers": list(MEASURED_SERVERS), "seed": seed}))
             assert isinstance(server, EventLoopServer)
-            self.members[name] = ObservedLoopServer(server, self._messages, UNMEASURED)
+            self.members[name] = observe(server, self._messages, UNMEASURED)
 
     def ask(self, name: str, do: str) -> list[Json]:
         """Execute a request, and return the messages that the server has sent. They wait for `deliver_all`."""
@@ -307,8 +325,21 @@ class MeasuredCluster:
         for _ in range(MEASURED_DELIVERIES):
             if self._waiting:
                 message = self._waiting.popleft()
-                steps = self.members[message["to"]].steps({"do": "deliver", "message": message["id"]})
-                self._waiting += [sent for step in steps for sent in step["sends"]]
+                self._waiting += [sent for step in self._deliver(message) for sent in step["sends"]]
+
+    def _deliver(self, message: Json) -> list[Json]:
+        """Deliver a message, and give a server that polls for its messages the time to handle it."""
+        member = self.members[message["to"]]
+        steps = member.steps({"do": "deliver", "message": message["id"]})
+        if member._leads():  # its time must pass only at the measured heartbeats
+            return steps
+        waited_s = 0.0
+        while steps and not any(step.get("message") for step in steps) and waited_s < MAX_POLLING_S:
+            steps += member.idle(BRIEF_PAUSE_S)
+            waited_s += BRIEF_PAUSE_S
+        self._polling_s = max(self._polling_s, waited_s)
+        awaits_votes = member._state["role"] == "candidate" and not self._waiting
+        return steps + member.idle(self._polling_s + BRIEF_PAUSE_S) if awaits_votes and self._polling_s else steps
 
     def now(self, name: str) -> float:
         return self.members[name].server.loop.now
@@ -348,20 +379,28 @@ class MeasuredCluster:
                     samples.append(self.now(follower) - start)
 
 
-def measure_timing(new_server: Callable[[Host], Server]) -> LibraryTiming:
+def measure_timing(
+    new_server: Callable[[Host], Server], observe: type[ObservedLoopServer], patches: Patches
+) -> LibraryTiming:
     """Estimate the library's heartbeat interval and election timeouts by running a few clusters.
 
-    Returns UNMEASURED if the clusters do not work. The judge will then find and report that failure itself.
+    Returns UNMEASURED if the clusters do not work. The judge will then find and report that failure itself. Raises
+    UsageError if the library escapes from the simulation, for which the first cluster is watched.
     """
     gaps: list[float] = []
     waits: list[float] = []
     retries: list[float] = []
     for seed in range(MEASURED_CLUSTERS):
-        cluster = MeasuredCluster(new_server, seed)
-        with suppress(*FAILURES):
-            cluster.measure(gaps, waits, retries, random.Random(seed))
-        for member in cluster.members.values():
-            member.discard()
+        cluster = MeasuredCluster(new_server, observe, seed)
+        try:
+            with nullcontext() if seed else patches.refusing_originals():
+                cluster.measure(gaps, waits, retries, random.Random(seed))
+        except FAILURES as error:
+            if isinstance(error, UsageError):
+                raise
+        finally:
+            for member in cluster.members.values():
+                member.discard()
         if not (gaps and waits):
             return UNMEASURED
     heartbeat, shortest = max(gaps), min(waits)

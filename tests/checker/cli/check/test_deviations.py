@@ -157,7 +157,7 @@ def test_members_are_fixed_only_on_purpose(capsys: Capture) -> None:
     assert has_fixed_members(safe_rules.FollowersCommit)
     assert not has_fixed_members(Raft)
     live = f"check {SMALL} --property liveness-under-synchrony"
-    assert answer(f"{live} {DIFFERENT} --changes 1", capsys)[0] == 0
+    assert answer(f"{live} --rules different:FollowersCommit --changes 1", capsys)[0] == 0
     assert answer(f"{live} --rules different:NeverReadyForAChange", capsys)[0] == 1
 
 
@@ -211,11 +211,10 @@ def test_sampled_runs_ignore_a_deviation_only_at_its_own_cluster_size() -> None:
 
 @pytest.mark.slow
 def test_the_first_forbidden_step_is_explained_before_the_next_exploration(capsys: Capture) -> None:
-    options = ["--rules=different:NoEntryAtElection", "--exploration=one server", "--exploration=crash points"]
-    options += ["--property=Refines the Specification", "--property=Election Safety"]
+    options = ["--rules=different:AdoptsTheLeader", "--exploration=crash points", "--exploration=late transfer"]
+    options += ["--property=Refines the Specification", "--property=Election Safety", "--max-states=300"]
     _, out, _ = run(["check", *options, "--workers=1"], capsys)
     early = " ".join(out.partition("The check goes on")[0].split())
-    assert ("one server" in early) != ("crash points" in early)
+    assert ("late transfer" in early) != ("crash points" in early), out
     assert "Raft forbids step" in early
-    assert "BecomeLeader" in early
-    assert "Changed rule: NoEntryAtElection." in early
+    assert "Changed rule: AdoptsTheLeader.recognize_leader" in early

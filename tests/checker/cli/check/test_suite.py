@@ -259,10 +259,10 @@ def test_a_result_of_the_wrong_type_is_a_violation_with_its_path(rules: str, tex
     assert (code, text in out) == (1, True), out
 
 
-def test_changed_code_that_never_ran_gets_a_warning(capsys: Capture) -> None:
+def test_a_changed_rule_that_never_ran_is_named(capsys: Capture) -> None:
     _, document = checked(f"{SMALL} --rules theirs:AlsoChangesSnapshots", capsys)
-    assert document["verdict"] == "holds"
-    assert "AlsoChangesSnapshots.installs_snapshot" in document["warning"]
+    assert document["verdict"] == "vacuous"
+    assert "installs_snapshot (try --compactions 1" in document["warning"]
 
 
 @pytest.mark.slow

@@ -113,10 +113,10 @@ TRACES: dict[str, tuple[list[Record], list[str]]] = {
 
     "a leader loses its uncommitted entry": (
         [header(), *ELECTION, step("a", "start", state(1, "a", "follower", 0, 0), log=log(0))], []),
-    "a follower loses an entry": (
+    "a follower loses an entry that it has not acknowledged": (
         [header(), *ELECTION,
          gets(append("ab", 1, (0, 0), [FIRST], 0), state(1, "a", "follower", 0, 1), log=log(0, FIRST)),
-         step("b", "start", state(1, "a", "follower", 0, 0), log=log(0))], ["Restart.log"]),
+         step("b", "start", state(1, "a", "follower", 0, 0), log=log(0))], []),
     "a sole voter loses an entry, and leads its term again": (
         [*UNCOMMITTED, step("a", "start", state(1, "a", "follower", 0, 0), log=log(0)),
          of_a("other", 1, "leader", 0, 1, FIRST)], ["lead-without-candidacy", "lead-without-a-quorum"]),

@@ -214,7 +214,7 @@ MORE = {
         UNCHANGED, "deviates"),
     "entries of no leader": (
         [step("b", "other", FOLLOWS, append("bc", 1, (0, 0), [FIRST], 1))], "AppendEntries", "Election Safety"),
-    "a heartbeat of no leader": ([step("b", "other", FOLLOWS, message("Heartbeat", "bc", 1))],
+    "a heartbeat of no leader": ([step("b", "other", FOLLOWS, message("Heartbeat", "bc", 1, commit=0))],
         "AppendEntries", "Election Safety"),
     "a snapshot of no leader": (
         [step("b", "other", FOLLOWS, message("InstallSnapshot", "bc", 1, index=1, index_term=1))],

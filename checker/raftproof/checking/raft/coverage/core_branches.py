@@ -22,7 +22,7 @@ from raftproof.checking.engine.result import Arc, Covered
 from raftproof.checking.engine.semantics import execute_step
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.situations import duplicates_among, situations_of
-from raftproof.checking.raft.process import ModelNode, RaftProcess
+from raftproof.checking.raft.process import ModelNode, RaftProcess, has_fixed_members
 from raftproof.model import Property, Step, sometimes
 
 if TYPE_CHECKING:
@@ -122,16 +122,19 @@ def arcs_of(bounds: Bounds, variant: type[Raft], inputs: Mapping[ModelNode, Iter
         with measurement.collect():
             bounds.raft(variant)
             process.raft.start(0)
-            for node, given in inputs.items():
-                for input in given:
-                    process.step(node, input)
+            reached = {getattr(process.step(node, input), "state", node) for node in inputs for input in inputs[node]}
+        if uncalled_rules(calls, variant):  # a rule may run only to refuse a request, in a state that no step leaves
+            for node in reached - inputs.keys():
+                process.ignored_inputs(node)
         data = measurement.get_data()
         return frozenset((module, *arc) for module, file in files.items() for arc in data.arcs(file) or ()) | calls
 
 
 def overridden_rules(variant: type[Raft]) -> list[str]:
+    """Return the rules that a check must run. Opting out of membership changes is no rule, and the report says so."""
+    declarations = ("__init__", "configuration_after") if has_fixed_members(variant) else ("__init__",)
     rules = inspect.getmembers(Raft, inspect.isfunction)
-    return [name for name, rule in rules if name != "__init__" and getattr(variant, name) is not rule]
+    return [name for name, rule in rules if name not in declarations and getattr(variant, name) is not rule]
 
 
 def record_calls(rules: Raft, names: Iterable[str]) -> set[str]:

@@ -139,7 +139,7 @@ def deviation_notice(result: Result, variant: str | None) -> str:
     assert result.deviation is not None
     narration = narrated(result.deviation, Bounds.from_dict(result.bounds), variant)
     sentences = [
-        *(f"Raft forbids step {len(narration.steps)}: {step.text}." for step in narration.steps[-1:]),
+        *(f"Raft forbids step {len(narration.steps)}: s{step.lane} {step.text}." for step in narration.steps[-1:]),
         narration.explanation,
         "The check goes on to look for a violation. Ctrl-C shows all steps.",
     ]

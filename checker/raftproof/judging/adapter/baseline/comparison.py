@@ -68,6 +68,17 @@ def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: Fin
     return CheckedEntry(number, entry, "outdated" if remark else "fixed", remark=remark)
 
 
+def final_entries(entries: Iterable[CheckedEntry], has_new_findings: bool) -> tuple[CheckedEntry, ...]:
+    """Return the entries as a verdict reports them. A run with new findings calls no entry fixed."""
+    remark = "its schedule passes, but a new finding may be hiding it"
+    return tuple(
+        checked._replace(status="undecided", remark=remark)
+        if has_new_findings and checked.status == "fixed"
+        else checked
+        for checked in entries
+    )
+
+
 def patterns_of(entries: Iterable[CheckedEntry]) -> list[FailurePattern]:
     return [checked.pattern for checked in entries if checked.pattern]
 

@@ -25,7 +25,7 @@ from raftproof.judging.adapter.liveness.quorums import (
 from raftproof.judging.adapter.schedules.macro_steps import QUIET_DELIVERIES, complete, deliver_until_quiet
 from raftproof.oracle import trace_format as msg
 
-NEEDED_REQUESTS = ("timeout", "heartbeat", "propose")
+NEEDED_REQUESTS = ("timeout", "heartbeat")
 
 MAX_IGNORED_MESSAGES = 6
 """If a server that was once removed ignores this many messages in a row, we assume that it has shut down."""
@@ -131,7 +131,7 @@ class FairSchedule(ABC):
 class RunningTimers(FairSchedule):
     """A fair schedule that advances all clocks at the same speed, so that the library's own timers expire."""
 
-    needed_requests = ("tick", "propose")
+    needed_requests = ("tick",)
 
     def end_faults(self) -> None:
         super().end_faults()

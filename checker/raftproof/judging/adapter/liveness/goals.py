@@ -101,7 +101,7 @@ class LivenessGoals:
         if states[leader].last < index:
             cluster.execute_at("propose", leader)
         if states[leader].last < index:
-            return UnmetGoal("commit", leader)
+            return UnmetGoal("commit", leader) if cluster.supports("propose") else None
         return self._find_straggler(leader, members, index)
 
     def _find_straggler(self, leader: str, members: Sequence[str], index: int) -> UnmetGoal | None:

@@ -34,6 +34,7 @@ class RunResult(msgspec.Struct, forbid_unknown_fields=True):
     dump: Any = None
     error: str | None = None
     traceback: Any = None
+    usage: bool = False
     unsupported: str | None = None
 
 
@@ -223,6 +224,8 @@ class Library:
                 if result.unsupported is not None:
                     self.unsupported[request["do"]] = result.unsupported
                     return
+                if result.usage:
+                    raise AdapterError(f"{self._adapter.name}: {result.error}")
                 if result.error is not None:
                     yield LibraryResponse("", None, result.error)
                     return

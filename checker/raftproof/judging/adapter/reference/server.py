@@ -147,6 +147,8 @@ class ReferenceServer(Server):
     def _run_state_machine(self, output: core.Apply | core.Restore | core.ReadReady) -> None:
         if not isinstance(output, core.ReadReady):
             self.machine = applied_after(self.machine, [output])
+            if isinstance(output, core.Apply) and output.entry.command and self.server.role is core.Role.LEADER:
+                self.host.acknowledge(trace_encoding.text_of(output.entry.command))
         elif output.request_id in self.reads:  # as in a driver, a client must wait
             self.host.answer(f"r{output.request_id}", len(self.machine))
 

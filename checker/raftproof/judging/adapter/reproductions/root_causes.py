@@ -18,7 +18,8 @@ from raftproof.judging.adapter.reproductions.apply_and_read_causes import (
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep
 from raftproof.judging.findings.proof_layers import DeviatingStep, ProofLayer, layer_of
 from raftproof.judging.judgement import Deviation
-from raftproof.judging.trace.guards import PENDING_WRITES, UNCONFIRMED_READ
+from raftproof.judging.trace.acknowledged_writes import VALUE
+from raftproof.judging.trace.guards import PENDING_WRITES, UNCOMMITTED_WRITE, UNCONFIRMED_READ
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.action_inference import FROM_LEADER
 from raftspec import properties
@@ -192,6 +193,13 @@ class CauseSearch:
         yield [cause for election in elections for cause in self._unelected(election)]
         yield unsafe_in([commit], is_about_commits)
 
+    def of_lost_write(self) -> Iterator[Causes]:
+        committed = " ".join(commit.log[index - 1].data or "" for index, commit in self._first_commits.items())
+        kept = set(VALUE.findall(committed))
+        answers = (step for step in self._steps if step.reported and not kept.issuperset(step.reported.acknowledged))
+        yield unsafe_in(answers, named([UNCOMMITTED_WRITE]))
+        yield from self.of_one_step()
+
     def of_wrong_order(self) -> Iterator[Causes]:
         yield unsafe_in([self._last], is_about_entries) or find_apply_mistake(self._steps)
 
@@ -280,7 +288,8 @@ class CauseSearch:
 
     def _sender_of(self, step: NumberedStep) -> NumberedStep | None:
         """Return the earlier step that sent the message received in `step`, or None if there is no such message."""
-        return self._sent_in.get(step.executed.message.id) if step.received and step.executed.message else None
+        message = step.executed.message if step.received and step.received.id is None else step.received
+        return self._sent_in.get(message.id) if message else None
 
     def _election_behind(self, step: NumberedStep) -> NumberedStep | None:
         """Return the step that elected the leader on whose authority a server acts in `step`, or None.
@@ -336,6 +345,7 @@ EXPLANATIONS: dict[str, Callable[[CauseSearch], Iterator[Causes]]] = {
     properties.STATE_MACHINE_SAFETY.name: CauseSearch.of_other_commit,
     properties.APPLIED_ENTRIES_STAY.name: CauseSearch.of_deleted_entry,
     properties.ACKNOWLEDGED_ENTRIES_STAY.name: CauseSearch.of_deleted_entry,
+    properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name: CauseSearch.of_lost_write,
     properties.LOG_MATCHING.name: CauseSearch.of_different_logs,
     properties.LINEARIZABLE_READS.name: CauseSearch.of_stale_read,
     properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER.name: CauseSearch.of_wrong_order,

@@ -10,6 +10,8 @@ from collections.abc import Iterator, Mapping
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.oracle.trace_format import InstallSnapshot, Other, TimeoutNow, TraceState, TraceStep
 
+WRITES_ACKNOWLEDGED = "writes acknowledged"
+
 WRITES_FAILED = "writes failed"
 """The only statistic that may be 0 without making the verdict inconclusive, because it depends on chance."""
 
@@ -42,6 +44,8 @@ def statistics_of(cluster: AdapterCluster) -> Counter[str]:
         for step in executed.steps:
             for name in activities_of(step, before):
                 statistics[name] += 1
+            if step.acknowledged:
+                statistics[WRITES_ACKNOWLEDGED] += len(step.acknowledged)
             before = step.state
         if executed.event.do == "change_voters" and any(step.log for step in executed.steps):
             statistics["joint changes"] += 1

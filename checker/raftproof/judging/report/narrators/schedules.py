@@ -114,6 +114,7 @@ class ScheduleNarrator:
 
 def client_results(step: TraceStep) -> str:
     results = [f"answers {read.read} with {counted(read.applied, 'entry', 'entries')} applied" for read in step.answers]
+    results += [f"acknowledges write {value}" for value in step.acknowledged]
     results += [f"refuses {'the ' * (name in ('change', 'transfer'))}{name}" for name in step.refused]
     return f"; it {listed(results)}" if results else ""
 

@@ -110,7 +110,7 @@ class EtcdTraceValidator:
         self._unrecorded_proposals = 0
         self._has_entries_beyond_term = False
         self._kinds: Counter[str] = Counter()
-        self._ever_sent = DuplicatingNetwork()
+        self._ever_sent = self._network if network is Network.DUPLICATING else DuplicatingNetwork()
         self.unsent: dict[Hashable, int] = {}
         """The message that was received without having been sent, if any, with the number of that line."""
         self.checked = 0
@@ -549,7 +549,7 @@ class EtcdTraceValidator:
             elif earlier is not None:
                 sent.numbers = [*earlier.numbers, node.number + 1]
         self._network.send((message.source, message.to), without_snapshot(message), sent)
-        self._ever_sent.send((message.source, message.to), without_snapshot(message), True)
+        self._ever_sent.send((message.source, message.to), without_snapshot(message), sent)
 
 
 def proposed_entries(node: EtcdServer, leader: SpecServer, grown: int) -> list[LogEntry]:

@@ -298,6 +298,7 @@ impl<S: Server> Member<S> {
             sent: Vec::new(),
             answers: Vec::new(),
             refused: Vec::new(),
+            acknowledged: Vec::new(),
             writes: Vec::new(),
             effects_left: request.crash_after.unwrap_or(i64::MAX),
             has_lost_write: false,
@@ -402,11 +403,14 @@ impl<S: Server> Member<S> {
             self.known.applied.clear();
         }
         let now = self.look();
-        let tells_client = !host.answers.is_empty() || !host.refused.is_empty();
+        let tells_client = !host.answers.is_empty() || !host.refused.is_empty() || !host.acknowledged.is_empty();
         let has_effect = now != self.known || !host.sent.is_empty() || tells_client;
         let mut step = self.step_to(now, event);
         step["read"] = request.read.clone().into();
         step["answers"] = host.answers.iter().map(|(read, count)| json!({"read": read, "applied": count})).collect();
+        if !host.acknowledged.is_empty() {
+            step["acknowledged"] = host.acknowledged.into();
+        }
         if !host.refused.is_empty() {
             step["refused"] = host.refused.into();
         }
@@ -450,5 +454,5 @@ impl<S: Server> Member<S> {
 }
 
 pub fn is_unseen<S: Server>(host: &Host<S>) -> bool {
-    host.has_lost_write && host.sent.is_empty()
+    host.has_lost_write && host.sent.is_empty() && host.acknowledged.is_empty()
 }

@@ -233,6 +233,7 @@ pub struct Host<S: Server> {
     sent: Vec<(Id, S::Message)>,
     answers: Vec<(String, usize)>,
     refused: Vec<String>,
+    acknowledged: Vec<String>,
     writes: Vec<Write>,
     /// Writes and messages until the crash.
     effects_left: i64,
@@ -263,6 +264,14 @@ impl<S: Server> Host<S> {
     pub fn answer(&mut self, read: &str, applied: usize) {
         if self.effects_left >= 0 {
             self.answers.push((read.into(), applied));
+        }
+    }
+
+    /// Report that the library has promised a client that its write is committed, and not merely accepted.
+    /// The data of the write's entry must contain the value.
+    pub fn acknowledge(&mut self, value: &str) {
+        if self.effects_left >= 0 {
+            self.acknowledged.push(value.into());
         }
     }
 

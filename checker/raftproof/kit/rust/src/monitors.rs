@@ -138,6 +138,12 @@ impl Monitors {
         Ok(())
     }
 
+    pub fn check_writes(&self, acknowledged: &[String], log: &[Entry]) -> Watched<()> {
+        let stored = || log.iter().chain(self.committed.iter().map(|(entry, _)| entry));
+        let is_missing = |value: &String| !stored().any(|entry| entry.data.contains(value));
+        suspect_if(acknowledged.iter().any(is_missing), "an acknowledged write is missing")
+    }
+
     /// Keep what a liveness test needs to know of a step or, before the liveness test, the step's features.
     pub fn note_step(
         &mut self,

@@ -57,7 +57,13 @@ static void on_install_snapshot(void *host, void *content, bool keeps_suffix) {
     kit_restore(host, *snapshot);
 }
 
-static void on_apply(void *host, const RaftEntry *entry) { kit_apply(host, kit_entry_of(entry)); }
+static void on_apply(void *user, const RaftEntry *entry) {
+    KitHost *host = user;
+    const Raft *r = host->server;
+    kit_apply(host, kit_entry_of(entry));
+    // LIBRARY: report each write whose client is told that it is committed, so that the judge notices its loss.
+    if (r && r->role == RAFT_LEADER && entry->size) kit_acknowledge(host, entry->command, entry->size);
+}
 
 static void on_read_ready(void *host, uint64_t read) { kit_answer(host, read); }
 

@@ -53,6 +53,9 @@ func copyOf(state Durable) Durable { return Durable{state.Term, state.Vote, slic
 // LIBRARY: its transport. Copy the message if the library reuses its memory.
 func (s *server) Send(m Message) { s.host.Send(kit.ID(m.To), m) }
 
+// LIBRARY: report each write whose client is told that it is committed, so that the judge notices its loss.
+func (s *server) Acknowledge(data string) { s.host.Acknowledge(data) }
+
 // LIBRARY: create a server from its disk alone.
 func (s *server) Start() {
 	s.raft = NewRaft(int(s.host.ID), len(s.host.FirstMembers), s.host.Batch, copyOf(s.disk), s)

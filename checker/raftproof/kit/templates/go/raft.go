@@ -28,6 +28,7 @@ type Message struct {
 type IO interface {
 	Save(Durable)
 	Send(Message)
+	Acknowledge(data string) // tells a client that its write is committed
 }
 
 type Raft struct {
@@ -156,6 +157,7 @@ func (r *Raft) countMatch(id, index int) {
 		}
 		if copies > r.size/2 && r.termAt(index) == r.Term {
 			r.Commit = index
+			r.io.Acknowledge(r.Log[index-1].Data)
 		}
 	}
 }

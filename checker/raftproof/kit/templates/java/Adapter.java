@@ -47,6 +47,11 @@ public final class Adapter extends Server implements Raft.Io {
         send(nameOf(message.to()), describe(message), message);
     }
 
+    // LIBRARY: report each write whose client is told that it is committed, so that the judge notices its loss.
+    public void committed(String data) {
+        acknowledge(data);
+    }
+
     // LIBRARY: create a server from its disk alone.
     void start() {
         raft = new Raft(Integer.parseInt(name), cluster.founders.size(), cluster.begun.batch(), disk, this);

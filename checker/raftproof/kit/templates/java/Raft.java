@@ -24,6 +24,7 @@ final class Raft {
     interface Io {
         void save(Durable state);
         void send(Message message);
+        void committed(String data); // answers the client of a write
     }
 
     Role role = Role.FOLLOWER;
@@ -144,6 +145,7 @@ final class Raft {
             int entry = candidate;
             long copies = Arrays.stream(match).filter(matched -> matched >= entry).count();
             if (copies > size / 2 && termAt(entry) == term) commit = entry;
+            if (commit == entry) io.committed(log.get(entry - 1).data());
         }
     }
 

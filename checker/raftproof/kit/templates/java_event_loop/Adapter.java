@@ -52,6 +52,11 @@ public final class Adapter extends EventLoopServer implements Raft.Io {
         return raft.handle(sender, request);
     }
 
+    // LIBRARY: report each write whose client is told that it is committed, so that the judge notices its loss.
+    public void committed(String data) {
+        acknowledge(data);
+    }
+
     // LIBRARY: create a server from its disk alone. Any executor that it creates or gets is the kit's.
     void start() {
         raft = new Raft(name, peers(), disk, this, cluster.begun.batch() > 0 ? cluster.begun.batch() : 64);

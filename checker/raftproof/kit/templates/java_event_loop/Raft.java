@@ -23,6 +23,8 @@ final class Raft {
         void save(Durable state);
 
         CompletableFuture<Reply> call(String peer, Object request);
+
+        void committed(String data); // answers the client of a write
     }
 
     private static final int ELECTION_TIMEOUT_MS = 150; // at random, up to twice as long
@@ -209,7 +211,11 @@ final class Raft {
     }
 
     private void apply(int last) {
-        while (applied.size() < last) applied.add(log.get(applied.size()));
+        while (applied.size() < last) {
+            var entry = log.get(applied.size());
+            applied.add(entry);
+            if (role == Role.LEADER) io.committed(entry.data());
+        }
     }
 
     private void save() {

@@ -20,6 +20,11 @@ class Adapter extends Server {
     this.host.send(to, serialized(message));
   }
 
+  // LIBRARY: report each write whose client is told that it is committed, so that the judge notices its loss.
+  acknowledge(data) {
+    this.host.acknowledge(data);
+  }
+
   // LIBRARY: create a server from its disk alone.
   start() {
     const { name, firstMembers, batch, options } = this.host;

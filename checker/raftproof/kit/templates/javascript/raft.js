@@ -95,10 +95,12 @@ class Raft {
   countMatch(server, index) {
     this.match[server] = Math.max(this.match[server], index);
     this.next[server] = this.match[server] + 1;
+    const known = this.commit;
     for (; index > this.commit; index--) {
       const isReplicated = this.isMajority((member) => this.match[member] >= index);
       if (isReplicated && this.termAt(index) === this.term) this.commit = index;
     }
+    for (const { data } of this.log.slice(known, this.commit)) this.io.acknowledge(data);
   }
 
   isMajority(agrees) {

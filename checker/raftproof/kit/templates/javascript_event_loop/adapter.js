@@ -16,6 +16,8 @@ class Adapter extends EventLoopServer {
   start() {
     const io = {
       call: (peer, request) => this.call(peer, request, 100),
+      // LIBRARY: report each write whose client is told that it is committed, so that the judge notices its loss.
+      acknowledge: (data) => this.host.acknowledge(data),
       save: (durable) => {
         if (this.host.mayWrite()) this.disk = serialized(durable); // the disk must not share memory with the server
       },

@@ -142,6 +142,7 @@ class Raft {
 
   commitUpTo(index) {
     if (index <= this.commit) return;
+    if (this.role === "leader") this.log.slice(this.commit, index).forEach(({ data }) => this.io.acknowledge(data));
     this.commit = index;
     setTimeout(() => this.applied.push(...this.log.slice(this.applied.length, index)), APPLY_DELAY_MS);
   }

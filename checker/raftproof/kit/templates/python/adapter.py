@@ -48,6 +48,10 @@ class Adapter(Server):
     def send(self, to: str, message: Message) -> None:
         self.host.send(to, message)
 
+    # LIBRARY: report each write whose client is told that it is committed, so that the judge notices its loss.
+    def acknowledge(self, data: str) -> None:
+        self.host.acknowledge(data)
+
     # LIBRARY: create a server from its disk alone.
     def start(self) -> None:
         host = self.host

@@ -32,10 +32,11 @@ class Message(NamedTuple):
 
 
 class IO(Protocol):
-    """The disk and the network of a server. `save` returns after the fsync."""
+    """The disk, the network and the clients of a server. `save` returns after the fsync."""
 
     def save(self, durable: Durable) -> None: ...
     def send(self, to: str, message: Message) -> None: ...
+    def acknowledge(self, data: str) -> None: ...
 
 
 class Raft:
@@ -130,6 +131,8 @@ class Raft:
         self.next[server] = self.match[server] + 1
         replicated = sorted(self.match.values())[-self.majority]
         if replicated > self.commit and self.term_at(replicated) == self.term:
+            for entry in self.log[self.commit : replicated]:
+                self.io.acknowledge(entry.data)
             self.commit = replicated
 
     def send_entries(self, peer: str) -> None:

@@ -48,6 +48,8 @@ class Adapter(EventLoopServer):
     def start(self) -> None:
         call = partial(self.call, timeout=0.1)
         self.raft = Raft(self.host.name, self.peers, self.disk, self.save, call, self.host.batch or 64)
+        # LIBRARY: report each write whose client is told that it is committed, so that the judge notices its loss.
+        self.raft.on_committed = self.host.acknowledge
 
     def respond(self, sender: str, request: Message) -> Message:
         return self.raft.handle(sender, request)

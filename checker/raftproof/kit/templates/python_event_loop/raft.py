@@ -35,6 +35,7 @@ class Raft:
         self.term, self.vote, self.log = saved["term"], saved["vote"], list(saved["log"])
         self.role, self.commit = "follower", 0
         self.applied: list[Message] = []
+        self.on_committed: Callable[[str], None] = lambda _: None  # answers the client of a write
         self.votes: set[str] = set()
         self.next: dict[str, int] = {}
         self.match: dict[str, int] = {}
@@ -179,6 +180,8 @@ class Raft:
             asyncio.get_running_loop().call_later(APPLY_DELAY_S, self.apply, index)
 
     def apply(self, last: int) -> None:
+        for entry in self.log[len(self.applied) : last] if self.role == "leader" else ():
+            self.on_committed(entry["data"])
         self.applied += self.log[len(self.applied) : last]
 
     def save(self) -> None:

@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from tests.checker.judging.adapter.designs import bugs, clients, elections, replication, timers
 from tests.checker.judging.adapter.designs.elections import IntervalAdapter
-from tests.checker.judging.adapter.designs.templates import LoopAdapter, PlainAdapter
+from tests.checker.judging.adapter.designs.templates import LoopAdapter, PlainAdapter, Raft
 from tests.checker.judging.adapter.designs.timers import TickAdapter
 
 
@@ -41,6 +41,7 @@ DESIGNS = {
     ),
     "pipeline": Design(replication.Pipelines, liveness_bug=bugs.IgnoresRefusals),
     "async-log": Design(replication.WritesItsLogLater, replication.AsynchronousLogAdapter, bugs.TrustsAnyWrite),
+    "write-before-sending": Design(Raft, replication.WritesBeforeSendingAdapter),
     "forwarded-write": Design(clients.ForwardsWrites, clients.WriteAdapter),
     "forwarded-read": Design(clients.ForwardsReads, clients.ReadAdapter, bugs.RelaysStaleReads),
     "ticks": Design(timers.Ticking, TickAdapter),

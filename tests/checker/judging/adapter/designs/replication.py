@@ -252,3 +252,26 @@ class AsynchronousLogAdapter(PlainAdapter):
 
     def disk_state(self):
         return {"term": self.disk.term, "vote": self.disk.vote, "log": describe_entries(self.disk.log)}
+
+
+class WritesBeforeSendingAdapter(PlainAdapter):
+    """Writes only when a message or an answer is about to leave, so a crash undoes all steps since the last one."""
+
+    def start(self):
+        self.unsaved = self.disk
+        super().start()
+
+    def save(self, durable):
+        self.unsaved = durable
+
+    def flush(self):
+        if self.unsaved != self.disk:
+            super().save(self.unsaved)
+
+    def send(self, to, message):
+        self.flush()
+        super().send(to, message)
+
+    def acknowledge(self, data):
+        self.flush()
+        super().acknowledge(data)

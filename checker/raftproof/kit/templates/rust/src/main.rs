@@ -26,13 +26,14 @@ fn main() {
 }
 
 impl Adapter {
-    /// LIBRARY: its writes and messages, in their real order.
+    /// LIBRARY: its writes, its messages and its promises that a write is committed, in their real order.
     fn work(&mut self, host: &mut Host<Self>) {
         for effect in self.raft.effects.drain(..) {
             match effect {
                 Effect::Save(state) if host.may_write() => self.disk = state,
                 Effect::Save(_) => {}
                 Effect::Send(message) => host.send(message.to as u64, message),
+                Effect::Acknowledge(data) => host.acknowledge(&data),
             }
         }
     }

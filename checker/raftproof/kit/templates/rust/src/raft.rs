@@ -37,6 +37,8 @@ pub struct Message {
 pub enum Effect {
     Save(Durable),
     Send(Message),
+    /// Tell a client that its write is committed.
+    Acknowledge(String),
 }
 
 #[derive(Debug, Default, PartialEq)]
@@ -172,6 +174,7 @@ impl Raft {
             let copies = self.matched.iter().filter(|&&matched| matched >= index).count();
             if copies > self.size / 2 && self.term_at(index) == self.state.term {
                 self.commit = index;
+                self.effects.push(Effect::Acknowledge(self.state.log[index - 1].data.clone()));
             }
         }
     }

@@ -1,0 +1,111 @@
+"""Give each input of a `ThreadedServer` a thread, and report a request as received when a thread really handles it."""
+
+from collections.abc import Callable, Mapping
+from contextlib import chdir, nullcontext
+from copy import deepcopy
+from functools import partial
+from typing import Any
+
+from raftproof.kit.python.event_loop import CALL_TIMEOUT_S, RemoteCall, RemoteReply
+from raftproof.kit.python.server import Json
+from raftproof.kit.python.threaded_server import ThreadedServer
+from raftproof.kit.python.threads import Delivery, ServerThreads, SimulatedThread
+from raftproof.kit.python.timers import UNMEASURED, ObservedLoopServer
+
+
+class ObservedThreadedServer(ObservedLoopServer):
+    """Executes requests on a server with threads. Its timers and calls are those of the event loop beneath them."""
+
+    server: ThreadedServer
+    _lives: tuple[ServerThreads, ...] = ()
+
+    @property
+    def capabilities(self) -> list[str]:
+        return [*super().capabilities, "threads"]
+
+    @property
+    def waiting_places(self) -> list[str]:
+        """The lines at which the threads of the running server wait."""
+        return list(dict.fromkeys(thread.place for thread in self._lives[-1].alive)) if self._is_up else []
+
+    def _unwind(self) -> None:
+        with self._in_folder():
+            for threads in self._lives:
+                threads.unwind()
+
+    def _in_folder(self) -> Any:
+        return chdir(self.server.host.folder) if self.server.runs_in_folder else nullcontext()
+
+    def _start_input(self, method: str, *arguments: Any) -> None:
+        if method == "start":
+            # A call without a timeout must be able to outlast an election, because late replies reveal bugs.
+            timeout = CALL_TIMEOUT_S if self._timing is UNMEASURED else 2 * self._timing.max_election
+            self._lives += (ServerThreads(self.server, timeout),)
+        self._start_thread(partial(getattr(self.server, method), *arguments))
+
+    def _respond(self, sender: str, call: RemoteCall) -> None:  # type: ignore[override]
+        def respond() -> None:
+            result = self.server.respond(sender, deepcopy(call.request))
+            self.server.host.send(sender, RemoteReply(call, deepcopy(result)))
+
+        self._start_thread(respond)
+
+    def _start_thread(self, work: Callable[[], object]) -> None:
+        threads = self._lives[-1]
+        SimulatedThread(threads, work, threads.delivery)
+
+    def steps(self, request: Mapping[str, Any]) -> list[Json]:
+        execute = partial(super().steps, request)
+        with self._in_folder():
+            steps = self._handle(Delivery(request), execute) if self._delivers_request(request) else execute()
+            return steps + self._delayed_steps()
+
+    def idle(self, seconds: float) -> list[Json]:
+        with self._in_folder():
+            return super().idle(seconds)
+
+    def _delayed_steps(self) -> list[Json]:
+        steps = []
+        while self._is_up and self._has_delayed_work:
+            thread = self._lives[-1].delayed.popleft()
+            assert thread.delivery is not None
+            steps += self._handle(thread.delivery, partial(self._resume, thread, thread.delivery))
+        return steps
+
+    @property
+    def _has_delayed_work(self) -> bool:
+        return bool(self._lives[-1].delayed)
+
+    def _delivers_request(self, request: Mapping[str, Any]) -> bool:
+        """Return whether a peer's request arrives. A response needs no care, because a server may act on it later."""
+        if request["do"] != "deliver" or isinstance(self._messages.sent[request["message"]].message, RemoteReply):
+            return False
+        return not str(self._messages.described[request["message"]].get("type")).endswith("Response")
+
+    def _resume(self, thread: SimulatedThread, delivery: Delivery) -> list[Json]:
+        self.server.host.prepare({})
+        self._run(thread.resume)
+        self._complete_at_once()
+        steps = self._whole_step({"do": "other"} if delivery.is_handled else delivery.request)
+        self._note_leader(steps)
+        return steps
+
+    def _handle(self, delivery: Delivery, execute: Callable[[], list[Json]]) -> list[Json]:
+        """Let threads work on a delivery. If it still waits for a lock or in a queue, the step does not receive it."""
+        threads, before = self._lives[-1], self._state
+        threads.delivery = delivery
+        steps = execute()
+        threads.delivery = None
+        is_held = any(thread.delivery is delivery for thread in threads.alive)
+        is_queued = any(queued is delivery for _, queued in threads.queued.values())
+        if not (is_held or is_queued) or any(needs_request(step, before) for step in steps):
+            delivery.is_handled = True
+            return steps
+        return [step | {"event": "other", "message": None} for step in steps]
+
+
+def needs_request(step: Json, before: Json) -> bool:
+    """Return whether a step does more than a server may do without a peer's request, such as stepping down."""
+    state = step["state"]
+    has_voted = state["vote"] is not None and (state["term"], state["vote"]) != (before["term"], before["vote"])
+    return bool(step["sends"] or "log" in step or has_voted or state["commit"] != before["commit"])

@@ -1,0 +1,81 @@
+"""An adapter for a library with threads. Replace the tiny Raft of raft.py with your library.
+
+The kit owns the threads, the clock and the remote calls. See `raftproof docs guides/python-threads`.
+
+raftproof judge adapter "python adapter.py"
+"""
+
+from functools import partial
+
+from raft import Message, NotLeaderError, Raft
+
+from raftproof.kit import Cluster, Host, Json, ThreadedServer, blocking_call, serve
+
+
+class Adapter(ThreadedServer):
+    """One server of the library, with its disk. Any method that gives the library an input may block."""
+
+    can = ("crash_after", "batch")
+    # LIBRARY: if it has no disk, remove "crash_after", and set: unsupported = {"crash": "the library has no disk"}
+
+    def __init__(self, host: Host) -> None:
+        super().__init__(host)
+        self.disk = {"term": 0, "vote": None, "log": []}
+
+    # LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
+    # Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
+    def promises(self) -> list[str]:
+        return [
+            "campaign-at-timeout",
+            "adopt-a-newer-term",
+            "acknowledge-all-entries",
+            "back-off",
+            "commit-in-time",
+            "append-writes",
+            "time-out",
+        ]
+
+    # LIBRARY: its storage. Copy mutable data: the disk must not share memory with the server.
+    # If it writes files, put them into `self.host.folder`, and remove "crash_after".
+    def save(self, durable: Message) -> None:
+        if self.host.may_write():
+            self.disk = durable
+
+    # LIBRARY: create a server from its disk alone, with a transport that uses `blocking_call`. If it sends one-way
+    # messages instead, pass them to `self.host.send`, and define `receive(sender, message)` in place of `respond`.
+    def start(self) -> None:
+        call = partial(blocking_call, timeout=1)
+        self.raft = Raft(self.host.name, self.peers, self.disk, self.save, call, self.host.batch or 64)
+
+    def respond(self, sender: str, request: Message) -> Message:
+        return self.raft.handle(sender, request)
+
+    # LIBRARY: report what the client is told: that its write is committed, or that it is refused.
+    def propose(self, value: str) -> None:
+        try:
+            if self.raft.put(value):
+                self.host.acknowledge(value)
+        except NotLeaderError:
+            self.host.refuse(value)
+
+    # LIBRARY: read the state and the log of the running server. No thread runs meanwhile, so take no lock.
+    def state(self) -> Json:
+        raft = self.raft
+        return {"term": raft.term, "vote": raft.vote, "role": raft.role, "commit": raft.commit}
+
+    def log(self) -> list[Json]:
+        return self.raft.log
+
+    # LIBRARY: translate its requests and replies; `raftproof docs reference/traces` lists the fields.
+    def describe(self, message: Message) -> Json:
+        return message
+
+    def describe_reply(self, request: Message, reply: Message) -> Json:
+        if request["type"] == "RequestVote":
+            return {"type": "RequestVoteResponse", "term": reply["term"], "granted": reply["granted"]}
+        index = request["prev_index"] + len(request["entries"]) if reply["success"] else 0
+        return {"type": "AppendEntriesResponse", "term": reply["term"], "success": reply["success"], "index": index}
+
+
+if __name__ == "__main__":
+    serve(Cluster("tiny Raft with threads", Adapter))
