@@ -14,14 +14,15 @@ import (
 	"raftproof/simulation"
 )
 
-// A disk is the library's StableStore and LogStore. Each write is atomic and durable, and has a point before it: a
-// real one takes time, and a server may crash between two. Only one goroutine runs at a time, so it needs no lock.
+// A disk is the library's StableStore and LogStore. Each write is atomic and durable, but it may fail or hang,
+// and a server may crash between two writes. Only one goroutine runs at a time, so it needs no lock.
 type disk struct {
 	numbers   map[string]uint64
 	texts     map[string]string
 	logs      map[uint64]raft.Log
 	snapshots map[string]*snapshot // by their IDs
 	snapshot  *snapshot            // the newest one
+	host      *simulation.Host
 }
 
 func newDisk() *disk {
@@ -29,7 +30,7 @@ func newDisk() *disk {
 }
 
 func (d *disk) Copy() simulation.Disk {
-	return &disk{maps.Clone(d.numbers), maps.Clone(d.texts), maps.Clone(d.logs), maps.Clone(d.snapshots), d.snapshot}
+	return &disk{maps.Clone(d.numbers), maps.Clone(d.texts), maps.Clone(d.logs), maps.Clone(d.snapshots), d.snapshot, nil}
 }
 
 func (d *disk) Has(index, command int) bool {
@@ -49,13 +50,17 @@ func (d *disk) bootstrap(servers int) {
 }
 
 func (d *disk) Set(key, value []byte) error {
-	deterministic.Point()
+	if err := d.host.Write(); err != nil {
+		return err
+	}
 	d.texts[string(key)] = string(value)
 	return nil
 }
 
 func (d *disk) SetUint64(key []byte, value uint64) error {
-	deterministic.Point()
+	if err := d.host.Write(); err != nil {
+		return err
+	}
 	d.numbers[string(key)] = value
 	return nil
 }
@@ -91,7 +96,9 @@ func (d *disk) GetLog(index uint64, log *raft.Log) error {
 func (d *disk) StoreLog(log *raft.Log) error { return d.StoreLogs([]*raft.Log{log}) }
 
 func (d *disk) StoreLogs(logs []*raft.Log) error {
-	deterministic.Point()
+	if err := d.host.Write(); err != nil {
+		return err
+	}
 	for _, log := range logs {
 		d.logs[log.Index] = *log
 	}
@@ -99,7 +106,9 @@ func (d *disk) StoreLogs(logs []*raft.Log) error {
 }
 
 func (d *disk) DeleteRange(first, last uint64) error {
-	deterministic.Point()
+	if err := d.host.Write(); err != nil {
+		return err
+	}
 	maps.DeleteFunc(d.logs, func(index uint64, _ raft.Log) bool { return first <= index && index <= last })
 	return nil
 }
@@ -142,7 +151,9 @@ func (s *snapshot) ID() string    { return s.SnapshotMeta.ID }
 func (s *snapshot) Cancel() error { return nil }
 
 func (s *snapshot) Close() error {
-	deterministic.Point()
+	if err := s.store.host.Write(); err != nil {
+		return err
+	}
 	s.Size = int64(s.Len())
 	s.store.snapshots[s.ID()] = s
 	if newest := s.store.snapshot; newest == nil || s.Term > newest.Term || s.Term == newest.Term && s.Index >= newest.Index {

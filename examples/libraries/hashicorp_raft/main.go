@@ -17,14 +17,15 @@ const timeout = 300 * time.Millisecond
 
 func main() {
 	simulation.Main(simulation.Library{
-		Name:         "hashicorp/raft v1.7.3",
-		Start:        start,
-		NewDisk:      func() simulation.Disk { return newDisk() },
-		IsTested:     func(function, _ string) bool { return strings.HasPrefix(function, "github.com/hashicorp/raft.") },
-		Describe:     describe,
-		HasSnapshots: true,
-		HasTransfers: true,
-		SkipsIndexes: true,
+		Name:          "hashicorp/raft v1.7.3",
+		Start:         start,
+		NewDisk:       func() simulation.Disk { return newDisk() },
+		IsTested:      func(function, _ string) bool { return strings.HasPrefix(function, "github.com/hashicorp/raft.") },
+		Describe:      describe,
+		HasSnapshots:  true,
+		HasTransfers:  true,
+		HasDiskFaults: true,
+		SkipsIndexes:  true,
 	})
 }
 
@@ -43,6 +44,7 @@ type server struct {
 
 func start(host *simulation.Host) simulation.Server {
 	s := &server{transport: &transport{host: host, consumer: make(chan raft.RPC)}, host: host, disk: host.Disk.(*disk)}
+	s.disk.host = host
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(nameOf(host.ID))
 	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = timeout, timeout, timeout/2

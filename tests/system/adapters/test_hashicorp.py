@@ -1,4 +1,4 @@
-"""hashicorp/raft in the deterministic runtime. docs/findings/README.md explains its bugs."""
+"""hashicorp/raft in the deterministic runtime. docs/findings/hashicorp-raft.md explains its bugs."""
 
 import subprocess
 from pathlib import Path
@@ -27,8 +27,10 @@ BUGS = {
     "a-follower-commits-its-stale-entry": ("State Machine Safety", "(getLastLog)"),
     "an-older-snapshot-is-restored": ("Snapshots Only Advance", ""),
     "a-follower-has-compacted-more-than-its-leader": (LIVENESS, ""),
+    "a-failed-write-after-a-truncation-stops-a-follower": (LIVENESS, "(appendEntries)"),
+    "a-failed-write-leaves-a-gap-in-the-log": ("No Panic", "(NewRaft)"),
 }
-"""The violated property, and a function in which a goroutine is paused or blocked."""
+"""The violated property, and a function in which a goroutine is paused, blocked or fails."""
 
 
 @pytest.fixture(scope="module")
@@ -55,6 +57,13 @@ def test_seeds_repeat_and_random_runs_find_the_loop_of_snapshots(tmp_path: Path)
     assert all(detailed_run(program, schedule) for schedule in schedules[:20])
     symptoms = (each.symptom for schedule in schedules for each in violations_in(program.run(schedule)))
     assert Symptom("stall", LIVENESS, SNAPSHOT_LOOP) in symptoms
+
+
+@pytest.mark.usefixtures("half_written_vote")
+def test_the_report_tells_of_a_failed_write_and_does_not_blame_the_refusal() -> None:
+    judgement = replay_threads(FOLDER, FOLDER / "reproductions/a-failed-write-after-a-truncation-stops-a-follower.json")
+    assert "has a disk write that fails" in str(judgement)
+    assert (judgement.findings[0].main.needs, judgement.findings[0].main.causes) == (("a failed write",), ())
 
 
 def test_the_wrong_vote_without_raftproof(half_written_vote: Path) -> None:

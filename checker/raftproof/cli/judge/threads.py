@@ -57,8 +57,9 @@ class LabOptions(OptionsRecord):
         "KIND",
         f"Omit this kind of fault or input (repeatable): {', '.join(FAULT_KINDS)}. The less obvious kinds are "
         "`writes` (client commands), `pauses` (one goroutine freezes), `late-requests` (RPC requests arrive up to 2 s "
-        "late), `held-replies` (replies are handled several terms late) and `transfers` (leadership transfers). You "
-        "cannot turn off partitions, lost messages, or reply delays of up to 2 s.",
+        "late), `held-replies` (replies are handled several terms late), `transfers` (leadership transfers) and "
+        "`disk-faults` (disk writes fail or hang). You cannot turn off partitions, lost messages, or reply delays of "
+        "up to 2 s.",
     )
     replay: Path | None = f.REPLAY
     field: list[str] | None = o.OUTPUT.option(

@@ -25,7 +25,7 @@ from raftproof.judging.threads.verdict import AGAINST, ASSUMPTIONS, ThreadsJudge
 
 MAX_RUNS = 10_000_000
 
-OPTIONAL: tuple[FaultKind, ...] = ("snapshots", "transfers")
+OPTIONAL: tuple[FaultKind, ...] = ("snapshots", "transfers", "disk-faults")
 """The features that are tested only if the library says that it supports them."""
 
 Progress = Callable[[SuiteProgress], None]
@@ -60,7 +60,8 @@ def judge_threads(
         servers: The cluster size. By default, clusters of 3, 4 and 5 servers are tested.
         without: The kinds of faults or inputs to leave out: "writes" (client commands), "crashes", "snapshots",
             "pauses" (one goroutine stalls), "late-requests" (RPC requests arrive up to 2 s late), "held-replies"
-            (replies are handled several terms late) or "transfers" (leadership transfers).
+            (replies are handled several terms late), "transfers" (leadership transfers) or "disk-faults" (disk
+            writes fail or hang).
         fail_fast: Stop after the first batch of runs that finds a violation.
         max_seconds: The time limit. If it expires before a failure is found, the verdict is inconclusive.
         workers: The number of processes. By default, as many as the CPU and memory limits allow.
@@ -125,6 +126,8 @@ def judge_program(
     skipped = list(program.skipped)
     if "snapshots" in lacking and "snapshots" not in (*without, *(part.name for part in skipped)):
         skipped.append(SkippedPart("snapshots", "the simulation does not support them"))
+    if "disk-faults" in lacking and "disk-faults" not in without and build is build_simulation:  # a lab's disk has none
+        skipped.append(SkippedPart("failing writes", "call Host.Write, and set HasDiskFaults"))
     if without:
         skipped.append(SkippedPart(listed(sorted(without)), "excluded by the options"))
     if servers is not None:

@@ -23,7 +23,9 @@ from raftproof.judging.threads.schedules import (
     Verb,
 )
 
-FaultKind = Literal["writes", "crashes", "snapshots", "pauses", "late-requests", "held-replies", "transfers"]
+FaultKind = Literal[
+    "writes", "crashes", "snapshots", "pauses", "late-requests", "held-replies", "transfers", "disk-faults"
+]
 FAULT_KINDS: tuple[FaultKind, ...] = get_args(FaultKind)
 """The kinds of faults and inputs that users can turn off.
 
@@ -56,7 +58,8 @@ def schedule_for(seed: int, fault_kinds: Collection[FaultKind], servers: int | N
     if scripts and random.random() < 0.05 * len(scripts):
         script = random.choice(scripts)
         writer = ScheduleWriter(random, script.servers, allowed)
-        writer.rates = writer.rates if random.random() < 0.3 else replace(NO_RATES, snapshot=writer.rates.snapshot)
+        if random.random() >= 0.3:
+            writer.rates = Rates(snapshot=writer.rates.snapshot, fail=writer.rates.fail)
         script.write(writer)
         return GeneratedSchedule(script.name, writer.finished(seed))
     writer = ScheduleWriter(random, servers or random.choice([3, 3, 3, 3, 3, 5, 5, 5, 4]), allowed)
@@ -73,7 +76,7 @@ def random_rates(random: Random, allowed: Collection[FaultKind]) -> Rates:
     def rate(fault_kind: FaultKind, *choices: float) -> float:
         return random.choice(choices) if fault_kind in allowed else 0
 
-    return Rates(
+    rates = Rates(
         lose=random.choice([0, 0, 0, 0.05, 0.2]),
         delay_reply=random.choice([0, 0, 0.05, 0.2, 0.5]),
         delay_request=rate("late-requests", 0, 0, 0.05, 0.3),
@@ -82,7 +85,10 @@ def random_rates(random: Random, allowed: Collection[FaultKind]) -> Rates:
         crash=rate("crashes", 0, 0, 0, 0.03, 0.2),
         snapshot=rate("snapshots", 0, 0, 0.1, 0.4, 1),
         functions=random.choice([0.1, 0.25, 0.5]),
+        fail=rate("disk-faults", 0, 0.2, 0.5),
+        hang=rate("disk-faults", 0, 0, 0.05, 0.2),
     )
+    return replace(rates, crash=0) if rates.fail else rates  # a restart repairs what a failed write leaves in memory
 
 
 class ScheduleWriter:
@@ -162,7 +168,8 @@ class ScheduleWriter:
         if minority and self.random.random() < 0.3:
             self._add_liveness_test(*self.some_servers(minority))
         self._add_liveness_test()
-        if self._crash_rate and self.random.random() < 0.5:
+        may_have_bad_disks = self.rates.fail and "crashes" in self._allowed
+        if may_have_bad_disks or (self._crash_rate and self.random.random() < 0.5):
             self.add("crash", *range(self.servers), duration=MILLISECOND, rates=NO_RATES)
             self._add_liveness_test()
         return FaultSchedule(self.servers, seed, tuple(self._steps), ignores_disks="crashes" not in self._allowed)

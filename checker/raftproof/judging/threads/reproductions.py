@@ -43,6 +43,8 @@ These features tell bugs with the same symptom apart: if one failure needs a sna
 probably have different causes.
 """
 
+FAULTS = {"lose": "a lost message", "pause": PAUSE, "fail": "a failed write", "hang": "a hanging write"}
+
 SEEDS_FOR_A_SHORT_NARRATION = 30
 MAX_NARRATIONS = 6
 
@@ -128,7 +130,7 @@ class RunReproduction:
 
     @property
     def features(self) -> frozenset[str]:
-        return frozenset(self.needs).intersection(FEATURES.values())
+        return frozenset(self.needs).intersection([*FEATURES.values(), FAULTS["fail"]])
 
     @property
     def harsh_needs(self) -> list[str]:
@@ -169,8 +171,8 @@ def circumstances_in(events: Sequence[RunEvent]) -> Iterator[str]:
             yield FEATURES[event.kind]
         elif event.fault and event.fault.kind == "delay":
             delayed[event.call, event.fault.at] = event.time
-        elif event.fault and event.fault.kind in ("lose", "pause"):
-            yield PAUSE if event.fault.kind == "pause" else "a lost message"
+        elif event.fault and event.fault.kind in FAULTS:
+            yield FAULTS[event.fault.kind]
         leg = {"deliver": "request", "return": "reply"}.get(event.kind, "")
         if (event.call, leg) in delayed:
             is_usual = event.time - delayed[event.call, leg] <= USUAL_DELAYS[leg]

@@ -28,17 +28,18 @@ class SingleFault(Struct, frozen=True, forbid_unknown_fields=True):
     """One specific fault to inject during a step of a schedule, such as losing the third reply from a server.
 
     Attributes:
-        kind: Whether to lose or delay a message, pause a goroutine, crash a server, or take a snapshot.
+        kind: Whether to lose or delay a message, pause a goroutine, crash a server, take a snapshot, or let a disk
+            write fail or hang.
         server: The receiver of the message, or the server that runs the goroutine.
         peer: The sender of the message.
-        at: Where the fault strikes: "request", "reply", "apply", or the name of a function. There is no line number, so
-            that a schedule stays valid when debug output is added.
+        at: Where the fault strikes: "request", "reply", "apply", "write", or the name of a function. There is no line
+            number, so that a schedule stays valid when debug output is added.
         number: Which occurrence of `at` within the step is hit, counting from 1.
         duration: How long the delay, pause or downtime lasts. A delay or pause of 0 lasts until the next "release"
             step.
     """
 
-    kind: Literal["lose", "delay", "pause", "crash", "snapshot"]
+    kind: Literal["lose", "delay", "pause", "crash", "snapshot", "fail", "hang"]
     server: ServerId
     peer: ServerId
     at: str
@@ -59,6 +60,8 @@ class Rates(Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True)
     pause: Probability = 0
     crash: Probability = 0
     snapshot: Probability = 0
+    fail: Probability = 0
+    hang: Probability = 0
     hold: Probability = 0
     """The probability that a delay or a pause lasts until the next "release" step."""
     functions: Probability = 0

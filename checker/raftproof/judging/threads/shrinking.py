@@ -25,7 +25,7 @@ from raftproof.judging.threads.schedules import (
     SingleFault,
 )
 
-RATES_BY_HARSHNESS = ("pause", "delay_request", "hold", "crash", "delay_reply", "lose", "snapshot")
+RATES_BY_HARSHNESS = ("fail", "hang", "pause", "delay_request", "hold", "crash", "delay_reply", "lose", "snapshot")
 
 OTHER_SEEDS = 4
 """How many more seeds to try when a simplified schedule no longer fails with its own seed."""
@@ -166,6 +166,6 @@ def simpler_steps(step: ScheduleStep) -> Iterator[ScheduleStep]:
     if step.do in ("crash", "recover") and len(step.servers) > (step.do == "crash"):
         yield from (replace(step, servers=tuple(s for s in step.servers if s != left)) for left in step.servers)
     for fault in step.faults:
-        if fault.kind == "pause" and fault.duration > MILLISECOND:
+        if fault.kind in ("pause", "hang") and fault.duration > MILLISECOND:
             shorter = replace(fault, duration=fault.duration // 4)
             yield replace(step, faults=tuple(shorter if other == fault else other for other in step.faults))

@@ -64,7 +64,7 @@ def notable(steps: Sequence[ServerStep], is_readable: bool) -> Iterator[ServerSt
     for step in steps:
         event, before, after = step.event, step.before, step.after
         if not step.input:
-            is_fault = event.fault is not None and event.fault.kind in ("lose", "pause")
+            is_fault = event.fault is not None and event.fault.kind in ("lose", "pause", "fail", "hang")
             is_write = event.kind == "promise" and not is_readable
             is_notable = is_fault or is_write or event.kind in ALWAYS_SHOWN or event.kind in OF_THE_NETWORK
         elif step.input == "start":

@@ -19,6 +19,7 @@ from raftproof.judging.threads.generator import FaultKind, schedule_for
 from raftproof.judging.threads.monitor import RunViolation, violations_in
 from raftproof.judging.threads.program import Program, SimulatedRun
 from raftproof.judging.threads.reproductions import (
+    FAULTS,
     FEATURES,
     USUAL_DELAYS,
     Candidate,
@@ -51,7 +52,13 @@ ACTIVITIES = {
     "promise": "accepted commands",
     "vote": "votes",
 }
-FAULT_NAMES = {"lose": "lost messages", "delay": "late messages", "pause": "pauses"}
+FAULT_NAMES = {
+    "lose": "lost messages",
+    "delay": "late messages",
+    "pause": "pauses",
+    "fail": "failed writes",
+    "hang": "hanging writes",
+}
 
 
 @dataclass(frozen=True)
@@ -163,6 +170,7 @@ def candidate_of(run: SimulatedRun, violation: RunViolation, schedule: FaultSche
         for fault in faults
     )
     features = frozenset(FEATURES[event.kind] for event in run.events[: violation.position] if event.kind in FEATURES)
+    features |= {FAULTS["fail"] for fault in faults if fault.kind == "fail"}
     return Candidate((is_harsh, schedule.servers, violation.position), violation.symptom, schedule, found_by, features)
 
 

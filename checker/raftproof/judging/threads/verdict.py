@@ -130,5 +130,7 @@ def not_observed(suite: ThreadsSuite) -> Iterator[SkippedPart]:
         yield SkippedPart("Acknowledged Writes Are Never Lost", "it is checked only in runs with crashes")
     elif seen["commits"] and not seen["commits found on disks"]:
         yield SkippedPart("Acknowledged Writes Are Never Lost", "no command was recognized on a disk")
+    if "disk-faults" in suite.plan.fault_kinds and not seen["failed writes"]:
+        yield SkippedPart("failing writes", "no call of Host.Write failed")
     if "snapshots" in suite.plan.fault_kinds and not seen["restored snapshots"]:
         yield SkippedPart("the transfer of snapshots", "no server restored another server's snapshot")

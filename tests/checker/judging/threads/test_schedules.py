@@ -22,6 +22,7 @@ def fault_kinds_of(step: ScheduleStep) -> set[FaultKind]:
         "pauses": rates.pause,
         "late-requests": rates.delay_request,
         "held-replies": rates.hold,
+        "disk-faults": rates.fail or rates.hang,
         "transfers": step.do == "transfer",
     }
     return {name for name in has if has[name]}

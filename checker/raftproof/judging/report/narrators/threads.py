@@ -249,6 +249,8 @@ def input_text(step: ServerStep, is_readable: bool) -> str:
 def event_text(event: RunEvent) -> str:
     at = event.place and f" at {event.place}"
     locked = ", holding a lock" if event.ok else ""
+    if event.fault and event.fault.kind in ("fail", "hang"):
+        return f"has a disk write that {event.fault.kind}s{at}{locked}"
     return {
         "crash": f"crashes{at}",
         "fault": f"has a goroutine that pauses{at}{locked}",
@@ -293,7 +295,7 @@ def log_text(event: RunEvent) -> str:
         entries = " ".join(f"{entry.term}:{command_name(entry.command)}" for entry in state.log)
         vote = "none" if state.vote == NOBODY else server_name(state.vote)
         return f"{name} has term {state.term}, vote {vote}, commit {state.commit}, log {state.offset}+[{entries}]"
-    if event.fault and event.fault.kind != "pause":
+    if event.fault and event.fault.kind not in ("pause", "fail", "hang"):
         return f"{name} gets the {event.fault.at} #{event.call} late, or never" if event.call else ""
     texts = {
         "call": f"calls {peer}: #{event.call} {event.message and event.message.type} {event.text}",

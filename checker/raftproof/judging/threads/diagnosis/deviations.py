@@ -12,6 +12,7 @@ from raftproof.judging.threads.events import NOBODY, server_name
 from raftproof.judging.threads.server_steps import ServerStep
 from raftproof.judging.trace.spec_validator import TraceValidator
 from raftproof.oracle import trace_format as trace
+from raftproof.oracle.action_inference import is_refusal
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError
 
 EXPLANATIONS = {
@@ -91,6 +92,8 @@ def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerStep, Deviation]
     validator = TraceValidator(trace.TraceHeader(trace.FORMAT, names))
     for name in names:
         validator.step(trace.TraceStep(name, "start", trace.TraceState(0, None, "follower", 0, 0)))
+    # The specification has no failed writes, but a server must refuse what it cannot store.
+    may_refuse = {event.server for event in run.events if event.fault and event.fault.kind == "fail"}
     with suppress(InconclusiveError, MalformedStepError):
         for step in (step for step in run.steps if step.input):
             before, after = step.before, step.after
@@ -104,7 +107,8 @@ def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerStep, Deviation]
             unsafe = [deviation for deviation in validator.step_deviations if deviation.is_unsafe]
             if violation and not unsafe and violation.requirement != run.violation.symptom.requirement:
                 unsafe = [Deviation(violation, violation.requirement, is_unsafe=True)]
-            if not step.is_guessed and step.event.time > 0:  # a new server may start in any term
+            is_excused = step.server in may_refuse and any(map(is_refusal, step.sends))
+            if not (step.is_guessed or is_excused) and step.event.time > 0:  # a new server may start in any term
                 yield from ((step, deviation) for deviation in unsafe)
             if violation:
                 return

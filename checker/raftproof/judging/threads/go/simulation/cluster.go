@@ -102,9 +102,10 @@ func (c *cluster) run() {
 }
 
 func (c *cluster) features() (features []string) {
-	for i, has := range []bool{c.library.HasSnapshots, c.library.HasTransfers, c.library.TellsIndexes, c.library.SkipsIndexes} {
+	l := c.library
+	for i, has := range []bool{l.HasSnapshots, l.HasTransfers, l.HasDiskFaults, l.TellsIndexes, l.SkipsIndexes} {
 		if has {
-			features = append(features, []string{"snapshots", "transfers", "indexes", "skips"}[i])
+			features = append(features, []string{"snapshots", "transfers", "disk-faults", "indexes", "skips"}[i])
 		}
 	}
 	return features

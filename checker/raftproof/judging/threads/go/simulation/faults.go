@@ -22,6 +22,7 @@ type (
 	}
 	rates struct {
 		Lose, Pause, Crash, Snapshot float64
+		Fail, Hang                   float64
 		DelayRequest                 float64 `json:"delay_request"`
 		DelayReply                   float64 `json:"delay_reply"`
 		Hold                         float64
@@ -184,8 +185,33 @@ func (c *cluster) interfere(h *Host, holdsLock bool) {
 	c.record(event{Kind: "fault", Server: h.ID, Fault: f, Place: at.place, OK: holdsLock})
 	if f.Kind == "crash" {
 		c.crash(h, f.Duration.duration(), at.place)
-		return
+	} else {
+		c.pause(h, f, at, holdsLock)
 	}
+}
+
+// atWrite may let a write hang, and returns whether it fails.
+func (c *cluster) atWrite(h *Host, holdsLock bool) bool {
+	d, r := c.dice("write", h.ID, 0), c.step.Rates
+	f := c.listed(d)
+	// Writes fail only in some functions of a run. Otherwise the fatal failures would hide those that a server survives.
+	at := c.here()
+	if chosen := (dice{state: mixText(c.plan.Seed+1, at.function)}); chosen.float() < 0.5 && d.float() < r.Fail {
+		f = d.fault("fail", 0)
+	} else if d.float() < r.Hang {
+		f = c.delay(d, "hang", 10*time.Millisecond, 3*time.Second)
+	}
+	if f == nil {
+		return false
+	}
+	c.record(event{Kind: "fault", Server: h.ID, Fault: f, Place: at.place, OK: holdsLock})
+	if f.Kind == "hang" {
+		c.pause(h, f, at, holdsLock)
+	}
+	return f.Kind == "fail"
+}
+
+func (c *cluster) pause(h *Host, f *fault, at site, holdsLock bool) {
 	if holdsLock {
 		h.pausedInLock++
 		defer func() { h.pausedInLock-- }()
@@ -198,6 +224,9 @@ func (c *cluster) interfere(h *Host, holdsLock bool) {
 
 func (c *cluster) atFailure(context *deterministic.Context) {
 	h := context.Value.(task).host
+	if h.hasFailedWrite { // to stop is a correct way to handle that
+		c.crash(h, 100*time.Millisecond, c.siteOf(callers(64)).place)
+	}
 	h.stopIfCrashed()
 	c.record(event{Kind: "failure", Server: h.ID, Place: c.siteOf(callers(64)).place, Work: c.work(), Digest: c.digest})
 }

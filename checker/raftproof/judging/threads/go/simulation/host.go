@@ -3,6 +3,7 @@ package simulation
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"reflect"
 	"slices"
 	"time"
@@ -32,6 +33,8 @@ type Host struct {
 
 	observed     State
 	pausedInLock int // so many goroutines are paused in a critical section
+
+	hasFailedWrite bool
 }
 
 // A task is the Value of a goroutine's context.
@@ -140,6 +143,20 @@ func (h *Host) observe(call int) {
 		h.observed.Log = slices.Clone(state.Log)
 		h.cluster.recordDetail(event{Kind: "state", Server: h.ID, State: &state, Call: call, Place: h.cluster.here().place})
 	}
+}
+
+// Write must precede each write to the disk, with Library.HasDiskFaults. The server may crash here, and the call may
+// hang. If it returns an error, leave the disk unchanged and pass the error to the library. From then on, a panic or
+// an exit of this server counts as a crash, and is followed by a restart.
+func (h *Host) Write() error {
+	deterministic.Point()
+	holdsLock := deterministic.HeldLocks() > 0
+	defer deterministic.Enter(deterministic.Enter(nil))
+	if !h.hasCrashed() && h.cluster.atWrite(h, holdsLock) {
+		h.hasFailedWrite = true
+		return errors.New("simulated disk error")
+	}
+	return nil
 }
 
 // The state machine. It ignores what it already has, as a careful service does, so that a run can go on.

@@ -32,6 +32,9 @@ type Library struct {
 	// HasSnapshots: the library takes a snapshot when Host.Apply asks for one.
 	HasSnapshots bool
 
+	// HasDiskFaults: its disk calls Host.Write, so that writes can fail and hang.
+	HasDiskFaults bool
+
 	// HasTransfers: its servers are Transferers.
 	HasTransfers bool
 
