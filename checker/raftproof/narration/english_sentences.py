@@ -66,6 +66,8 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, 
         by = "after a refusal from" if is_refused else "after a vote from"
         voter = f" {by} {server_phrase(step.message.sender)}" if step.message else ""
         told.text = f"becomes leader of term {after.term}{voter}"
+        if step.event == "start":
+            told.text = f"restarts as the leader of term {after.term}"
         told.badge = after.term
     elif step.message:
         told.text = received_text(before, after, step.message, step)

@@ -74,10 +74,12 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
 def change_term(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Take UpdateTerm for a newer term, or Timeout if the server has started an election."""
     state = step.state
+    # A server that cannot write its own vote may give up its campaign within the same step.
+    is_prompted = type(step.message) is msg.TimeoutNow or getattr(step.message, "granted", False)
     starts = (
         state.vote == sequence.n
         and not is_term_received(step)
-        and (state.role in ("candidate", "leader") or has_appended(sequence, step, log))
+        and (state.role in ("candidate", "leader") or is_prompted or has_appended(sequence, step, log))
     )
     while sequence.now.current_term < state.term:
         if starts and sequence.now.current_term + 1 == state.term:

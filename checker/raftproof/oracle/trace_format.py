@@ -368,5 +368,5 @@ EVENTS: dict[StepEvent, str] = {
     "other": "takes a step without an input",
     "sync": "has a write reach its disk, but is not notified yet",
     "complete": "learns that its oldest write is on its disk",
-    "fail": "learns that its pending writes have failed",
+    "fail": "has a disk error",
 }

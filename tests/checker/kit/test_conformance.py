@@ -333,6 +333,14 @@ def test_after_failed_writes_a_server_continues_or_stops(stub: Stub) -> None:
     assert stub.reboot().state.last == 1
 
 
+@covers("blocking_writes")
+def test_a_disk_error_may_come_while_no_write_is_pending(stub: Stub, language: str) -> None:
+    if language != "c":  # which cannot declare this capability
+        stub.begin(pending_writes=True)
+        step = stub.step("fail")
+        assert (step.event, step.pending) == ("fail", 0)
+
+
 @covers("run")
 def test_a_hash_covers_hidden_state_but_not_statistics(stub: Stub) -> None:
     stub.begin()

@@ -30,8 +30,8 @@ pytestmark = pytest.mark.slow
 ETCD = "-step-down-on-removal -check-quorum -async-writes -hold-vote-requests -refuse-early-reads -drop-repeated-reads"
 
 ADAPTERS = {
-    "go": [("etcd_raft", *ETCD.split()), ("templates/go",)],
-    "rust": [("raft_rs", "--check-quorum", "--workarounds", "--async-ready"), ("templates/rust",)],
+    "go": [("etcd_raft", *ETCD.split()), ("dragonboat",), ("templates/go",)],
+    "rust": [("raft_rs", "--check-quorum", "--workarounds", "--async-ready"), ("openraft",), ("templates/rust",)],
 }
 """Together, the adapters of each language have every capability."""
 
@@ -60,8 +60,7 @@ def test_a_tape_gives_the_same_events_as_in_python(language: str) -> None:
     seen: set[str] = set()
     for name, *options in ADAPTERS[language]:
         compare_events(adapter(name, *options), seen)
-    # Only the kits for event loops have remote calls, and they do not play tapes.
-    assert seen == {*get_args(EventKind), "crash_after", "hears_leader"} - {"unreachable"}
+    assert seen == {*get_args(EventKind), "crash_after", "hears_leader"}
 
 
 @pytest.mark.parametrize(

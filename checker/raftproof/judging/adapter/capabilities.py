@@ -9,6 +9,27 @@ from raftproof.judging.adapter.protocol import Adapter, AdapterError, Capability
 from raftproof.judging.trace.safety_only_validator import DURABILITY
 from raftproof.model import Network
 
+FEATURES: Mapping[Capability, str] = {
+    "crash_after": "crashes within a step",
+    "read": "reads",
+    "change": "membership changes",
+    "change_voters": "joint changes",
+    "pending_writes": "pending and failing writes",
+    "tick": "the library's own timers",
+    "compact": "snapshots",
+    "transfer": "transfers",
+    "pre_vote": "PreVote",
+    "learners": "learners",
+    "unreachable": "failed connections",
+    "blocking_writes": "failures of blocking writes",
+    "apply": "a lagging state machine",
+    "batch": "limited batches",
+    "lease_free_reads": "read quorums",
+    "check_quorum": "lost quorums",
+    "hears_leader": "vote requests during a lease",
+}
+"""What each capability lets the judge test. The order is the one in which docs/guides/adapter.md suggests them."""
+
 
 class Capabilities(NamedTuple):
     """What the judge knows about an adapter before testing it, so that it can choose suitable tests.
@@ -23,6 +44,12 @@ class Capabilities(NamedTuple):
     assumptions: tuple[str, ...] = ()
     options: DeclaredOptions = {}  # noqa: RUF012
     cannot: Mapping[Capability, str] = {}
+
+    @property
+    def missing_features(self) -> list[str]:
+        """What the judge cannot test with this adapter, whether or not the library has it."""
+        by_timers = {"check_quorum", "hears_leader"} if "tick" in self.can else set()
+        return [feature for name, feature in FEATURES.items() if name not in self.can | by_timers]
 
 
 def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> Capabilities:  # noqa: B008

@@ -416,9 +416,10 @@ class AdapterCluster:
             return False
         if event.do == "tick" and not self.clocks.may_tick(event.server):
             return False
-        if event.do in WRITE_EVENTS:
+        if event.do in WRITE_EVENTS and event.server not in self.crashed:
             pending, synced = self.pending[event.server], self._synced[event.server]
-            return {"sync": synced < pending, "complete": pending > 0, "fail": synced == 0 < pending}[event.do]
+            may_fail = synced == 0 if pending else self.has_pending_writes and "blocking_writes" in self.can
+            return {"sync": synced < pending, "complete": pending > 0, "fail": may_fail}[event.do]
         return (event.server in self.crashed) == (event.do == "restart")
 
     def _ask(self, request: dict[str, Any]) -> AdapterResponse:

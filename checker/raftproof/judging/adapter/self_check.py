@@ -219,10 +219,12 @@ class QuestionScripts:
 
     def volatile(self) -> None:
         cluster, leader, _ = self.working()
-        term = cluster.states[leader].term
+        before = cluster.states[leader]
         reboot(cluster, leader)
-        leads_on = leader in cluster.running_leaders() and cluster.states[leader].term == term
-        expect(not leads_on, f"{leader} still leads after its restart")
+        after = cluster.states[leader]
+        # A library may restore its role from the disk, which is a deviation. But it then forgets the match indexes.
+        remembers = (after.role, after.term, after.match) == (before.role, before.term, before.match)
+        expect(not remembers, f"{leader} still leads after its restart")
 
     def durable(self) -> None:
         cluster, _, followers = self.working()
@@ -236,7 +238,11 @@ class QuestionScripts:
             expect("crash_after" in cluster.can, 'the adapter does not declare "crash_after"', NotApplicableError)
             last = cluster.states[leader].last
             sent = sum(len(step.sends) for step in cluster.steps_of("propose", leader, effects))
-            cluster.steps_of("restart", leader)
+            try:
+                cluster.steps_of("restart", leader)
+            except WrongAnswerError:
+                if cluster.states[leader].role != "leader" or cluster.states[leader].last > last:
+                    raise  # otherwise the library leads on without its entry, which the runs report with its cause
             written = int(cluster.states[leader].last > last)
             expect(
                 written + sent <= effects, f"crash_after {effects}: entries written: {written}, messages sent: {sent}"
@@ -257,6 +263,8 @@ class QuestionScripts:
         cluster.hanging_disks.update(cluster.servers)
         cluster.steps_of("propose", cluster.running_leaders()[0])
         complete(deliver_until_quiet(cluster, cluster.servers))
+        if not cluster.writers and "blocking_writes" in cluster.can:
+            raise NotApplicableError("the library waits for its writes")
         expect(cluster.writers, "no server has a pending write after a proposal")
         server = max(cluster.writers, key=lambda writer: cluster.states[writer].last)
         last = cluster.states[server].last

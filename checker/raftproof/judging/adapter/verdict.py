@@ -21,7 +21,12 @@ from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.self_check import QuestionResult
 from raftproof.judging.adapter.suite.batch_kinds import ScriptPart, ShortScriptsPart, SuitePart, TapePart
 from raftproof.judging.adapter.suite.results import BatchResult, SuspicionStage
-from raftproof.judging.adapter.suite.run_statistics import NEEDED_REQUESTS, WRITES_ACKNOWLEDGED, WRITES_FAILED
+from raftproof.judging.adapter.suite.run_statistics import (
+    NEEDED_REQUESTS,
+    WRITES_ACKNOWLEDGED,
+    WRITES_COMPLETED,
+    WRITES_FAILED,
+)
 from raftproof.judging.adapter.suite.save_folder_replay import EarlierFinding
 from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, Method
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
@@ -349,19 +354,24 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     for result in suite.results:
         yield from lacking_requests(result.unsupported)
     if sampled_steps(suite.results) >= ENOUGH_STEPS:
-        ignored = (name for name in never_happened(suite) if name != WRITES_FAILED)
+        by_chance = (
+            {WRITES_FAILED, WRITES_COMPLETED} if "blocking_writes" in suite.capabilities.can else {WRITES_FAILED}
+        )
+        ignored = (name for name in never_happened(suite) if name not in by_chance)
         yield from (f"{name}: 0 in all runs, although the adapter accepts the requests" for name in ignored)
     tapes = [result for result in suite.results if isinstance(result.part, TapePart)]
     refusals = [reason for result in tapes for (members, _), reason in result.refused_sizes.items() if members >= 3]
     if refusals and not any(size >= 3 for result in tapes for size in result.cluster_sizes):
         yield f"random runs: {refusals[0]}"
     is_tested = any(result.runs and not result.skip_reason for result in suite.results)
+    if suite.early_end:
+        return
     if not is_tested and suite.plan.methods != ("self-check",):
         yield next(
             (f"{result.part}: {result.skip_reason}" for result in suite.results if result.skip_reason),
             "the adapter cannot run any part of the suite",
         )
-    elif not suite.early_end:
+    else:
         yield from unrun_methods(suite)
 
 
@@ -428,6 +438,8 @@ def never_happened(suite: AdapterSuite) -> list[str]:
 
 
 def skipped_parts(suite: AdapterSuite) -> Iterator[SkippedPart]:
+    if missing := suite.capabilities.missing_features:  # first, because a brief report shows only a few items
+        yield SkippedPart(f"what the adapter does not declare ({listed(missing)})")
     yield from skipped_by_options(suite)
     can = suite.capabilities.can
     if "applied" not in can:

@@ -141,11 +141,18 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
 
 
 def hides(main: R, deviation: R) -> bool:
-    """Return whether `deviation` endangers safety while `main` is only a harmless deviation from the specification.
+    """Return whether `deviation` endangers safety, and would vanish from the summary as a variant of `main`.
 
-    The two must then be reported separately, or the serious problem would be hidden under a harmless title.
+    It may be a variant only if its own step also breaks a guard for which `main` is reported as unsafe.
     """
-    return main.symptom.kind == "deviation" and Finding(deviation).is_unsafe and not Finding(main).is_unsafe
+    guard = deviation.symptom.requirement
+    own_steps = {cause.step for cause in deviation.causes if cause.deviation.guard == guard}
+    simultaneous = {cause.deviation.guard for cause in deviation.causes if cause.step in own_steps}
+    if main.symptom.kind == "safety":
+        is_same_mistake = not simultaneous.isdisjoint(main.guards)
+    else:
+        is_same_mistake = Finding(main).is_unsafe and main.symptom.requirement in simultaneous
+    return Finding(deviation).is_unsafe and not is_same_mistake
 
 
 def rank(finding: Finding[R]) -> tuple[int, int, bool, bool]:

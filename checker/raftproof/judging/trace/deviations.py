@@ -100,19 +100,24 @@ class ObservedStep(ActionSequence):
         if not self._is_waived(violation):
             raise violation
 
-    def start(self, is_first: bool, closed_term: int) -> None:
+    def start(self, crashed: SpecServer | None, closed_term: int) -> None:
         """Take the specification's actions for a server that starts or restarts.
 
         The server may start an election immediately, and may even win it if it is the only voter. A server that crashed
         as a candidate may come back as a candidate of the same term, if that term is later than `closed_term`: the last
-        term in which it led, or stored or deleted a membership change.
+        term in which it led, or stored or deleted a membership change. `crashed` is its last state in memory, if any.
         """
         state = self._step.state
         has_next_term = state.term == self.now.current_term + 1
         is_sole = is_sole_voter(self.n, self.now, self._actions.when_appended)
         goes_on = has_next_term or (is_sole and state.role in ("candidate", "leader"))
-        if not is_first:
-            self._restart(goes_on)
+        if crashed is not None:
+            leads_on = crashed.leader and state.role == "leader" and state.term == self.now.current_term
+            self._restart(goes_on or leads_on)
+            if leads_on and not may_lead_unelected(self.n, self.now, self._actions.when_appended):
+                self.deviate(StepViolation("Restart", self.mismatch("role", "follower", "leader").reason, "leads on"))
+                self.now = replace(self.now, leader=True)
+                goes_on = True
             is_same_campaign = state.role == "candidate" and state.term == self.now.current_term
             is_open = state.term > closed_term or may_lead_unelected(self.n, self.now, self._actions.when_appended)
             if is_same_campaign and is_open and self.now.voted_for == self.n and not self.now.is_vote_kept:
@@ -373,6 +378,22 @@ class ObservedStep(ActionSequence):
             self.deviate(StepViolation("HandleAppendEntries", reason, "commits acknowledged"))
             super().handle(Append(append.term, append.leader, log.term_at(commit), log.part(commit, commit), commit))
 
+    def commit_acknowledged(self, content: Content) -> None:
+        """Let a follower adopt its leader's commit index without accepting a request, as after a pending write.
+
+        If it has acknowledged those entries, a heartbeat could have had the same effect, so that is harmless.
+        """
+        if type(content) is Append:
+            self.note_commit(content)
+        now, commit = self.now, self._step.state.commit
+        term, log = now.current_term, now.log
+        heard = now.leader_commit.index if now.leader_commit.term == term else 0
+        follows = now.role == "follower" and self._step.event != "start" and log == self._log
+        if follows and now.commit_index < commit <= min(heard, self.acknowledged_in(term), log.last):
+            reason = f"it commits {commit}, known from earlier messages"
+            self.deviate(StepViolation("HandleAppendEntries", reason, "commits acknowledged"))
+            self.now = replace(now, commit_index=commit)
+
     def note_commit(self, append: Append) -> None:
         """Remember the leader's commit index from an AppendEntries, because the follower may adopt it only later."""
         heard = TermIndex(append.term, append.commit)
@@ -466,15 +487,13 @@ class ObservedStep(ActionSequence):
     def _narrowed(self, violation: StepViolation) -> StepViolation:
         """Give `violation` a more specific name if it is a known special case, and otherwise return it unchanged.
 
-        An example is a leader that still leads after a restart. The separate name lets users tolerate just that case
+        An example is a log that is longer after a restart. The separate name lets users tolerate just that case
         with `--allow`.
         """
         state = self._step.state
         now = self.now
         received = type(self._step.message)
         match violation.action, violation.guard:
-            case "Restart", "role" if self._before.leader and state.role == "leader" and state.term == now.current_term:
-                return StepViolation(violation.action, violation.reason, "leads on")
             case "Restart", "last index" if state.last > now.log.last and self._log.cut(now.log.last) == now.log:
                 return StepViolation(violation.action, violation.reason, "longer log")
             case "HandleRequestVote", "vote" if received is not RequestVote:

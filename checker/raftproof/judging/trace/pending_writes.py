@@ -58,7 +58,7 @@ class DiskGuarantees:
 
     def begin_step(self, step: msg.TraceStep) -> None:
         """Record the disk contents that this step reports. Raises MalformedStepError if the step is inconsistent."""
-        if self._is_idle and step.event in msg.WRITE_EVENTS:
+        if self._is_idle and step.event in ("sync", "complete"):
             raise MalformedStepError(f'the event "{step.event}" ends a write: expected "pending" in the step before')
         if self._is_idle and step.event != "other":  # an "other" step may still belong to the last completed write
             self._past.clear()
@@ -68,9 +68,12 @@ class DiskGuarantees:
         if step.disk is not None:
             self._disk = SpecServer(step.disk.term, step.disk.vote, log_after(self._disk.log, step.disk.log))
 
-    def after_crash(self, server: SpecServer) -> SpecServer:
-        """Return the state in which `server` restarts: its term, vote and log are those on its disk."""
-        disk = self._disk
+    def after_crash(self, server: SpecServer, has_written: bool) -> SpecServer:
+        """Return the state in which `server` restarts: its term, vote and log are those on its disk.
+
+        `has_written` says that the start itself has changed the disk, as when a sole voter elects itself at once.
+        """
+        disk = self._old_disk if has_written else self._disk
         has_heard_leader = server.acknowledged.term >= disk.current_term or disk.log != server.log
         return replace(
             server,

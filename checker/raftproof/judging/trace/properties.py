@@ -205,6 +205,14 @@ class SafetyProperties:
         guaranteed = max(vote.term if vote else 0, self._acknowledged.get(server, NOTHING_ACKNOWLEDGED).term)
         term = min(before.current_term, max(guaranteed, after.current_term))
         self.forget_leadership(server, term)
+        kept = after.log.common_with(before.log)
+        leads_on = before.leader and after.leader and before.current_term == after.current_term
+        if leads_on and self._last_sent.get(term, 0) <= kept < before.log.last:
+            # It leads on, but nobody has seen the entries that it has lost, so it may create others in their place.
+            for index in range(kept + 1, before.log.last + 1):
+                self._data.pop(EntryId(index, term), None)
+                self._members.pop(EntryId(index, term), None)
+            before = replace(before, leader=False)
         return replace(before, current_term=term, commit_index=0)
 
     def note_sent(self, message: msg.AppendEntries) -> None:

@@ -285,6 +285,7 @@ class TraceValidator(SafetyValidator):
         else:
             self._start(sequence, step.server)
         if not sequence.is_explained():
+            sequence.commit_acknowledged(content)
             sequence.compare(self._properties.log_of_leader(state.term))
         if type(content) is Append:
             sequence.note_commit(content)
@@ -375,9 +376,11 @@ class TraceValidator(SafetyValidator):
         writes.begin_step(step)
         start = before
         if step.event == "start":
-            for violation in writes.invented_state(before):
+            invented = list(writes.invented_state(before))
+            has_campaigned = bool(invented) and step.state.role in ("candidate", "leader")
+            for violation in () if has_campaigned else invented:
                 self._note_deviation(violation)
-            start = self._actions.configured(writes.after_crash(before))
+            start = self._actions.configured(writes.after_crash(before, has_campaigned))
         elif step.event == "fail":
             start = self._actions.configured(writes.after_rollback(before, log))
         # The sent messages are checked separately below, because they may answer messages of earlier steps.
@@ -415,7 +418,7 @@ class TraceValidator(SafetyValidator):
         self._actions.add_server(server)
         self._matches.pop(server, None)
         closed_term = self._pasts[server].closed_term if self._remembers_past else self._step.state.term
-        sequence.start(server not in self._servers, closed_term)
+        sequence.start(self._servers.get(server), closed_term)
 
     def _send(self, message: msg.Message, content: Content) -> None:
         link = (message.sender, message.to)

@@ -215,10 +215,12 @@ var events = map[string]string{
 	"restart": "start", "deliver": "receive", "timeout": "timeout", "heartbeat": "heartbeat", "propose": "propose",
 	"change": "propose", "read": "read", "compact": "compact", "transfer": "transfer", "check_quorum": "check_quorum",
 	"sync": "sync", "complete": "complete", "fail": "fail", "crash": "",
-	"change_voters": "propose", "apply": "other", "tick": "other",
+	"change_voters": "propose", "apply": "other", "tick": "other", "unreachable": "other",
 }
 
-var optional = []string{"change", "change_voters", "read", "compact", "transfer", "check_quorum", "apply", "tick"}
+var optional = []string{
+	"change", "change_voters", "read", "compact", "transfer", "check_quorum", "apply", "tick", "unreachable",
+}
 
 // A step with one of these events is reported only if it has an effect.
 var quietEvents = []string{"timeout", "heartbeat", "propose", "other"}
@@ -267,6 +269,8 @@ func (m *member[M]) take(r *request) {
 		m.server.(Compacter).Compact()
 	case "transfer":
 		m.server.(Transferer).Transfer(m.names.id(r.Member))
+	case "unreachable":
+		m.server.(Disconnecter).Unreachable(m.names.id(r.Member))
 	case "check_quorum":
 		m.server.(QuorumChecker).CheckQuorum()
 	case "sync":

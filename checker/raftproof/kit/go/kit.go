@@ -83,6 +83,7 @@ type (
 
 	JointChanger   interface{ ChangeVoters(add, remove []ID) } // "change_voters": by joint consensus
 	LaggingApplier interface{ Apply() }                        // "apply": apply the oldest waiting entry or batch
+	Disconnecter   interface{ Unreachable(peer ID) }           // "unreachable": the connection to a peer has failed
 	Ticker         interface{ Tick() }                         // "tick": let one tick pass
 )
 

@@ -36,6 +36,9 @@ const (
 	operationKinds
 )
 
+// A flag of opDrop.
+const failsCalls = 0x02
+
 var plainRequests = [...]string{
 	"timeout", "heartbeat", "check_quorum", "propose", "read", "compact", "apply", "sync", "complete", "fail", "crash",
 	"pause",
@@ -162,6 +165,11 @@ func (p *player[M]) interpret(kind, server, x, y int) {
 		p.replay(server, x, 1+y%maxReplayed)
 	case opDrop:
 		p.waiting = slices.DeleteFunc(p.waiting, func(id int) bool { return group.has(p.letters[id].to) })
+		for peer, name := range p.names {
+			if y&failsCalls != 0 && peer != server && group.has(peer) {
+				p.execute(server, request{Do: "unreachable", Member: name})
+			}
+		}
 	case opPartition:
 		p.partition(server, p.serversIn(x), y%16)
 	case opCutLinks:

@@ -127,6 +127,7 @@ func newWorld[M any](c *cluster[M], tape request, withEvents bool) *world[M] {
 		w.can[name] = true
 	}
 	w.can["crash_after"] = w.can["crash_after"] && !tape.PendingWrites
+	w.can["blocking_writes"] = w.can["blocking_writes"] && tape.PendingWrites
 	w.can["hears_leader"] = w.can["hears_leader"] && !tape.Ticks
 	return w
 }
@@ -190,7 +191,7 @@ func (w *world[M]) isPossible(do string, server int) bool {
 	case "complete":
 		return len(n.host.writes) > 0
 	case "fail":
-		return len(n.host.writes) > 0 && n.host.stored == 0
+		return (len(n.host.writes) > 0 || w.can["blocking_writes"]) && n.host.stored == 0
 	}
 	return w.can[do]
 }

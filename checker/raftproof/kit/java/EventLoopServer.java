@@ -58,6 +58,22 @@ abstract class EventLoopServer extends Server {
         cluster.serve();
     }
 
+    /**
+     * Makes a failure of each exception whose stack trace is printed, as by slf4j-simple. Call this method in main, for
+     * a library that only logs its exceptions. After a disk error, exceptions are expected, and the server runs on.
+     */
+    static void failAtPrintedExceptions() {
+        System.setErr(new java.io.PrintStream(System.err) {
+            @Override
+            public void println(Object line) {
+                var server = EventLoop.current.server;
+                boolean isExpected = server == null || server.hasDiskError || server.hasCrashed();
+                if (line instanceof Throwable printed && !isExpected) server.loop.report(printed);
+                super.println(line);
+            }
+        });
+    }
+
     // What you define
 
     /** Describes a message or a request, for example with Json.voteRequest or Json.append. */

@@ -83,6 +83,9 @@ abstract class Server {
 
     void transfer(String member) throws Exception {}
 
+    /** The connection to a peer has failed. An EventLoopServer needs no code for this. */
+    void unreachable(String peer) throws Exception {}
+
     /** The capability "check_quorum": no quorum has answered for an election timeout. */
     void checkQuorum() throws Exception {}
 
@@ -126,6 +129,20 @@ abstract class Server {
     final boolean mayWrite() {
         hasLostWrite |= --effectsLeft < 0;
         return effectsLeft >= 0;
+    }
+
+    /** With "blocking_writes", call this before each write for which the library waits. If true, give it an error. */
+    final boolean writeFails() {
+        return goodWrites >= 0 && goodWrites-- == 0;
+    }
+
+    /** Lets one of the next three blocking writes fail, so that a step with several writes can fail in the middle. */
+    final void failLaterWrite() {
+        goodWrites = Math.floorMod(cluster.begun.seed(), 3);
+    }
+
+    final boolean hasPendingWrites() {
+        return !writes.isEmpty();
     }
 
     /** Sends a message. Nothing may change it later: it can be delivered many times. */
@@ -173,6 +190,9 @@ abstract class Server {
     private final List<String> acknowledged = new ArrayList<>();
     private final List<Object> writes = new ArrayList<>(); // pending, the oldest first
     private int stored; // how many of them are on the disk
+    private int goodWrites = -1; // how many blocking writes will succeed before one fails
+    /** Whether the request "fail" has come since the last start. */
+    boolean hasDiskError;
     private Cluster.Envelope received;
     private String read;
     /** The fields "timer" and "failed_call" of the next step. */
@@ -237,8 +257,12 @@ abstract class Server {
         isUp = false;
         acknowledged.clear();
         refused.clear(); // a library may fail its requests as it shuts down, but a crash tells no client
+        outbox.clear(); // after a failure
+        answers.clear();
         writes.clear();
         stored = 0;
+        goodWrites = -1;
+        hasDiskError = false;
     }
 
     /** Stops a server that is no longer needed. If it has failed before, it may fail again. */
@@ -288,6 +312,7 @@ abstract class Server {
             case "read" -> step("read", () -> read(read));
             case "transfer" -> step("transfer", () -> transfer(request.member()));
             case "check_quorum" -> step("check_quorum", this::checkQuorum);
+            case "unreachable" -> step("other", () -> unreachable(request.member()));
             case "apply" -> step("other", this::apply);
             case "tick" -> step("other", this::tick);
             case "sync" -> step("sync", () -> store(writes.get(stored++)));
@@ -321,7 +346,9 @@ abstract class Server {
     private void failWrites() throws Exception {
         var all = List.copyOf(writes);
         writes.clear();
-        failed(all);
+        hasDiskError = true;
+        if (all.isEmpty()) failLaterWrite();
+        else failed(all);
     }
 
     void step(String event, Input input) throws Exception {
@@ -385,16 +412,9 @@ abstract class Server {
         var inMemory = state();
         var logInMemory = wholeLog(inMemory.number("last"));
         var machineInMemory = List.copyOf(applied());
-        var refusals = List.copyOf(refused);
-        stop();
-        effectsLeft = Integer.MAX_VALUE;
-        isUp = isReadingDisk = true;
-        startLibrary();
-        isReadingDisk = false;
-        outbox.clear();
-        refused.addAll(refusals);
-        var saved = state();
-        var savedLog = wholeLog(saved.number("last"));
+        var disk = cluster.can.contains("pending_writes") ? diskState() : restartToReadDisk();
+        var saved = Json.of("term", disk.term(), "vote", disk.vote());
+        var savedLog = List.copyOf(disk.log());
         boolean isUnchanged = hasSameVote(saved, shown) && savedLog.equals(log);
         if (!isUnchanged && hasSameVote(saved, inMemory) && savedLog.equals(logInMemory)) {
             show(event, inMemory, logInMemory, machineInMemory);
@@ -411,6 +431,21 @@ abstract class Server {
         var role = saved.number("term") > shown.number("term") && name.equals(vote) ? "candidate" : "follower";
         var state = Json.state(saved.number("term"), vote, role, shown.number("commit"), savedLog.size());
         show("other", state, savedLog, machine);
+    }
+
+    private DiskState restartToReadDisk() throws Exception {
+        var refusals = List.copyOf(refused);
+        var answered = List.copyOf(answers);
+        stop();
+        effectsLeft = Integer.MAX_VALUE;
+        isUp = isReadingDisk = true;
+        startLibrary();
+        isReadingDisk = false;
+        outbox.clear();
+        refused.addAll(refusals);
+        answers.addAll(answered);
+        var saved = state();
+        return new DiskState(saved.number("term"), (String) saved.get("vote"), wholeLog(saved.number("last")));
     }
 
     private Json diskChange() {

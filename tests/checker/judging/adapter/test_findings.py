@@ -1,5 +1,6 @@
 """One finding for each cause, and only the guards that a violation needs as its causes."""
 
+import dataclasses
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
@@ -104,10 +105,10 @@ GROUPS = {
     "a cause with one more guard": ([("safety", "B", "ab"), ("safety", "A", "a")], [["A", "B"]]),
     "a deviation and its harm": ([("deviation", "a", "a"), ("safety", "A", "a")], [["A"]]),
     "an unrelated deviation": ([("deviation", "b", "b"), ("safety", "A", "a")], [["A"], ["b"]]),
-    "a deviation after another": ([("deviation", "a", "a"), ("deviation", "b", "ab")], [["a", "b"]]),
+    "two deviations in one step": ([("deviation", "a", "a"), ("deviation", "b", "ab")], [["a", "b"]]),
     "the same panic twice": ([("panic", "P", "", "x"), ("panic", "P", "", "x")], [["P"]]),
-    "a stall after a deviation": ([("deviation", "a", "a"), ("stall", "L", "a")], [["L", "a"]]),
-    "a panic after a deviation": ([("deviation", "a", "a"), ("panic", "P", "a", "x")], [["P", "a"]]),
+    "a stall after a deviation": ([("deviation", "a", "a"), ("stall", "L", "a")], [["L"], ["a"]]),
+    "a panic after a deviation": ([("deviation", "a", "a"), ("panic", "P", "a", "x")], [["P"], ["a"]]),
     "a stall that needs no deviation": (
         [("deviation", "a", "a"), ("stall", "L", "a"), ("stall", "L")],
         [["L"], ["a"]],
@@ -131,6 +132,12 @@ GROUPS = {
 def test_reproductions_are_merged_by_their_cause(reproductions: list[tuple[str, ...]], rules: list[list[str]]) -> None:
     findings = merge_findings(found(*each) for each in reproductions)
     assert [[each.symptom.requirement for each in finding.reproductions] for finding in findings] == rules
+
+
+def test_an_unsafe_deviation_in_a_later_step_is_a_finding_of_its_own() -> None:
+    both = found("deviation", "b", "ab")
+    later = dataclasses.replace(both, causes=(both.causes[0], both.causes[1]._replace(step=2)))
+    assert [finding.requirement for finding in merge_findings([found("safety", "A", "a"), later])] == ["A", "b"]
 
 
 def test_a_deviation_names_the_stall_that_follows_it() -> None:

@@ -16,6 +16,7 @@ from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reference import server as reference_adapter
 from raftproof.judging.adapter.suite.batch_kinds import SCRIPTS
+from raftproof.kit.projects import TEMPLATES
 from raftproof.oracle.errors import NoResponseError
 from raftproof.pytest_plugin import Judge
 from tests.checker.judging.adapter.adapters import (
@@ -280,3 +281,16 @@ def test_progress_is_shown_during_a_batch(monkeypatch: pytest.MonkeyPatch) -> No
 
     judge_adapter(ReferenceAdapter(), only=["random"], effort=0.001, progress=interrupt)
     assert texts[0].endswith("now: random runs")
+
+
+def test_a_run_that_ends_early_does_not_blame_the_adapter() -> None:
+    judgement = judge_adapter(ReferenceAdapter(), only=["random"], max_seconds=1e-9, workers=1)
+    assert judgement.verdict == "inconclusive"
+    assert not any("cannot run" in condition for condition in judgement.open_conditions)
+
+
+def test_not_covered_begins_with_the_missing_capabilities() -> None:
+    template = [sys.executable, str(TEMPLATES / "python" / "adapter.py")]
+    first = judge_adapter(template, only=["self-check"], workers=1).skipped[0]
+    assert "pending and failing writes, the library's own timers" in first.name
+    assert "crashes within a step" not in first.name

@@ -174,7 +174,7 @@ TRACES: dict[str, tuple[list[Record], list[str]]] = {
          of_a("start", 1, "follower", 2, 2)], ["know-more-after-restart"]),
     "it ignores a new voter at a restart": (
         [*UNCOMMITTED, of_a("propose", 1, "leader", 1, 2, members(1, "ab")), of_a("start", 1, "leader", 2, 2)],
-        ["know-more-after-restart", "lead-on-after-restart"]),
+        ["lead-on-after-restart", "commit-without-a-quorum"]),
     "it adds two voters": (
         [*UNCOMMITTED, of_a("propose", 1, "leader", 0, 3, members(1, "ab"), members(1, "abc"))],
         ["change-before-the-last-is-committed", "change-before-an-own-commit"]),

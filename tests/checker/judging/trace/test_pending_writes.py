@@ -25,6 +25,9 @@ VOTED = {"term": 1, "vote": "a"}
 WITH_ENTRY = state(1, "a", "follower", 0, 1)
 WITHOUT_ENTRY = state(1, "a", "follower", 0, 0)
 SENT = append("ab", 1, (0, 0), [entry(1, "x")], 0)
+STORED = {"type": "AppendEntriesResponse", "from": "b", "to": "a", "term": 1, "success": True, "index": 1}
+COMMITTED = append("ac", 1, (0, 0), [entry(1, "x")], 1)
+TAKE_OVER = {"type": "TimeoutNow", "from": "a", "to": "b", "term": 1}
 
 PENDING = [
     header(pending_writes=True),
@@ -66,6 +69,34 @@ TRACES: dict[str, tuple[list[Record], list[str], str | None]] = {
     "the disk has another term": (
         [step("b", "complete", WITH_ENTRY, disk={"term": 2, "vote": None})], ["write-what-memory-never-had"], None
     ),
+    "a leader leads on without an entry that it has sent": (
+        [step("a", "start", state(1, "a", "leader", 0, 0), log=log(0))], ["lead-on-after-restart"], "Leader Append-Only"
+    ),
+    "a disk error waits for the next write": ([step("c", "fail", state(0, None, "follower", 0, 0))], [], None),
+    "a candidate gives up at once, because it cannot write its vote": (
+        [
+            step("a", "transfer", state(1, "a", "leader", 0, 1), TAKE_OVER, pending=1),
+            gets(TAKE_OVER, state(2, "b", "follower", 0, 1), pending=1),
+        ],
+        [],
+        None,
+    ),
+    "a follower commits after its write, although no leader has": (
+        [step("b", "complete", state(1, "a", "follower", 1, 1), disk=stored(entry(1, "x")))],
+        ["AdvanceCommitIndex.commit-index"],
+        None,
+    ),
+    "a follower commits after its write what its leader has committed": (
+        [
+            step("a", "complete", state(1, "a", "leader", 0, 1), disk=stored(entry(1, "x"))),
+            step("b", "complete", WITH_ENTRY, STORED, disk=stored(entry(1, "x"))),
+            gets(STORED, state(1, "a", "leader", 1, 1), COMMITTED),
+            gets(COMMITTED, state(1, None, "follower", 0, 1), log=log(0, entry(1, "x")), pending=1),
+            step("c", "complete", state(1, None, "follower", 1, 1), disk=stored(entry(1, "x")) | {"vote": None}),
+        ],
+        ["commit-later", "commit-acknowledged-entries"],
+        None,
+    ),
 }  # fmt: skip
 
 
@@ -75,6 +106,23 @@ def test_a_disk_has_only_what_was_in_memory(name: str, tmp_path: Path) -> None:
     judgement = judged(tmp_path, [*PENDING, *steps])
     assert [each.guard for each in judgement.deviations] == guards
     assert (judgement.violation and judgement.violation.requirement) == violated
+
+
+def test_a_sole_voter_may_write_its_next_term_as_it_starts(tmp_path: Path) -> None:
+    leads = step("a", "start", state(1, "a", "leader", 0, 1), log=log(0, FIRST), disk=stored(FIRST))
+    assert judged(tmp_path, [*FORGOTTEN, leads]).is_accepted
+
+
+def test_a_leader_that_leads_on_violates_nothing_if_nobody_saw_its_lost_entry(tmp_path: Path) -> None:
+    steps = [
+        step("a", "complete", state(1, "a", "leader", 0, 1), disk=stored(entry(1, "x"))),
+        step("a", "propose", state(1, "a", "leader", 0, 2), log=log(1, entry(1, "y")), pending=1),
+        step("a", "start", state(1, "a", "leader", 0, 1), log=log(1)),
+        step("a", "propose", state(1, "a", "leader", 0, 2), log=log(1, entry(1, "z")), pending=1),
+    ]
+    judgement = judged(tmp_path, [*PENDING, *steps])
+    assert judgement.violation is None
+    assert [deviation.guard for deviation in judgement.deviations] == ["lead-on-after-restart"]
 
 
 def test_another_server_may_lead_a_term_that_nobody_has_seen(tmp_path: Path) -> None:

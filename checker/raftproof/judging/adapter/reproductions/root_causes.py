@@ -207,6 +207,7 @@ class CauseSearch:
         yield unsafe_in([self._last], is_about_entries)
         if self._last.after.commit > self._last.before.commit:
             yield self._grounds_of(self._last)
+        yield unsafe_in([self._last], named(UNELECTED))
 
     # The facts behind them
 

@@ -1,4 +1,4 @@
-"""Short scripts for bugs in snapshots and quorums, which appear only if events happen in an exact order.
+"""Short scripts for bugs in snapshots, quorums and disk errors, which appear only if events happen in an exact order.
 
 An exhaustive search finds such an order, but random runs seldom do. These scripts assert nothing themselves: if a
 request is refused, or the network cannot reorder messages, they carry on. The suite checks each step, and ends each
@@ -204,6 +204,40 @@ def restart_during_own_removal(cluster: AdapterCluster, is_joint: bool) -> None:
     cluster.reboot(spare)
 
 
+def fail_during_election(cluster: AdapterCluster, server: str) -> None:
+    """Let the candidate or its only voter fail to write its term or vote, and then lose its memory."""
+    cluster.execute_at("fail", server)
+    cluster.execute_at("timeout", THIRD)  # ends its lease
+    cluster.messages.set_all_aside()
+    campaign(cluster, FOLLOWER, [FOLLOWER, THIRD])
+    cluster.reboot(server)
+
+
+def fail_during_append(cluster: AdapterCluster, server: str) -> None:
+    """Let the leader or its only follower fail to write an entry, see a few retries, and then lose its memory."""
+    cluster.hanging_disks.add(server)
+    cluster.execute_at("fail", server)
+    for _ in range(3):
+        commits_write(cluster, LEADER, [LEADER, FOLLOWER])
+    cluster.execute_at("fail", server)  # the write may be a pending one
+    catch_up(cluster, LEADER, [LEADER, FOLLOWER])
+    cluster.hanging_disks.clear()
+    cluster.reboot(server)
+
+
+def crash_before_own_write(cluster: AdapterCluster) -> None:
+    """Crash a sole voter before it saves a new entry. It needs no other server, so it may have answered already."""
+    cluster.execute_at("propose", LEADER, crash_after=0)
+    cluster.execute_at("restart", LEADER)
+
+
+DISK_ERRORS = 4 * (
+    *(partial(fail_during_election, server=server) for server in (FOLLOWER, THIRD)),
+    *(partial(fail_during_append, server=server) for server in (LEADER, FOLLOWER)),
+)
+"""Each script runs several times, because the run's seed decides which of the next blocking writes fails."""
+
+
 class ExactOrderScript(NamedTuple):
     """A script that elects a leader, commits a write, and then runs the scenario in the function `happen`.
 
@@ -217,7 +251,7 @@ class ExactOrderScript(NamedTuple):
 
     def adjust(self, options: ClusterOptions, can: Collection[str], rng: Rng) -> ClusterOptions:
         """Ignore the randomly chosen `options` and return the defaults, on which the script's exact order relies."""
-        return ClusterOptions()
+        return ClusterOptions(pending_writes="blocking_writes" in self.needs)
 
     def run(self, cluster: AdapterCluster) -> None:
         campaign(cluster, LEADER, cluster.setup.members)
@@ -242,4 +276,6 @@ EXACT_ORDER_SCRIPTS = (
     ExactOrderScript(
         partial(restart_during_own_removal, is_joint=True), ("change", "change_voters"), members=1, spares=1
     ),
+    *(ExactOrderScript(happen, ("pending_writes", "blocking_writes")) for happen in DISK_ERRORS),
+    ExactOrderScript(crash_before_own_write, ("crash_after",), members=1),
 )

@@ -12,8 +12,8 @@ from raftproof.oracle.trace_format import InstallSnapshot, Other, TimeoutNow, Tr
 
 WRITES_ACKNOWLEDGED = "writes acknowledged"
 
+WRITES_COMPLETED = "writes completed late"
 WRITES_FAILED = "writes failed"
-"""The only statistic that may be 0 without making the verdict inconclusive, because it depends on chance."""
 
 NEEDED_REQUESTS: Mapping[str, str] = {
     "elections won": "timeout",
@@ -27,12 +27,12 @@ NEEDED_REQUESTS: Mapping[str, str] = {
     "lost quorums": "check_quorum",
     "snapshots installed": "compact",
     "reads answered": "read",
-    "writes completed late": "pending_writes",
+    WRITES_COMPLETED: "pending_writes",
     WRITES_FAILED: "pending_writes",
 }
 """For each statistic, the request or capability that an adapter must support for it to be counted."""
 
-WRITE_STATISTICS = {"complete": "writes completed late", "fail": WRITES_FAILED}
+WRITE_STATISTICS = {"complete": WRITES_COMPLETED, "fail": WRITES_FAILED}
 
 
 def statistics_of(cluster: AdapterCluster) -> Counter[str]:

@@ -16,7 +16,7 @@ EVERYONE = 0xFF
 """The set of all servers. Bit i of a set stands for the servers at the positions i and i + 8."""
 
 FAILS_CALLS = 0x02
-"""A flag of DROP. It needs the capability "unreachable", which no kit that plays tapes has."""
+"""A flag of DROP. It needs the capability "unreachable"."""
 
 ITSELF = 128
 NEWCOMER = 192

@@ -320,6 +320,7 @@ impl<S: Server> Member<S> {
             "compact" => self.server.compact(&mut host),
             "read" => self.server.read(&mut host, request.read.as_deref().unwrap_or_default()),
             "transfer" => self.server.transfer(&mut host, id_of(&request.member)),
+            "unreachable" => self.server.unreachable(&mut host, id_of(&request.member)),
             "check_quorum" => self.server.check_quorum(&mut host),
             "sync" => self.sync(),
             "complete" => self.complete(&mut host),
@@ -396,7 +397,7 @@ impl<S: Server> Member<S> {
             "restart" => "start",
             "deliver" => "receive",
             "change" | "change_voters" => "propose",
-            "apply" | "tick" => "other",
+            "apply" | "tick" | "unreachable" => "other",
             same => same,
         };
         if event == "start" {
@@ -431,7 +432,9 @@ impl<S: Server> Member<S> {
         let whole = self.whole_step(request, host, sent);
         self.take(&restart(), None);
         let saved = self.look();
-        if saved.durable() != before.durable() && saved.durable() == self.known.durable() {
+        // Only the whole step explains a saved commit index. The next start then shows what was lost.
+        let has_saved_commit = saved.state.commit.min(self.known.state.commit) > before.state.commit;
+        if has_saved_commit || saved.durable() != before.durable() && saved.durable() == self.known.durable() {
             return whole;
         }
         self.known = before.clone();

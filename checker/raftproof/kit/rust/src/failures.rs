@@ -73,6 +73,11 @@ pub(crate) fn caught<T>(work: impl FnOnce() -> T, wants_traceback: bool) -> Resu
     result.map_err(|_| Failure { error: PANICS.lock().unwrap().join("; then "), traceback })
 }
 
+/// Return whether anything has panicked during the present request. An async runtime hides the panics of its tasks.
+pub fn has_panicked() -> bool {
+    !PANICS.lock().unwrap().is_empty()
+}
+
 /// Forget the panics so far, so that they do not lend their names to a later one.
 pub(crate) fn forget_panics() {
     PANICS.lock().unwrap().clear();

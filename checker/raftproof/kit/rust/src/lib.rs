@@ -18,6 +18,7 @@ use std::rc::Rc;
 
 pub use changes::{Change, Membership};
 pub use cluster::serve;
+pub use failures::has_panicked;
 pub use words::{Body, Disk, Entry, Members, State};
 
 /// The name of a server. The initial members are 1, 2 and so on; spares follow.
@@ -178,6 +179,8 @@ pub trait Server: Debug + Sized {
     /// Begin a linearizable read, which ends with [`Host::answer`]. This needs "applied".
     fn read(&mut self, host: &mut Host<Self>, name: &str) {}
     fn transfer(&mut self, host: &mut Host<Self>, to: Id) {}
+    /// The connection to a peer has failed, and with it all calls that are waiting for this peer.
+    fn unreachable(&mut self, host: &mut Host<Self>, peer: Id) {}
     /// No quorum has answered for an election timeout.
     fn check_quorum(&mut self, host: &mut Host<Self>) {}
 
@@ -188,6 +191,7 @@ pub trait Server: Debug + Sized {
     /// Tell the library that a write is on the disk.
     fn written(&mut self, host: &mut Host<Self>, write: Write) {}
     /// Tell the library that these writes have failed. A panic stops the server.
+    /// With "blocking_writes", there may be none: let one of the next writes for which the library waits fail instead.
     fn failed(&mut self, host: &mut Host<Self>, writes: Vec<Write>) {
         panic!("a write has failed, and the server stops")
     }

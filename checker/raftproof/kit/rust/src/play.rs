@@ -18,6 +18,9 @@ const OPERATIONS: [&str; 31] = [
     "drop", "partition", "cut_links", "hold", "hang_disks", "hang_machines", "hear_leader", "crash_within", "recover",
 ];
 
+/// A flag of the operation "drop".
+const FAILS_CALLS: usize = 0x02;
+
 // The ways to select a server.
 pub const NEWEST_LEADER: usize = 0x10;
 const OLDEST_LEADER: usize = 0x20;
@@ -127,7 +130,7 @@ impl<S: Server> Player<'_, S> {
             "deliver" => self.deliver_waiting(x, is_odd)?,
             "repeat" => self.repeat(server, x, y)?,
             "replay" => self.replay(server, x, 1 + y % MAX_REPLAYED)?,
-            "drop" => self.world.waiting.retain(|&id| !has(group, self.world.letters[id].to)),
+            "drop" => self.drop_messages(server, group, y & FAILS_CALLS != 0)?,
             "partition" => self.partition(server, set, y as u32 % 16),
             "cut_links" => self.cut_links(server, set & !(1 << server), y),
             "hold" => self.faults.held_types = y << 8 | x,
@@ -180,6 +183,14 @@ impl<S: Server> Player<'_, S> {
 
     fn servers_in(&self, byte: usize) -> Set {
         (byte << 8 | byte) as Set & self.world.everyone
+    }
+
+    fn drop_messages(&mut self, server: usize, group: Set, fails_calls: bool) -> Watched<()> {
+        self.world.waiting.retain(|&id| !has(group, self.world.letters[id].to));
+        for peer in self.servers().filter(|&peer| fails_calls && peer != server && has(group, peer)) {
+            self.world.execute(server, Request { member: name_of(peer), ..Request::to("unreachable") })?;
+        }
+        Ok(())
     }
 
     /// Return the member that a transfer or a change is about.

@@ -268,7 +268,8 @@ impl<'a, S: Server> World<'a, S> {
             "apply" => self.has_unapplied(server),
             "sync" => queue.stored < queue.writes.len(),
             "complete" => !queue.writes.is_empty(),
-            "fail" => !queue.writes.is_empty() && queue.stored == 0,
+            "fail" if queue.writes.is_empty() => self.tape.pending_writes && self.can("blocking_writes"),
+            "fail" => queue.stored == 0,
             _ => self.can(action),
         };
         is_allowed && self.library.unsupported.iter().all(|(name, _)| *name != action)
