@@ -109,9 +109,12 @@ nav:
       - Dependencies: design/dependencies.md
   - Findings:
       - Results: findings/README.md
+      - State upstream: findings/upstream.md
       - Recall: findings/recall.md
       - Our own core: findings/core.md
       - Solutions of the MIT lab: findings/lab.md
+      - etcd's raft: findings/etcd-raft.md
+      - hashicorp/raft: findings/hashicorp-raft.md
       - dragonboat: findings/dragonboat.md
       - openraft: findings/openraft.md
       - raft-rs: findings/raft-rs.md

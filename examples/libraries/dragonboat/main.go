@@ -26,14 +26,20 @@ func main() {
 	flag.Parse()
 	logger.GetLogger("raft").SetLevel(logger.CRITICAL)
 	logger.GetLogger("config").SetLevel(logger.CRITICAL)
-	can := []string{"run", "applied", "batch", "change", "compact", "read", "lease_free_reads", "transfer"}
+	// No "pending_writes": the core gets no input during a write, and never learns of a failed write.
+	can := []string{
+		"run", "applied", "batch", "change", "compact", "read", "lease_free_reads", "transfer", "tick", "unreachable",
+		"crash_after",
+	}
 	if *checkQuorum {
 		can = append(can, "check_quorum", "hears_leader")
 	}
 	if *observers {
 		can = append(can, "learners")
 	}
-	kit.Serve(kit.Library[pb.Message]{Name: "dragonboat v3.3.8", New: newServer, Can: can, IgnoredFields: ignoredFields})
+	kit.Serve(kit.Library[pb.Message]{
+		Name: "dragonboat v3.3.8", New: newServer, Can: can, Clock: &clock, IgnoredFields: ignoredFields,
+	})
 }
 
 func must(err error) {

@@ -17,10 +17,7 @@ import (
 	"raftproof/kit"
 )
 
-const (
-	electionTicks = 5
-	unconfirmed   = math.MaxUint64
-)
+const unconfirmed = math.MaxUint64
 
 // The most bytes of entries in a message, which has at least one. The core has no option for it.
 //
@@ -35,6 +32,10 @@ type server struct {
 	machine []kit.Entry // the state machine is the list of its entries, and so is a snapshot
 	members pb.Membership
 	reads   map[uint64]uint64 // each waits until this index is applied
+	writes  []string          // each is acknowledged when it is applied
+
+	// The disk before the first write that a crash within this step has lost. The core still reads the later writes.
+	diskAtCrash *disk
 }
 
 func newServer(host *kit.Host[pb.Message]) kit.Server[pb.Message] {
@@ -62,51 +63,21 @@ func (s *server) Start() {
 		NodeID: s.host.ID, ElectionRTT: electionTicks, HeartbeatRTT: 1, CheckQuorum: *checkQuorum,
 		IsObserver: s.joinsAsObserver(s.host.ID) && !isVoter,
 	}
+	s.seedTimeouts()
 	s.peer = raft.Launch(options, &s.disk, nil, nil, false, false)
 	s.peer.NotifyRaftLastApplied(s.applied())
 	s.work()
 }
 
-func (s *server) Crash() { *s = server{host: s.host, disk: s.disk} }
+func (s *server) Crash() { *s = server{host: s.host, disk: *cmp.Or(s.diskAtCrash, &s.disk)} }
 
-// setElapsed sets the election timer, which is private. Twice the timeout is more than its random length.
-func (s *server) setElapsed(ticks uint64) {
-	*(*uint64)(s.field("electionTick").Addr().UnsafePointer()) = ticks
-}
-
-func (s *server) tickAfter(elapsed uint64) {
-	s.setElapsed(elapsed)
-	s.peer.Tick()
+func (s *server) Unreachable(peer kit.ID) {
+	s.peer.ReportUnreachableNode(peer)
 	s.work()
 }
 
-// Timeout also makes a leader give up a transfer. With CheckQuorum, it steps down if no quorum has answered.
-func (s *server) Timeout() {
-	if s.role() != "leader" || s.field("leaderTransferTarget").Uint() != raft.NoNode {
-		s.tickAfter(2 * electionTicks)
-	}
-}
-
-func (s *server) Heartbeat() {
-	if s.role() == "leader" {
-		// Without a report from the transport, a leader waits forever for a lost snapshot.
-		for id := range s.matches("remotes", "observers") {
-			s.peer.ReportSnapshotStatus(id, true)
-		}
-		s.tickAfter(0)
-	}
-}
-
-// CheckQuorum lets two election timeouts pass: the first one forgets who has answered.
-func (s *server) CheckQuorum() {
-	for range 2 {
-		if s.role() == "leader" {
-			s.tickAfter(electionTicks)
-		}
-	}
-}
-
 func (s *server) Receive(m pb.Message) {
+	s.seedTimeouts()
 	s.setElapsed(electionTicks)
 	if s.host.HearsLeader || s.role() == "leader" {
 		s.setElapsed(0)
@@ -126,14 +97,14 @@ func (s *server) Promises() []string {
 		"append-writes", "pipeline-writes", "accept-a-change", "forward-reads", "serve-reads", "start-a-transfer",
 		"finish-a-transfer", "hold-writes-during-a-transfer", "give-up-a-transfer", "transfer-only-to-voters",
 		"transfer-only-on-request", "transfer-only-when-ready", "take-over", "vote-for-a-successor",
+		"forward-writes", "time-out", "wait-after-a-heartbeat", "wait-after-a-vote",
 	}
 }
 
 func (s *server) Propose(value string) {
-	if s.role() == "leader" {
-		s.peer.ProposeEntries([]pb.Entry{{Cmd: []byte(value)}})
-		s.work()
-	}
+	s.writes = append(s.writes, value)
+	s.peer.ProposeEntries([]pb.Entry{{Cmd: []byte(value)}})
+	s.work()
 }
 
 func (s *server) Read(name string) {
@@ -197,13 +168,22 @@ func changeIn(entry pb.Entry) (change pb.ConfigChange, next pb.Membership) {
 	return change, next
 }
 
-// work saves and applies all updates, and then sends their messages.
+// work handles all updates in the order of engine.processSteps: entries leave before the write, and so do the answers
+// to clients if the core allows that.
 func (s *server) work() {
-	var messages []pb.Message
+	s.seedTimeouts()
 	for s.peer.HasUpdate(true) {
 		update := s.peer.GetUpdate(true, s.applied())
-		s.disk.save(update)
-		messages = append(messages, update.Messages...)
+		// The core iterates over maps in random order.
+		slices.SortStableFunc(update.Messages, func(a, b pb.Message) int { return cmp.Compare(a.To, b.To) })
+		s.endWrites(update.DroppedEntries, s.host.Refuse)
+		if update.FastApply {
+			s.endWrites(update.CommittedEntries, s.host.Acknowledge)
+		}
+		s.send(update.Messages, true)
+		s.save(update)
+		s.endWrites(update.CommittedEntries, s.host.Acknowledge)
+		s.send(update.Messages, false)
 		for _, read := range update.ReadyToReads {
 			// A leader that confirms several reads at once names the last one in all its responses.
 			if _, isOwn := s.reads[read.SystemCtx.Low]; isOwn {
@@ -219,11 +199,32 @@ func (s *server) work() {
 			delete(s.reads, number)
 		}
 	}
-	// The core iterates over maps in random order.
-	slices.SortStableFunc(messages, func(a, b pb.Message) int { return cmp.Compare(a.To, b.To) })
+}
+
+func (s *server) send(messages []pb.Message, isBeforeWrite bool) {
 	for _, m := range messages {
-		m.Entries = slices.Clone(m.Entries)
-		s.host.Send(m.To, m)
+		if (m.Type == pb.Replicate) == isBeforeWrite {
+			m.Entries = slices.Clone(m.Entries)
+			s.host.Send(m.To, m)
+		}
+	}
+}
+
+func (s *server) save(update pb.Update) {
+	isEmpty := pb.IsEmptyState(update.State) && pb.IsEmptySnapshot(update.Snapshot) && len(update.EntriesToSave) == 0
+	if !isEmpty && !s.host.MayWrite() && s.diskAtCrash == nil {
+		s.diskAtCrash = &disk{state: s.disk.state, snapshot: s.disk.snapshot, entries: slices.Clone(s.disk.entries)}
+	}
+	s.disk.save(update)
+}
+
+// endWrites answers this server's own clients, if they are waiting for any of the entries.
+func (s *server) endWrites(entries []pb.Entry, answer func(value string)) {
+	for _, entry := range entries {
+		if position := slices.Index(s.writes, string(entry.Cmd)); position >= 0 {
+			answer(s.writes[position])
+			s.writes = slices.Delete(s.writes, position, position+1)
+		}
 	}
 }
 

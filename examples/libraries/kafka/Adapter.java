@@ -21,31 +21,38 @@ final class Adapter extends Server implements NetworkChannel {
     private static final int TICK_MS = 250;
     /** A leader answers a fetch within 500 ms, and the timeouts that start an election last from 1 to 2 seconds. */
     private static final Cluster.Clock CLOCK = new Cluster.Clock(2, 4, 8, 0);
-    private static final List<String> CAN = List.of("applied", "batch", "change", "compact", "pre_vote");
+    private static final List<String> CAN = List.of(
+            "applied", "batch", "change", "compact", "pre_vote", "transfer", "unreachable", "crash_after",
+            "pending_writes", "blocking_writes");
     /** The duties that Kafka meets, and step-down-when-removed, which it neglects only through a bug. */
     private static final List<String> PROMISES = List.of(
-            "campaign-at-timeout", "wait-for-pre-votes", "grant-a-free-vote",
+            "campaign-at-timeout", "grant-a-free-vote",
             "vote-for-an-unknown-server", "answer-an-old-candidate", "time-out",
             "step-down-without-a-quorum", "step-down-when-removed", "announce-the-election", "begin-with-a-no-op",
-            "commit-in-time", "append-writes", "pipeline-writes", "append-or-refuse-writes");
+            "commit-in-time");
 
     private static boolean hasWorkarounds;
     private static boolean commitsOldTerms;
+    private static boolean bootstrapsFromFounders;
 
-    private final Log log = new Log(cluster.begun.batch() > 0);
-    private final QuorumStateStore store = new MockQuorumStateStore();
+    private final Disk disk = new Disk(this);
+    private final Log log = disk.log;
     private final Random random;
     private final List<Reply> slowReplies = new ArrayList<>();
+    private final List<RaftRequest.Outbound> waitingCalls = new ArrayList<>();
     private Node node;
     private int calls;
+    /** The part of the present tick that has passed while writes lingered. */
+    private int lingeredMs;
 
     public static void main(String[] arguments) throws Exception {
         for (var option : arguments) {
             switch (option) {
                 case "--workarounds" -> hasWorkarounds = true;
                 case "--commit-old-terms" -> commitsOldTerms = true;
+                case "--bootstrap-founders" -> bootstrapsFromFounders = true;
                 default -> throw new IllegalArgumentException(
-                        "unknown option " + option + ": expected --workarounds or --commit-old-terms");
+                        "unknown option " + option + ": expected --workarounds, --bootstrap-founders or --commit-old-terms");
             }
         }
         var library = new Cluster.Library("Kafka 4.1.1", "unordered", "appended", CAN, List.of(), Adapter::new);
@@ -56,7 +63,6 @@ final class Adapter extends Server implements NetworkChannel {
         super(cluster, name);
         // With similar seeds, Random would begin with similar numbers.
         random = new Random(new SplittableRandom(cluster.begun.seed() * 31 + Members.id(name)).nextLong());
-        if (cluster.founders.contains(name)) log.format(Members.voters(cluster.founders));
     }
 
     List<String> promises() {
@@ -64,15 +70,17 @@ final class Adapter extends Server implements NetworkChannel {
     }
 
     void start() throws Exception {
-        var bootstrapServers = new ArrayList<>(cluster.servers.keySet());
+        var bootstrapServers = new ArrayList<>(bootstrapsFromFounders ? cluster.founders : cluster.servers.keySet());
         if (bootstrapServers.size() > 1) bootstrapServers.remove(name);
-        if (hasWorkarounds) Workarounds.disguiseVote(store);
-        node = new Node(name, bootstrapServers, this, log, store, random);
+        if (hasWorkarounds) Workarounds.disguiseVote(disk);
+        node = new Node(name, bootstrapServers, this, log, disk, random);
         if (hasWorkarounds) Workarounds.attachToLeader(node.quorum);
     }
 
-    void crash() {
-        log.reopen();
+    void crash() throws Exception {
+        disk.crash();
+        waitingCalls.clear();
+        lingeredMs = 0;
         slowReplies.clear();
         node = null;
     }
@@ -80,13 +88,17 @@ final class Adapter extends Server implements NetworkChannel {
     void tick() {
         slowReplies.forEach(Reply::complete);
         slowReplies.clear();
-        node.time.sleep(TICK_MS);
+        node.time.sleep(Math.max(0, TICK_MS - lingeredMs));
+        lingeredMs = 0;
     }
 
     void propose(String value) {
         try {
-            node.client.prepareAppend(node.quorum.epoch(), List.of(value));
+            long offset = node.client.prepareAppend(node.quorum.epoch(), List.of(value));
+            node.machine.writes.add(new Machine.Write(node.quorum.epoch(), offset, () -> acknowledge(value)));
             node.client.schedulePreparedAppend();
+            node.time.sleep(QuorumConfig.DEFAULT_QUORUM_LINGER_MS);
+            lingeredMs += QuorumConfig.DEFAULT_QUORUM_LINGER_MS;
         } catch (NotLeaderException refusal) {
             refuse(value);
         }
@@ -106,8 +118,24 @@ final class Adapter extends Server implements NetworkChannel {
         }
     }
 
+    /** A leader that resigns chooses its successor by itself. */
+    void transfer(String member) {
+        if (node.quorum.isLeader()) node.client.resign(node.quorum.epoch());
+        else refuse("transfer");
+    }
+
+    /** KafkaNetworkChannel ends the calls of a lost connection with this error. */
+    void unreachable(String peer) {
+        for (var call : waitingCalls) {
+            if (!call.destination().host().equals(peer)) continue;
+            var api = ApiKeys.forId(call.data().apiKey());
+            new Reply(call, RaftUtil.errorResponse(api, Errors.BROKER_NOT_AVAILABLE)).complete();
+        }
+    }
+
     void compact() {
         node.machine.saveSnapshot(node.client).ifPresent(log::deleteBeforeSnapshot);
+        log.flush(false);
     }
 
     void receive(Object message) {
@@ -124,6 +152,20 @@ final class Adapter extends Server implements NetworkChannel {
     }
 
     void settle() throws Exception {
+        var reported = disk.saved;
+        try {
+            pollUntilIdle();
+        } catch (RuntimeException fatal) {
+            disk.saved = reported; // a step that fails is not reported, so it must leave nothing on the disk
+            throw fatal;
+        }
+    }
+
+    DiskState diskState() {
+        return disk.state();
+    }
+
+    private void pollUntilIdle() throws Exception {
         int truncations = log.truncations;
         while (node.poll()) {
             if (hasWorkarounds && log.truncations != truncations) Workarounds.reloadVoters(node);
@@ -138,7 +180,8 @@ final class Adapter extends Server implements NetworkChannel {
         // The high watermark of the QuorumState would go back: a new leader has none until its first commit.
         long commit = Math.max(log.highWatermark().offset(), log.startOffset());
         var quorum = node.quorum;
-        return Json.state(quorum.epoch(), Words.vote(quorum), Words.role(quorum), commit, log.endOffset().offset())
+        var vote = Words.vote(name, quorum.leaderId(), quorum.votedKey());
+        return Json.state(quorum.epoch(), vote, Words.role(quorum), commit, log.endOffset().offset())
                 .with("configuration", Words.configuration(node.controlRecords.lastVoterSet()));
     }
 
@@ -191,6 +234,8 @@ final class Adapter extends Server implements NetworkChannel {
     }
 
     public void send(RaftRequest.Outbound request) {
+        waitingCalls.removeIf(call -> call.completion.isDone());
+        waitingCalls.add(request);
         send(request.destination().host(), Words.request(request.data(), node.quorum.epoch()), new Call(name, request));
     }
 

@@ -1,4 +1,6 @@
 import java.util.*;
+import java.util.function.Consumer;
+import java.util.stream.LongStream;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.record.*;
@@ -9,15 +11,20 @@ import org.apache.kafka.snapshot.*;
 
 /** The in-memory log of Kafka's own tests, with a view of its entries. The entry at offset N has the index N + 1. */
 final class Log extends MockLog {
+    /** The private fields of a MockLog that stand for files, and the entries that are safe in them. */
+    record Copy(List<?> batches, List<?> epochs, Map<?, ?> snapshots, List<Json> flushed) {}
+
     private final boolean readsOneBatch;
+    private final Consumer<Runnable> disk;
     /** The kit asks for the whole log after every step, which would be slow without this cache. */
     private final Map<Long, Json> entriesByIndex = new HashMap<>();
     /** Counts the truncations, including those for a snapshot of the leader. */
     int truncations;
 
-    Log(boolean readsOneBatch) {
+    Log(boolean readsOneBatch, Consumer<Runnable> disk) {
         super(new TopicPartition("metadata", 0), Uuid.METADATA_TOPIC_ID, new LogContext());
         this.readsOneBatch = readsOneBatch;
+        this.disk = disk;
     }
 
     /** Writes the first voters with kraft.version 1, as `kafka-storage format --initial-controllers` does. */
@@ -30,10 +37,12 @@ final class Log extends MockLog {
         }
     }
 
-    /** Returns an entry, or null if it is compacted. */
     Json entry(long index) {
-        if (index <= startOffset()) return null;
-        if (!entriesByIndex.containsKey(index)) {
+        if (entriesByIndex.containsKey(index)) return entriesByIndex.get(index);
+        if (index <= startOffset()) {
+            long offset = 0;
+            for (var entry : Machine.entriesIn(latestSnapshot().orElseThrow())) entriesByIndex.put(++offset, entry);
+        } else {
             var fetched = read(index - 1, Isolation.UNCOMMITTED);
             long offset = fetched.startOffsetMetadata.offset();
             for (var entry : Words.entries(fetched.records)) entriesByIndex.put(++offset, entry);
@@ -51,7 +60,11 @@ final class Log extends MockLog {
     public void truncateTo(long offset) {
         truncations++;
         entriesByIndex.clear();
-        super.truncateTo(offset);
+        disk.accept(() -> super.truncateTo(offset));
+    }
+
+    public void flush(boolean isForced) {
+        disk.accept(() -> super.flush(isForced));
     }
 
     public boolean truncateToLatestSnapshot() {
@@ -62,8 +75,21 @@ final class Log extends MockLog {
         return super.truncateToLatestSnapshot();
     }
 
-    public void reopen() {
+    Copy copy() {
+        long last = Math.min(firstUnflushedOffset(), endOffset().offset());
+        var flushed = LongStream.rangeClosed(1, last).mapToObj(this::entry).toList();
+        return new Copy(List.copyOf(Fields.get(this, "batches")), List.copyOf(Fields.get(this, "epochStartOffsets")),
+                Map.copyOf(Fields.get(this, "snapshots")), flushed);
+    }
+
+    /** Returns to a copy, without its unflushed entries. Like the real log, this one does not save its high watermark. */
+    void restore(Copy copy) throws IllegalAccessException {
         entriesByIndex.clear();
-        super.reopen();
+        Fields.set(this, "batches", new ArrayList<>(copy.batches()));
+        Fields.set(this, "epochStartOffsets", new ArrayList<>(copy.epochs()));
+        Fields.set(this, "snapshots", new TreeMap<>(copy.snapshots()));
+        Fields.set(this, "firstUnflushedOffset", (long) copy.flushed().size());
+        reopen();
+        Fields.set(this, "highWatermark", new LogOffsetMetadata(startOffset()));
     }
 }

@@ -10,9 +10,7 @@ import org.apache.kafka.raft.internals.*;
 
 /** A KafkaRaftClient from its start to its crash, with a simulated clock and without a thread. */
 final class Node {
-    /** All timeouts have their defaults, but a leader does not wait to collect writes into a batch. */
-    private static final QuorumConfig CONFIG = new QuorumConfig(
-            new AbstractConfig(QuorumConfig.CONFIG_DEF, Map.of(QuorumConfig.QUORUM_LINGER_MS_CONFIG, 0)));
+    private static final QuorumConfig CONFIG = new QuorumConfig(new AbstractConfig(QuorumConfig.CONFIG_DEF, Map.of()));
     private static final boolean FOLLOWERS_ALWAYS_FLUSH = true; // as in a controller
     private static final long START_MS = 1_000; // a leader takes the time 0 for "has never fetched"
     private static final int BUFFER_BYTES = 1_024;

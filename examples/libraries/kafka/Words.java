@@ -14,9 +14,9 @@ final class Words {
     }
 
     /** The winner of an election stores itself as the leader instead of its vote, which rules out other votes too. */
-    static String vote(QuorumState quorum) {
-        if (quorum.leaderId().equals(quorum.localId())) return String.valueOf(quorum.localIdOrThrow());
-        return quorum.votedKey().map(key -> String.valueOf(key.id())).orElse(null);
+    static String vote(String server, OptionalInt leader, Optional<ReplicaKey> candidate) {
+        if (leader.equals(OptionalInt.of(Members.id(server)))) return server;
+        return candidate.map(key -> String.valueOf(key.id())).orElse(null);
     }
 
     static Json configuration(VoterSet voters) {

@@ -8,37 +8,40 @@ import io.microraft.transport.Transport;
 import java.io.*;
 import java.time.*;
 import java.util.*;
-import java.util.concurrent.TimeUnit;
+import java.util.concurrent.*;
 import java.util.function.Consumer;
 
 /** A MicroRaft node. The adapter is its executor, transport, clock and state machine. */
 final class Adapter extends Server implements RaftNodeExecutor, Transport, StateMachine {
     record Endpoint(String getId) implements RaftEndpoint {}
 
+    private record Timer(Instant deadline, Runnable task) {}
+
     private static final String NO_OP = "no-op";
     private static final String READ = "read ";
     private static final int BACKOFF_ROUNDS_OF_A_HEARTBEAT = 4;
-    private static final RaftConfig CONFIG = RaftConfig.newBuilder()
-            .setLeaderHeartbeatPeriodSecs(1)
-            .setAppendEntriesRequestBatchSize(1)
-            .setCommitCountToTakeSnapshot(200) // with the next one, the size of the log's array
-            .setMaxPendingLogEntryCount(100)
-            .setTransferSnapshotsFromFollowersEnabled(false)
-            .build();
+    private static final Duration TICK = Duration.ofMillis(500);
+    /** By default, heartbeats are 2 s apart, and a follower looks every 2 s whether its leader has been silent for 10 s. */
+    private static final Cluster.Clock CLOCK = new Cluster.Clock(4, 20, 25, 0.5);
 
-    private static final List<String> CAN =
-            List.of("run", "applied", "change", "learners", "compact", "read", "lease_free_reads");
+    private static final List<String> CAN = List.of(
+            "run", "applied", "batch", "change", "learners", "compact", "read", "lease_free_reads", "transfer", "pre_vote",
+            "hears_leader", "tick", "crash_after", "pending_writes", "blocking_writes");
     /** Constants, and the sources of time and of timeouts. For the stored times, see `hashed`. */
     private static final List<String> IGNORED_FIELDS = List.of(
-            "Adapter.now", "Adapter.wasRemoved", "RaftNodeImpl.random", "RaftNodeImpl.clock", "RaftNodeImpl.config",
-            "RaftNodeImpl.raftNodeReportListener", "RaftNodeImpl.terminalReport");
+            "Adapter.now", "Disk.server", "Adapter.wasRemoved", "RaftNodeImpl.random", "RaftNodeImpl.clock",
+            "RaftNodeImpl.config", "RaftNodeImpl.raftNodeReportListener", "RaftNodeImpl.terminalReport");
 
     private static Throwable logged;
 
     private RaftNodeImpl node;
-    private final Disk disk = new Disk(() -> show("start"));
+    private final Disk disk = new Disk(this);
     private final Queue<Runnable> tasks = new ArrayDeque<>();
+    /** With ticks, timers fire at their deadlines. Otherwise, the adapter fires the newest timer of a class. */
+    private final Queue<Timer> deadlines = new PriorityQueue<>(Comparator.comparing(Timer::deadline));
     private final Map<Class<?>, Runnable> timers = new HashMap<>();
+    /** The lambdas with which the library repeats a transfer or a request for a snapshot. */
+    private final List<Runnable> retries = new ArrayList<>();
     private Instant now = Instant.EPOCH.plus(Duration.ofDays(1)); // the library takes the time 0 for "long ago"
     /** The state machine is the list of its entries, and so is a snapshot. */
     private final List<Json> machine = new ArrayList<>();
@@ -52,8 +55,10 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
                 if (line instanceof Throwable failure) logged = failure;
             }
         });
-        new Cluster(new Cluster.Library("MicroRaft 0.9", "duplicating", "appended", CAN, IGNORED_FIELDS, Adapter::new))
-                .serve();
+        var library = new Cluster.Library("MicroRaft 0.9", "duplicating", "appended", CAN, IGNORED_FIELDS, Adapter::new)
+                .withOption("appendEntriesRequestBatchSize", 1000, 1)
+                .withOption("transferSnapshotsFromFollowers", 1, 0);
+        new Cluster(library.withClock(CLOCK)).serve();
     }
 
     Adapter(Cluster cluster, String name) {
@@ -62,7 +67,8 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
 
     void start() throws Exception {
         InstantSource clock = () -> now;
-        var builder = RaftNode.newBuilder().setGroupId("group").setConfig(CONFIG).setStore(disk);
+        var builder = RaftNode.newBuilder().setGroupId("group").setConfig(config()).setStore(disk);
+        builder.setRandom(new Random(Objects.hash(cluster.begun.seed(), name, now)));
         builder.setExecutor(this).setTransport(this).setStateMachine(this).setClock(clock.withZone(ZoneOffset.UTC));
         if (disk.isEmpty()) {
             builder.setLocalEndpoint(new Endpoint(name));
@@ -78,10 +84,36 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
         started.join();
     }
 
+    private RaftConfig config() {
+        int batch = cluster.begun.batch();
+        return RaftConfig.newBuilder()
+                .setAppendEntriesRequestBatchSize(batch > 0 ? batch : (int) cluster.option("appendEntriesRequestBatchSize"))
+                .setTransferSnapshotsFromFollowersEnabled(cluster.option("transferSnapshotsFromFollowers") == 1)
+                .setCommitCountToTakeSnapshot(200) // with the next one, the size of the log's array
+                .setMaxPendingLogEntryCount(100)
+                .build();
+    }
+
     void crash() {
+        disk.crash();
+        tasks.clear();
+        deadlines.clear();
+        logged = null;
         timers.clear();
+        retries.clear();
         machine.clear();
         node = null;
+    }
+
+    void tick() {
+        var end = now.plus(TICK);
+        while (!deadlines.isEmpty() && !deadlines.peek().deadline().isAfter(end) && !hasCrashed()) {
+            if (hasOutput()) show("other"); // each timer is a step of its own
+            now = deadlines.peek().deadline();
+            run(deadlines.remove().task());
+            settle();
+        }
+        now = end;
     }
 
     void timeout() {
@@ -92,6 +124,8 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
     }
 
     void heartbeat() {
+        tasks.addAll(retries);
+        retries.clear();
         if (!isLeader()) return;
         for (int i = 0; i < BACKOFF_ROUNDS_OF_A_HEARTBEAT; i++) fire(LeaderBackoffResetTask.class);
         fire(HeartbeatTask.class);
@@ -99,18 +133,37 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
 
     /** The duties that the library meets, or neglects only through a known bug. */
     List<String> promises() {
-        return List.of(
+        var duties = new ArrayList<>(List.of(
                 "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum",
-                "keep-campaigning", "grant-a-free-vote", "vote-for-an-unknown-server", "adopt-a-newer-term",
+                "keep-campaigning", "vote-for-an-unknown-server", "adopt-a-newer-term",
                 "answer-an-old-leader", "answer-an-old-candidate", "send-heartbeats", "keep-leading",
                 "step-down-when-removed", "follow-the-leader", "follow-an-unknown-leader", "acknowledge-all-entries",
                 "announce-the-election", "begin-with-a-no-op", "back-off", "replicate-in-time", "commit-in-time",
                 "send-entries-at-once", "send-commits-at-once", "send-committed-changes-at-once", "append-writes",
-                "pipeline-writes", "accept-a-change", "serve-reads");
+                "pipeline-writes", "accept-a-change", "serve-reads", "time-out", "wait-after-a-heartbeat"));
+        if (!cluster.begun.ticks()) duties.add("grant-a-free-vote"); // a lease outlasts even the server's own campaign
+        return duties;
     }
 
     void propose(String value) {
-        node.replicate(value);
+        report(value, node.replicate(value), () -> acknowledge(value));
+    }
+
+    void transfer(String member) {
+        report("transfer", node.transferLeadership(new Endpoint(member)), () -> {});
+    }
+
+    /** An exploration cannot hash a future's callbacks, and does not check the answers either. */
+    private void report(String request, CompletableFuture<?> result, Runnable onSuccess) {
+        if (isExplored()) return;
+        result.whenComplete((value, failure) -> {
+            if (failure == null) onSuccess.run();
+            else refuse(request);
+        });
+    }
+
+    private boolean isExplored() {
+        return cluster.servers.get(name) != this;
     }
 
     void change(String member, String to) {
@@ -120,16 +173,18 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
             default -> MembershipChangeMode.REMOVE_MEMBER;
         };
         // An exploration never adds a removed server again, and its servers must share nothing.
-        var peer = cluster.servers.get(name) == this ? (Adapter) cluster.servers.get(member) : this;
+        var peer = isExplored() ? this : (Adapter) cluster.servers.get(member);
         boolean removes = mode == MembershipChangeMode.REMOVE_MEMBER;
         if (peer.name.equals(member) && peer.wasRemoved && !removes) return; // a removed node terminates for good
         var result = node.changeMembership(new Endpoint(member), mode, node.getCommittedMembers().getLogIndex());
+        report("change", result, () -> {});
         settle();
         peer.wasRemoved |= peer.name.equals(member) && removes && !result.isCompletedExceptionally();
     }
 
     void receive(Object message) {
-        if (!isLeader() && (message instanceof PreVoteRequest || message instanceof VoteRequest)) expireLease();
+        boolean isVoteRequest = message instanceof PreVoteRequest || message instanceof VoteRequest;
+        if (isVoteRequest && !isLeader() && !hearsLeader && !cluster.begun.ticks()) expireLease();
         node.handle((RaftMessage) message);
     }
 
@@ -138,14 +193,28 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
     }
 
     void read(String read) {
-        node.query(READ + read, QueryPolicy.LINEARIZABLE, Optional.empty(), Optional.empty());
+        report(read, node.query(READ + read, QueryPolicy.LINEARIZABLE, Optional.empty(), Optional.empty()), () -> {});
     }
 
     void settle() {
-        while (!tasks.isEmpty()) tasks.remove().run();
+        while (!tasks.isEmpty()) run(tasks.remove());
         var failure = logged;
         logged = null;
-        if (failure != null) throw new IllegalStateException(failure);
+        // After a disk error, the judge would take a failure for a proper stop. But the library runs on.
+        if (failure != null && !hasDiskError) throw new IllegalStateException(failure);
+        if (!disk.isFlushed() && !hasPendingWrites()) beginWrite(disk);
+    }
+
+    void store(Object unflushed) {
+        disk.writeBack();
+    }
+
+    void failed(List<Object> unflushed) {
+        failLaterWrite(); // only then does the library learn of the error
+    }
+
+    DiskState diskState() {
+        return disk.state();
     }
 
     Json state() {
@@ -161,8 +230,9 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
     }
 
     Json entry(long index, long prevTerm) {
-        var entry = node.state().log().getLogEntry(index);
-        return entry == null ? disk.compacted(index) : Words.entry(entry);
+        var log = node.state().log();
+        var entry = log.getLogEntry(index);
+        return entry == null ? Words.entries(log.snapshotEntry()).get((int) index - 1) : Words.entry(entry);
     }
 
     List<Json> applied() {
@@ -187,11 +257,20 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
     }
 
     private void expireLease() {
-        now = now.plusSeconds(CONFIG.getLeaderHeartbeatTimeoutSecs());
+        now = now.plusSeconds(node.getConfig().getLeaderHeartbeatTimeoutSecs());
     }
 
     private void fire(Class<?> timer) {
-        if (timers.containsKey(timer)) timers.remove(timer).run();
+        if (timers.containsKey(timer)) run(timers.remove(timer));
+    }
+
+    /** The library's own executor also goes on after an exception. */
+    private void run(Runnable task) {
+        try {
+            task.run();
+        } catch (RuntimeException failure) {
+            logged = failure;
+        }
     }
 
     // The interfaces of the library
@@ -205,7 +284,9 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
     }
 
     public void schedule(Runnable task, long delay, TimeUnit unit) {
-        timers.put(task.getClass(), task);
+        if (cluster.begun.ticks()) deadlines.add(new Timer(now.plusNanos(unit.toNanos(delay)), task));
+        else if (task.getClass().isSynthetic()) retries.add(task);
+        else timers.put(task.getClass(), task);
     }
 
     public void send(RaftEndpoint to, RaftMessage message) {

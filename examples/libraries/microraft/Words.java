@@ -1,6 +1,6 @@
 import io.microraft.RaftEndpoint;
 import io.microraft.model.groupop.UpdateRaftGroupMembersOp;
-import io.microraft.model.log.LogEntry;
+import io.microraft.model.log.*;
 import io.microraft.model.message.*;
 import java.util.*;
 
@@ -23,6 +23,11 @@ final class Words {
         return Json.entry(entry.getTerm(), (String) entry.getOperation());
     }
 
+    @SuppressWarnings("unchecked")
+    static List<Json> entries(SnapshotEntry snapshot) {
+        return snapshot == null ? List.of() : (List<Json>) ((List<SnapshotChunk>) snapshot.getOperation()).get(0).getOperation();
+    }
+
     static Json message(RaftMessage message) {
         int term = message.getTerm();
         if (message instanceof PreVoteRequest m) {
@@ -40,6 +45,8 @@ final class Words {
             return Json.appendResponse(term, true, m.getLastLogIndex());
         } else if (message instanceof AppendEntriesFailureResponse) {
             return Json.appendResponse(term, false, 0);
+        } else if (message instanceof TriggerLeaderElectionRequest) {
+            return Json.message("TimeoutNow", term);
         } else if (message instanceof InstallSnapshotRequest m) {
             if (!m.isSenderLeader()) return Json.message("Other", term, "what", "snapshot from a follower");
             return Json.snapshot(term, m.getSnapshotIndex(), m.getSnapshotTerm());

@@ -83,9 +83,6 @@ class RaftosServer(EventLoopServer):
         if self.state()["role"] == "leader":
             await self._raft.state.execute_command({"key": value})
 
-    def on_exception(self, error: BaseException) -> None:
-        """Go on, as the real event loop does. Otherwise a frequent KeyError would end most runs."""
-
     def state(self) -> Json:
         vote, log = self._raft.storage.voted_for, self._raft.log
         role = type(self._raft.state).__name__.lower()

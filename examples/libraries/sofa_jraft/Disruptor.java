@@ -6,7 +6,7 @@ import java.util.function.BiConsumer;
 
 /** A queue without a thread. It comes first on the class path, so the library uses it in place of LMAX's class. */
 public class Disruptor<T> {
-    /** Gets each published event, and a task that handles all waiting events of its queue. */
+    /** Gets each published event, and a task that handles the waiting events of its queue up to this one. */
     public static BiConsumer<Object, Runnable> onPublish;
 
     private final RingBuffer<T> ring;
@@ -20,7 +20,8 @@ public class Disruptor<T> {
             }
 
             public void signalAllWhenBlocking() {
-                onPublish.accept(ring.get(ring.getCursor()), Disruptor.this::drain);
+                long last = ring.getCursor();
+                onPublish.accept(ring.get(last), () -> drain(last));
             }
         });
     }
@@ -36,9 +37,9 @@ public class Disruptor<T> {
         return ring;
     }
 
-    private void drain() {
+    private void drain(long last) {
         try {
-            while (next <= ring.getCursor()) handler.onEvent(ring.get(next), next++, true);
+            while (next <= last) handler.onEvent(ring.get(next), next++, true);
         } catch (Exception failure) {
             throw new IllegalStateException(failure);
         }

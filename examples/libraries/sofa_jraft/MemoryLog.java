@@ -7,17 +7,21 @@ import java.util.*;
 
 /** A log in memory, in place of RocksDB. Entries are encoded, because the library changes the objects. */
 final class MemoryLog implements LogStorage {
+    /** Whether writes fail. Like the class for RocksDB, this one then says so in its results. */
+    boolean isFailing;
+
     private final TreeMap<Long, byte[]> entries = new TreeMap<>();
     private LogEntryCodecFactory codec;
     private long first = 1;
 
     public boolean init(LogStorageOptions options) {
+        isFailing = false;
         codec = options.getLogEntryCodecFactory();
         for (long index : entries.keySet()) {
             var entry = getEntry(index);
             if (entry.getType() != EnumOutter.EntryType.ENTRY_TYPE_CONFIGURATION) continue;
             var members = new Configuration(entry.getPeers(), entry.getLearners());
-            var old = new Configuration(Objects.requireNonNullElse(entry.getOldPeers(), List.of()));
+            var old = new Configuration(Objects.requireNonNullElse(entry.getOldPeers(), List.of()), entry.getOldLearners());
             options.getConfigurationManager().add(new ConfigurationEntry(entry.getId(), members, old));
         }
         return true;
@@ -47,22 +51,26 @@ final class MemoryLog implements LogStorage {
     }
 
     public int appendEntries(List<LogEntry> appended) {
+        if (isFailing) return 0;
         appended.forEach(this::appendEntry);
         return appended.size();
     }
 
     public boolean truncatePrefix(long firstKept) {
+        if (isFailing) return false;
         first = firstKept;
         entries.headMap(firstKept).clear();
         return true;
     }
 
     public boolean truncateSuffix(long lastKept) {
+        if (isFailing) return false;
         entries.tailMap(lastKept + 1).clear();
         return true;
     }
 
     public boolean reset(long next) {
+        if (isFailing) return false;
         entries.clear();
         return truncatePrefix(next);
     }

@@ -1,50 +1,40 @@
+import com.alipay.sofa.jraft.JRaftUtils;
 import com.alipay.sofa.jraft.core.*;
 import com.alipay.sofa.jraft.rpc.*;
+import com.alipay.sofa.jraft.storage.impl.LogManagerImpl;
 import com.alipay.sofa.jraft.util.*;
 import com.alipay.sofa.jraft.util.timer.*;
 import com.alipay.sofa.jraft.util.timer.Timer;
+import com.alipay.sofa.jraft.util.timer.TimerTask;
 import com.lmax.disruptor.dsl.Disruptor;
 import java.lang.reflect.*;
 import java.util.*;
-import java.util.ArrayDeque;
 import java.util.concurrent.*;
 import java.util.function.Function;
 import sun.misc.Unsafe;
 
-/** Replaces the library's thread pools, timers and RPC client, so that all its code runs in the adapter's thread. */
-final class OneThread extends ThreadPoolExecutor {
-    /** The server whose node is being initialized, and asks for timers and a client. */
-    static Adapter starting;
-
-    private static final Queue<Runnable> TASKS = new ArrayDeque<>();
-
-    private OneThread() {
-        super(0, 1, 0, TimeUnit.SECONDS, new SynchronousQueue<>());
-    }
+/** Connects the library's thread pools, queues, timer wheel and RPC client to the event loop of the running server. */
+final class OneThread {
+    private static final VirtualExecutor POOL = new VirtualExecutor(0);
 
     static void install(String group) throws Exception {
-        var pool = new OneThread();
-        ThreadPoolsFactory.registerThreadPool(group, pool);
-        replace(ThreadPoolsFactory.class.getName() + "$InternalClosureExecutorHolder", "INSTANCE", pool);
-        replace(RpcUtils.class.getName(), "RPC_CLOSURE_EXECUTOR", pool);
-        var clients = stub(RaftRpcFactory.class, Map.of("createRpcClient", any -> starting.client));
+        ThreadPoolsFactory.registerThreadPool(group, POOL);
+        replace(ThreadPoolsFactory.class.getName() + "$InternalClosureExecutorHolder", "INSTANCE", POOL);
+        replace(RpcUtils.class.getName(), "RPC_CLOSURE_EXECUTOR", POOL);
+        var clients = stub(RaftRpcFactory.class, Map.of("createRpcClient", any -> new Client()));
         replace(RpcFactoryHelper.class.getName(), "RPC_FACTORY", clients);
-        var timeout = stub(Timeout.class, Map.of("cancel", any -> true));
-        var timer = stub(Timer.class, Map.of("newTimeout", any -> timeout));
-        replace(NodeImpl.class.getName(), "TIMER_FACTORY", stub(RaftTimerFactory.class, Map.of(
+        var timer = stub(Timer.class, Map.of("newTimeout", arguments ->
+                newTimeout((TimerTask) arguments[0], (Long) arguments[1], (TimeUnit) arguments[2])));
+        var scheduler = stub(Scheduler.class, Map.of("schedule", arguments ->
+                POOL.schedule((Runnable) arguments[0], (Long) arguments[1], (TimeUnit) arguments[2])));
+        replace(JRaftUtils.class.getName(), "TIMER_FACTORY", stub(RaftTimerFactory.class, Map.of(
                 "getElectionTimer", any -> timer,
                 "getVoteTimer", any -> timer,
                 "getStepDownTimer", any -> timer,
                 "getSnapshotTimer", any -> timer,
-                "getRaftScheduler", any -> scheduler(starting.timers))));
-        Disruptor.onPublish = (event, drain) -> {
-            if (isAwaited(event)) drain.run();
-            else TASKS.add(drain);
-        };
-    }
-
-    static void settle() {
-        while (!TASKS.isEmpty()) TASKS.remove().run();
+                "createTimer", any -> timer,
+                "getRaftScheduler", any -> scheduler)));
+        Disruptor.onPublish = OneThread::publish;
     }
 
     /** Returns an object with these methods. The others do their default, or nothing. */
@@ -56,35 +46,21 @@ final class OneThread extends ThreadPoolExecutor {
         return type.cast(Proxy.newProxyInstance(OneThread.class.getClassLoader(), new Class<?>[] {type}, handler));
     }
 
-    @Override
-    public Future<?> submit(Runnable task) {
-        var future = new FutureTask<Void>(task, null) {
-            @Override
-            public Void get() throws InterruptedException, ExecutionException {
-                run();
-                return super.get();
-            }
-
-            @Override
-            protected void setException(Throwable failure) {
-                throw new IllegalStateException(failure);
-            }
-        };
-        TASKS.add(future);
-        return future;
+    /** An event for the disk thread is a pending write, unless its publisher blocks until it is handled. */
+    private static void publish(Object event, Runnable handle) {
+        var queue = event.getClass().getEnclosingClass();
+        boolean hasType = queue == LogManagerImpl.class || queue == FSMCallerImpl.class;
+        if (hasType && Set.of("LAST_LOG_ID", "SNAPSHOT_LOAD").contains(Fields.get(event, "type").toString())) handle.run();
+        else if (queue == LogManagerImpl.class) EventLoop.current.server.beginWrite(handle);
+        else POOL.execute(handle);
     }
 
-    /** Returns whether the publisher of an event may block until it is handled. */
-    private static boolean isAwaited(Object event) {
-        if (event.getClass().getEnclosingClass() == NodeImpl.class) return false;
-        return Set.of("LAST_LOG_ID", "SNAPSHOT_LOAD").contains(Fields.get(event, "type").toString());
-    }
-
-    private static Scheduler scheduler(List<Runnable> timers) {
-        return stub(Scheduler.class, Map.of("schedule", arguments -> {
-            timers.add((Runnable) arguments[0]);
-            return stub(ScheduledFuture.class, Map.of("cancel", any -> timers.remove(arguments[0])));
-        }));
+    private static Timeout newTimeout(TimerTask task, long delay, TimeUnit unit) {
+        var scheduled = POOL.schedule(() -> {
+            task.run(null);
+            return null;
+        }, delay, unit);
+        return stub(Timeout.class, Map.of("cancel", any -> scheduled.cancel(false)));
     }
 
     /** Sets a static field, even a final one. */

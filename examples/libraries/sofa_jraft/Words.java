@@ -14,12 +14,25 @@ final class Words {
         return address.toString().split(":")[1];
     }
 
+    static String vote(PeerId candidate) {
+        return candidate.isEmpty() ? null : name(candidate);
+    }
+
+    static long lastTerm(List<Json> entries) {
+        return entries.isEmpty() ? 0 : entries.get(entries.size() - 1).number("term");
+    }
+
     static String text(ByteBuffer data) {
         return StandardCharsets.UTF_8.decode(data.slice()).toString();
     }
 
     static Json configuration(Collection<?> voters, Collection<?> outgoing, Collection<?> learners) {
         return Json.of("voters", names(voters), "outgoing", names(outgoing), "learners", names(learners));
+    }
+
+    static Json entry(LogEntry entry, long prevTerm) {
+        var members = configuration(entry.getPeers(), entry.getOldPeers(), entry.getLearners());
+        return entry(entry.getId().getTerm(), prevTerm, text(entry.getData()), members);
     }
 
     /** An entry without data has members. The first one of a term only repeats them: it is the leader's no-op. */
@@ -37,6 +50,8 @@ final class Words {
             return Json.append(m.getTerm(), m.getPrevLogIndex(), m.getPrevLogTerm(), entries(m), m.getCommittedIndex());
         } else if (request instanceof InstallSnapshotRequest m) {
             return Json.snapshot(m.getTerm(), m.getMeta().getLastIncludedIndex(), m.getMeta().getLastIncludedTerm());
+        } else if (request instanceof ReadIndexRequest) {
+            return Json.message("Other", 0, "what", "ReadIndexRequest");
         }
         return Json.message("TimeoutNow", ((TimeoutNowRequest) request).getTerm());
     }
@@ -53,6 +68,8 @@ final class Words {
             return Json.appendResponse(m.getTerm(), m.getSuccess(), asked.getMeta().getLastIncludedIndex());
         } else if (response instanceof TimeoutNowResponse m) {
             return Json.message("Other", m.getTerm(), "what", "TimeoutNowResponse");
+        } else if (response instanceof ReadIndexResponse) {
+            return Json.message("Other", 0, "what", "ReadIndexResponse");
         }
         return Json.message("Other", 0, "what", "error " + ((ErrorResponse) response).getErrorCode());
     }

@@ -31,7 +31,6 @@ KNOWN_NEGLECTS = {
     "raft_rs": ("grant-a-free-vote", "vote-for-a-successor", "replicate-in-time"),
     "dragonboat": ("serve-reads",),
     "microraft": ("keep-leading",),
-    "sofa_jraft": ("adopt-a-newer-term",),
 }
 """The neglected duties that docs/findings/README.md traces to a library's source. A test may allow only these."""
 
@@ -118,8 +117,13 @@ def deliver_oldest(cluster: ScriptedCluster, sender: str, to: str) -> None:
 
 
 def applied(cluster: ScriptedCluster, server: str) -> list[str]:
-    """Return the values that jgroups-raft or SOFAJRaft has given to its state machine, by a special request."""
+    """Return the values that jgroups-raft has given to its state machine, by a special request."""
     return cluster.adapter.ask({"do": "applied", "server": server})["applied"].split()
+
+
+def applied_values(cluster: ScriptedCluster, server: str) -> list[str]:
+    """Return the values in a state machine, if the script names them by single letters."""
+    return [value for value in cluster.values(server)[: cluster.applied[server]] if value and len(value) == 1]
 
 
 def run_randomly(cluster: ScriptedCluster, requests: int, seed: int) -> None:

@@ -8,7 +8,7 @@ from tests.support.toolchains import adapter
 
 pytestmark = pytest.mark.external
 
-LIBRARIES = ("etcd_raft_v37", "raft_rs", "dragonboat", "microraft")
+LIBRARIES = ("etcd_raft_v37", "raft_rs", "dragonboat", "microraft", "openraft", "sofa_jraft", "kafka")
 
 
 def judged(library: str, **options: object) -> AdapterJudgement:

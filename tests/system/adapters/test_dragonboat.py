@@ -8,6 +8,7 @@ from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     KNOWN_NEGLECTS,
     answered_reads,
+    applied_values,
     ask_among,
     assert_accepted_but_for_stalled_elections,
     repeat_a_read_at_a_deposed_leader,
@@ -65,3 +66,19 @@ def test_a_new_voter_with_a_later_term_never_catches_up(reproduction: Reproducti
             ask_among(cluster, "124", "heartbeat")
         assert (cluster.states["4"].term, cluster.states["4"].last) == (2, 0)
         assert (cluster.leaders() == {"1": 1}) == (not options)
+
+
+@pytest.mark.parametrize("effects", [1, 2])
+def test_an_observer_applies_an_entry_that_a_sole_voter_loses(reproduction: Reproduction, effects: int) -> None:
+    """Server 1 sends a as committed, and crashes before it has saved the entry. Only the observer 2 applies a."""
+    with reproduction("dragonboat", "-observers", servers="1", spares="2", is_kept=effects == 1) as cluster:
+        ask_among(cluster, "12", "timeout")
+        ask_among(cluster, "12", "change", member="2", to="learner")
+        ask_among(cluster, "12", "heartbeat")
+        cluster.ask("propose", "1", value="a", crash_after=effects)
+        cluster.pass_on("1", "2")
+        cluster.ask("restart", "1")
+        ask_among(cluster, "12", "timeout")
+        ask_among(cluster, "12", "propose", value="b")
+        assert applied_values(cluster, "1") == (["b"] if effects == 1 else ["a", "b"])
+        assert applied_values(cluster, "2")[0] == "a"

@@ -19,15 +19,6 @@ TIMEOUT_TICKS = 8
 BASELINE = CASE_STUDIES / "kafka" / "baseline.toml"
 SEEDS = sized([1], plus=[2, 3])
 
-KNOWN_GUARDS = {"Apply.configuration", "Restart.role", "step-down-when-removed"}
-KNOWN_FAILURES = (
-    "must be in the set of voters",
-    "unexpected invalid request error",
-    "Unexpected acknowledgement from non-voter",
-    "Unknown leader endpoints",
-    "Expected to be Follower",
-)
-
 
 # With the judge
 
@@ -214,3 +205,13 @@ def test_a_leader_stays_in_office_if_its_removal_commits_late(reproduction: Repr
         run(cluster, "123", 3 * TIMEOUT_TICKS)
         assert cluster.committed("1") == cluster.values("1")
         assert (cluster.leaders(), voters(cluster, "1")) == ({"1": 1}, "23")
+
+
+def test_a_sole_voter_acknowledges_a_write_before_its_flush(reproduction: Reproduction) -> None:
+    """Server 1 tells its state machine that a is committed, loses power before the flush, and restarts without a."""
+    with reproduction("kafka", servers="1", spares="2") as cluster:
+        run(cluster, "12", 2)
+        cluster.ask("propose", "1", value="a", crash_after=1)
+        assert ("a",) in [step.acknowledged for step in cluster.steps]
+        cluster.ask("restart", "1")
+        assert "a" not in cluster.values("1")

@@ -5,11 +5,13 @@ from contextlib import nullcontext
 import pytest
 
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter, scripted
+from raftproof.judging.adapter.protocol import ClusterOptions
 from raftproof.judging.report.adapters import adapter_report
 from tests.checker.judging.adapter.adapters import discover_rejection
 from tests.support.sizes import sized
 from tests.support.toolchains import adapter
-from tests.system.adapters.support import KNOWN_NEGLECTS
+from tests.system.adapters.reproductions import Reproduction
+from tests.system.adapters.support import KNOWN_NEGLECTS, applied_values
 
 pytestmark = pytest.mark.external
 
@@ -31,15 +33,13 @@ def lead_a_term_twice(cluster: ScriptedCluster, first: str, second: str) -> None
     cluster.replicate("1", cluster.servers, "c")
 
 
-def applied_values(cluster: ScriptedCluster, server: str) -> list[str | None]:
-    return [value for value in cluster.values(server)[: cluster.applied[server]] if value in ("a", "b", "c")]
-
-
 @pytest.mark.parametrize(("options", "at_server_2"), [((), ["a", "c"]), (WORKAROUNDS, ["b", "c"])])
-def test_etcd_applies_different_commands_if_a_leader_forgets_its_term(
-    options: tuple[str, ...], at_server_2: list[str]
+def test_a_leader_forgets_its_term_and_servers_apply_different_commands(
+    reproduction: Reproduction, options: tuple[str, ...], at_server_2: list[str]
 ) -> None:
-    with scripted(adapter("etcd_raft", *ETCD, *options), judged=False, pending_writes=True) as cluster:
+    """Server 1 leads term 1 twice. It applies b, where server 2 applies a."""
+    pending = ClusterOptions(pending_writes=True)
+    with reproduction("etcd_raft", *ETCD, *options, run_options=pending, is_kept=not options) as cluster:
         lead_a_term_twice(cluster, first="12", second="13")
         assert [applied_values(cluster, server) for server in "12"] == [["b", "c"], at_server_2]
 

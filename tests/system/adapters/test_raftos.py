@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
+from raftproof.judging.adapter.protocol import StoppedError
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -99,3 +100,16 @@ def test_an_uncommitted_entry_of_an_older_term_blocks_commits(reproduction: Repr
         cluster.replicate("2", "213", "b")
         assert cluster.states["2"].match == {"1": 2, "3": 2}
         assert cluster.committed("2") == []
+
+
+def test_a_refusal_of_an_old_term_lacks_its_request_id(reproduction: Reproduction) -> None:
+    """Server 1 leads term 2 when server 2 refuses its heartbeat of term 1. Reading that refusal raises a KeyError."""
+    with reproduction("raftos") as cluster:
+        cluster.elect("1", "12")
+        cluster.ask("heartbeat", "1")
+        late = cluster.take("1", "2")[-1]
+        cluster.reboot("1")
+        cluster.take_over("1", "123")
+        cluster.deliver(late)
+        with pytest.raises(StoppedError, match="request_id"):
+            cluster.pass_on("2", "1")

@@ -1,42 +1,32 @@
 """SOFAJRaft, judged. docs/findings/sofa-jraft.md explains the findings."""
 
-from contextlib import closing
-
 import pytest
 
-from raftproof.judging.adapter import AdapterJudgement, scripted
-from tests.support.sizes import sized
+from raftproof.judging.adapter import ScriptedCluster, scripted
+from raftproof.judging.adapter.protocol import StoppedError
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
-    KNOWN_NEGLECTS,
-    FixedMembers,
-    applied,
-    assert_random_runs_find,
-    sampled,
+    answered_reads,
+    applied_values,
 )
 
 pytestmark = pytest.mark.external
 
-OF_BUFFERED_RESPONSES = "AdvanceCommitIndex.commit-index"
-"""The library buffers a response that has overtaken another. One step then commits, and steps down afterwards."""
 
-
-@pytest.mark.parametrize("servers", sized([3], plus=[5]))
-def test_it_is_accepted_without_snapshots_and_changes(servers: int) -> None:
-    with closing(FixedMembers(adapter("sofa_jraft"))) as fixed:
-        judgement = sampled(fixed, servers, allow=[OF_BUFFERED_RESPONSES, *KNOWN_NEGLECTS["sofa_jraft"]])
-    assert judgement.is_accepted, str(judgement)
-
-
-def test_snapshots_deviate_harmlessly() -> None:
-    def keeps_entries(judgement: AdapterJudgement) -> bool:
-        assert judgement.is_accepted, str(judgement)
-        return "refuse-and-keep-entries" in [deviation.guard for deviation in judgement.deviations]
-
-    allowed = ["refuse-and-keep-entries", OF_BUFFERED_RESPONSES, *KNOWN_NEGLECTS["sofa_jraft"]]
-    with closing(FixedMembers(adapter("sofa_jraft", "--compact"))) as fixed:
-        assert_random_runs_find(keeps_entries, fixed, effort=0.02, allow=allowed)
+@pytest.mark.parametrize("changes", [False, True])
+def test_a_read_during_a_joint_change_is_stale(reproduction: Reproduction, changes: bool) -> None:
+    """Server 1 is paused while the others commit a. It then answers a read without a, and without asking anyone."""
+    with reproduction("sofa_jraft", is_kept=changes) as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        if changes:
+            cluster.ask("change_voters", "1", remove=["2", "3"])
+        cluster.take_over("2", "23")
+        cluster.replicate("2", "23", "a")
+        assert ("a",) in [step.acknowledged for step in cluster.steps]
+        cluster.ask("read", "1", read="r1")
+        assert answered_reads(cluster) == ({"r1": 1} if changes else {})
 
 
 def test_the_proof_does_not_cover_its_commits_during_a_change() -> None:
@@ -63,57 +53,62 @@ def test_a_restart_during_a_change_to_one_voter_commits_the_whole_log(
         cluster.ask("change_voters", "1", remove=["2", "3"])
         if restarts:
             cluster.reboot("1")
-        cluster.elect("2", "23")
+        cluster.take_over("2", "23")
         cluster.replicate("2", "123")
         assert (cluster.states["1"].commit, cluster.states["1"].last) == (4 if restarts else 2, 2)
-        cluster.elect("1", "123")
+        cluster.take_over("1", "123")
         cluster.replicate("1", "123", "c")
         assert cluster.states["1"].role == "leader"
-        assert applied(cluster, "1") == ([] if restarts else ["c"])
+        assert applied_values(cluster, "1") == ([] if restarts else ["c"])
+
+
+def outlast_all_calls(cluster: ScriptedCluster) -> None:
+    """Let leader 1 send heartbeats for longer than the 5 s after which a lost call ends."""
+    for _ in range(70):
+        cluster.ask("heartbeat", "1")
+        cluster.settle("123")
 
 
 def test_a_late_refusal_during_a_snapshot_stops_replication(reproduction: Reproduction) -> None:
     """Server 3 gets nothing from the leader 1. It catches up only under the next leader."""
-    with reproduction("sofa_jraft", "--compact") as cluster:
+    with reproduction("sofa_jraft") as cluster:
         cluster.elect("2", "123")
         cluster.replicate("2", "123")
         cluster.replicate("2", "12", "a")
-        cluster.elect("1", "12")
+        cluster.take_over("1", "12")
         cluster.ask("heartbeat", "1")
         *_vote_requests, probe, heartbeat = cluster.link("1", "3")
         for value in "bcdefghi":
             cluster.ask("propose", "1", value=value)
             cluster.settle("12")
+            cluster.ask("compact", "1")
         cluster.deliver(heartbeat)
         cluster.deliver(probe)
         for value in "jklmnopq":
             cluster.replicate("1", "123", value)
-        assert (applied(cluster, "1")[-1], applied(cluster, "3")) == ("q", [])
-        cluster.elect("2", "123")
+        outlast_all_calls(cluster)
+        assert (applied_values(cluster, "1")[-1], applied_values(cluster, "3")) == ("q", [])
+        cluster.take_over("2", "123")
         cluster.replicate("2", "123")
-        assert applied(cluster, "3") == applied(cluster, "1")
+        assert applied_values(cluster, "3") == applied_values(cluster, "1")
 
 
-def test_a_follower_that_compacts_after_a_lost_response_never_catches_up(reproduction: Reproduction) -> None:
-    """Server 3 refuses each probe, because its snapshot has replaced the entry before. The leader never goes on."""
-    with reproduction("sofa_jraft", "--compact") as cluster:
-        cluster.elect("1", "123")
-        cluster.replicate("1", "123")
-        cluster.replicate("1", "12", "a")
-        for _ in range(5):
-            if cluster.states["3"].commit < 2:
-                cluster.ask("heartbeat", "1")
-                cluster.exchange("1", "3")
-                cluster.pass_on("1", "3")
-        cluster.waiting.clear()
-        cluster.ask("compact", "3")
-        cluster.ask("propose", "1", value="b")
-        cluster.settle("123")
-        cluster.ask("propose", "1", value="c")
-        for _ in range(20):
-            cluster.ask("heartbeat", "1")
-            cluster.settle("123")
-        assert cluster.states["3"].commit < cluster.states["1"].commit
+def compact_after_a_lost_response(cluster: ScriptedCluster) -> None:
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123")
+    cluster.ask("propose", "1", value="a")
+    cluster.settle("123", lose=lambda message: message.sender == "3")
+    cluster.replicate("1", "123")
+    cluster.ask("compact", "3")
+    cluster.replicate("1", "123", "b")
+    cluster.ask("compact", "3")  # the library keeps the entries since the last snapshot but one
+    outlast_all_calls(cluster)
+
+
+def test_a_follower_appends_compacted_entries_again(reproduction: Reproduction) -> None:
+    """Server 3 takes its compacted entries for a conflict, and then has the indexes 3, 1, 2 and 3 in its memory."""
+    with reproduction("sofa_jraft") as cluster, pytest.raises(StoppedError, match="logsInMemory"):
+        compact_after_a_lost_response(cluster)
 
 
 @pytest.mark.parametrize("gets_entries", [False, True])

@@ -1,49 +1,66 @@
 //! openraft with one leader per term. Each server has its own tokio runtime with a paused clock.
 //!
-//! With `--restore-leader`, a leader still leads after a restart.
+//! With `--no-leader-restore`, a leader does not continue its term after a restart.
 
 mod network;
+mod process;
 mod store;
 
-use kit::{Body, Host, Id, Library, Members, ObservedVote, Server, Setup, State, has_option};
-use network::{Link, Message, Network, Packet};
-use openraft::async_runtime::WatchReceiver;
+use kit::{Body, Clock, Disk, Host, Id, Library, Members, Server, Setup, State, Write};
+use network::{Link, Message, Packet};
+use openraft::rt::deterministic_rng::DeterministicRng;
 use openraft::type_config::alias;
-use openraft::{ChangeMembers, Config, EntryPayload, Membership, RaftMetrics, ServerState, SnapshotPolicy};
+use openraft::{ChangeMembers, EntryPayload, Membership, ReadPolicy, ServerState};
+use process::{Effect, Process};
+use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Formatter};
-use std::{mem::take, time::Duration};
-use store::Store;
-use tokio::runtime::{Builder, Runtime};
+use std::mem::take;
+use store::{Data, Store};
 
 openraft::declare_raft_types!(
-    pub Types: R = (), Node = (), LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>
+    pub Types:
+        R = (),
+        Node = (),
+        LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>,
+        AsyncRuntime = SeededRuntime,
 );
 
+type SeededRuntime = DeterministicRng<openraft::impls::TokioRuntime>;
 type Raft = openraft::Raft<Types, Store>;
 type Entry = alias::EntryOf<Types>;
 type LogId = alias::LogIdOf<Types>;
 type Snapshot = alias::SnapshotOf<Types, Vec<kit::Entry>>;
 type Vote = alias::VoteOf<Types>;
 
-const STEP_MS: u64 = 1;
-const HEARTBEAT_MS: u64 = 1_000;
-const ELECTION_MS: u64 = 5_000;
+/// By default, a call times out after 50 ms, and heartbeats are at most 60 ms apart.
+const TICK_MS: u64 = 30;
+const LEASE_MS: u64 = 300;
 
-/// The maximum number of entries in one AppendEntries, unless the judge sets it.
-const BATCH: usize = 2;
+/// An election timeout takes 150 to 300 ms. A lease comes before it, and 600 ms more if a voter had a newer log.
+const CLOCK: Clock = Clock { heartbeat_ticks: 2, min_election_ticks: 5, max_election_ticks: 41, max_drift: 0.5 };
+
+/// Not "run", because no hash can see where a task waits.
+#[rustfmt::skip]
+const CAPABILITIES: &[&str] = &[
+    "applied", "batch", "change", "change_voters", "learners", "compact", "read", "lease_free_reads", "transfer",
+    "pre_vote", "hears_leader", "tick", "unreachable", "crash_after", "pending_writes", "blocking_writes",
+];
 
 fn main() {
-    // Not "run": no hash can see where a task waits.
-    let can = ["applied", "batch", "change", "learners", "compact"];
-    let library = Library { configuration_from: "appended", ..Library::new("openraft 0.10.0-alpha.37", &can) };
+    let library = Library {
+        configuration_from: "appended",
+        clock: Some(CLOCK),
+        options: vec![("max_payload_entries", vec![300, 1, 2]), ("keeps_snapshots", vec![1, 0])],
+        ..Library::new("openraft 0.10.0-alpha.37", CAPABILITIES)
+    };
     kit::serve(library, Openraft::new);
 }
 
 struct Openraft {
     process: Option<Process>,
-    store: Store,
-    /// The library also stores the leader in its vote.
-    vote: ObservedVote,
+    disk: Data,
+    /// The vote that the server has given in each term. The library's own variable also stores the leader.
+    votes: BTreeMap<u64, Id>,
 }
 
 impl Debug for Openraft {
@@ -54,31 +71,54 @@ impl Debug for Openraft {
 
 impl Openraft {
     fn new(setup: &Setup) -> Self {
-        let store = Store::default();
         // `Raft::initialize` writes this entry, but also starts an election.
         let members = Membership::new_with_defaults(vec![setup.first_members.iter().copied().collect()], []);
         let entry = Entry { log_id: LogId::new(0.into(), 0), payload: EntryPayload::Membership(members) };
-        store.data().entries.push(entry);
-        Self { process: None, store, vote: ObservedVote::default() }
+        let mut disk = Data::default();
+        disk.entries.push(entry);
+        Self { process: None, disk, votes: BTreeMap::new() }
     }
 
-    /// Give the running server an input, and send its messages.
+    fn process(&self) -> &Process {
+        self.process.as_ref().expect("the server is down")
+    }
+
+    /// Give the running server an input, and pass on its effects.
     fn step(&mut self, host: &mut Host<Self>, input: impl FnOnce(&mut Process, Raft)) {
         let process = self.process.as_mut().expect("the server is down");
         let raft = process.raft.clone();
         input(process, raft);
+        process.settle();
         let metrics = process.metrics();
         if role(metrics.state) != "follower" {
-            self.vote.record(metrics.current_term, metrics.id);
+            self.votes.insert(metrics.current_term, metrics.id);
         }
-        let mut packets = take(&mut *process.network.outbox.lock().unwrap());
-        packets.sort_by_cached_key(|packet| (packet.to, format!("{packet:?}"))); // tokio wakes tasks in random order
-        for packet in packets {
-            if matches!(packet.body, Body::RequestVoteResponse { granted: true, .. }) {
-                self.vote.record(packet.term, packet.to);
+        for effect in process.effects.take() {
+            match effect {
+                Effect::Send(packet) => {
+                    if matches!(packet.body, Body::RequestVoteResponse { granted: true, .. }) {
+                        self.votes.insert(packet.term, packet.to);
+                    }
+                    host.send(packet.to, packet);
+                }
+                Effect::Save(data) if host.may_write() => self.disk = data,
+                Effect::Save(_) => {}
+                Effect::Append(data) => host.write(data),
+                Effect::Acknowledge(value) => host.acknowledge(&value),
+                Effect::Answer(read, applied) => host.answer(&read, applied),
+                Effect::Refuse(request) => host.refuse(&request),
             }
-            host.send(packet.to, packet);
         }
+    }
+
+    fn hold_transfers(&self, holds: bool) {
+        self.process().network.holds_transfers.send_replace(holds);
+    }
+
+    fn change_members(&mut self, host: &mut Host<Self>, change: ChangeMembers<Id, ()>, keeps_learners: bool) {
+        self.step(host, |process, raft| {
+            process.request("change", async move { raft.change_membership(change, keeps_learners).await });
+        });
     }
 }
 
@@ -86,32 +126,38 @@ impl Server for Openraft {
     type Message = Packet;
 
     fn start(&mut self, host: &mut Host<Self>) {
-        self.process = Some(Process::start(&host.setup, &self.store));
-        self.step(host, |process, _| process.advance(STEP_MS));
+        self.process = Some(Process::start(&host.setup, self.disk.clone()));
+        self.step(host, |_, _| {});
     }
 
     fn crash(&mut self) {
-        self.store = self.store.after_crash();
         self.process = None;
+        self.votes.retain(|term, _| *term <= self.disk.term());
+    }
+
+    fn tick(&mut self, host: &mut Host<Self>) {
+        self.hold_transfers(false);
+        self.step(host, |process, _| process.tick());
     }
 
     fn timeout(&mut self, host: &mut Host<Self>) {
+        let pre_vote = host.setup.pre_vote;
         self.step(host, |process, raft| {
-            if process.metrics().state.is_leader() {
-                process.advance(ELECTION_MS); // its lease ends
-            } else if take(&mut *process.network.saw_newer_log.lock().unwrap()) {
-                // The library's timer is off because it is random. It too waits three timeouts after a newer log.
-                process.skips_timeout = true;
-            } else if !take(&mut process.skips_timeout) {
-                process.run(async move { raft.trigger().elect(false).await });
+            let leads = process.metrics().state.is_leader();
+            process.advance(LEASE_MS + 1);
+            if take(&mut *process.network.saw_newer_log.lock().unwrap()) {
+                process.skips_timeout = true; // the library's own timer also waits three times as long then
+            } else if !take(&mut process.skips_timeout) && !leads {
+                process.spawn(async move { raft.trigger().elect(pre_vote).await });
             }
         });
     }
 
     fn heartbeat(&mut self, host: &mut Host<Self>) {
+        self.hold_transfers(false);
         self.step(host, |process, raft| {
-            process.advance(HEARTBEAT_MS / 2); // lost calls time out after some heartbeats
-            process.run(async move { raft.trigger().heartbeat().await });
+            process.advance(TICK_MS); // lost calls time out after two heartbeats
+            process.spawn(async move { raft.trigger().heartbeat().await });
         });
     }
 
@@ -119,54 +165,106 @@ impl Server for Openraft {
     #[rustfmt::skip]
     fn promises(&self, _: &Setup) -> Vec<&'static str> {
         vec![
-            "campaign-for-a-reason", "ask-all-voters", "win-with-a-quorum", "keep-campaigning", "grant-a-free-vote",
+            "time-out", "ask-all-voters", "keep-campaigning", "grant-a-free-vote",
             "vote-for-an-unknown-server", "answer-an-old-leader", "send-heartbeats", "keep-leading",
             "follow-the-leader", "follow-an-unknown-leader", "acknowledge-all-entries", "announce-the-election",
-            "begin-with-a-no-op", "back-off", "commit-in-time", "send-entries-at-once", "send-commits-at-once",
-            "send-committed-changes-at-once", "append-writes", "pipeline-writes", "accept-a-change",
+            "begin-with-a-no-op", "back-off", "wait-after-a-heartbeat",
+            "append-writes", "pipeline-writes", "accept-a-change",
         ]
     }
 
     fn propose(&mut self, host: &mut Host<Self>, value: &str) {
-        let value = value.to_string();
-        self.step(host, |process, raft| process.run(async move { raft.client_write(value).await }));
+        self.step(host, |process, raft| {
+            let (command, effects) = (value.to_string(), process.effects.clone());
+            process.request(value, async move {
+                raft.client_write(command.clone()).await.map(|_| effects.push(Effect::Acknowledge(command)))
+            });
+        });
+    }
+
+    fn read(&mut self, host: &mut Host<Self>, name: &str) {
+        self.step(host, |process, raft| {
+            let (read, effects, store) = (name.to_string(), process.effects.clone(), process.store.clone());
+            process.request(name, async move {
+                let confirmed = raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
+                confirmed.map(|_| effects.push(Effect::Answer(read, store.memory().machine.entries.len())))
+            });
+        });
     }
 
     fn receive(&mut self, host: &mut Host<Self>, packet: Packet) {
+        self.hold_transfers(!matches!(packet.message, Message::Transfer(..)));
+        let is_vote_request = matches!(packet.message, Message::Vote(..) | Message::PreVote(..));
+        let has_lease_ended = is_vote_request && !host.setup.ticks && !host.hears_leader;
         self.step(host, |process, raft| {
             let metrics = process.metrics();
-            if matches!(packet.message, Message::Vote(..)) && metrics.vote.committed && !metrics.state.is_leader() {
-                process.advance(2 * ELECTION_MS); // a follower votes only after the lease of its leader
+            if has_lease_ended && metrics.vote.committed && !metrics.state.is_leader() {
+                process.advance(LEASE_MS + 1);
             }
-            process.run(Link { network: process.network.clone(), to: packet.from }.receive(raft, packet.message));
+            process.spawn(Link { network: process.network.clone(), to: packet.from }.receive(raft, packet.message));
         });
+    }
+
+    fn unreachable(&mut self, host: &mut Host<Self>, peer: Id) {
+        self.step(host, |process, _| process.network.disconnect(peer));
     }
 
     fn change(&mut self, host: &mut Host<Self>, member: Id, to: &str) {
-        self.step(host, |process, raft| {
-            let is_voter = process.metrics().membership_config.voter_ids().any(|voter| voter == member);
-            let change = match (to, is_voter) {
-                ("voter", _) => ChangeMembers::AddVoters([(member, ())].into()),
-                (_, true) => ChangeMembers::RemoveVoters([member].into()),
-                ("learner", false) => ChangeMembers::AddNodes([(member, ())].into()),
-                (_, false) => ChangeMembers::RemoveNodes([member].into()),
-            };
-            let stays_as_learner = to == "learner";
-            process.run(async move { raft.change_membership(change, stays_as_learner).await });
-        });
+        let is_voter = self.process().metrics().membership_config.voter_ids().any(|voter| voter == member);
+        let change = match (to, is_voter) {
+            ("voter", _) => ChangeMembers::AddVoters([(member, ())].into()),
+            (_, true) => ChangeMembers::RemoveVoters([member].into()),
+            ("learner", false) => ChangeMembers::AddNodes([(member, ())].into()),
+            (_, false) => ChangeMembers::RemoveNodes([member].into()),
+        };
+        self.change_members(host, change, to == "learner");
+    }
+
+    fn change_voters(&mut self, host: &mut Host<Self>, add: &[Id], remove: &[Id]) {
+        let add = ChangeMembers::AddVoters(add.iter().map(|id| (*id, ())).collect());
+        let remove = ChangeMembers::RemoveVoters(remove.iter().copied().collect());
+        self.change_members(host, ChangeMembers::Batch(vec![add, remove]), false);
+    }
+
+    fn transfer(&mut self, host: &mut Host<Self>, to: Id) {
+        self.step(host, |process, raft| process.spawn(async move { raft.trigger().transfer_leader(to).await }));
     }
 
     fn compact(&mut self, host: &mut Host<Self>) {
-        self.step(host, |process, raft| process.run(async move { raft.trigger().snapshot().await }));
+        self.step(host, |process, raft| process.spawn(async move { raft.trigger().snapshot().await }));
+        let (last, _) = position(self.process().metrics().snapshot);
+        self.step(host, |process, raft| process.spawn(async move { raft.trigger().purge_log(last).await }));
+    }
+
+    fn store(&mut self, write: &Write) {
+        let data: &Data = write.downcast_ref().unwrap();
+        if data.version > self.disk.version {
+            self.disk = data.clone();
+        }
+    }
+
+    fn written(&mut self, host: &mut Host<Self>, write: Write) {
+        let version = write.downcast::<Data>().unwrap().version;
+        self.step(host, |process, _| process.store.memory().end_appends(version, || Ok(())));
+    }
+
+    fn failed(&mut self, host: &mut Host<Self>, writes: Vec<Write>) {
+        self.process().store.memory().good_writes = writes.is_empty().then_some(host.setup.seed % 3);
+        self.step(host, |process, _| process.store.memory().end_appends(u64::MAX, store::disk_error));
+    }
+
+    fn disk(&self) -> Disk {
+        let term = self.disk.term();
+        Disk { term, vote: self.votes.get(&term).copied(), log: self.disk.whole_log() }
     }
 
     fn state(&self) -> State {
-        let metrics = self.process.as_ref().expect("the server is down").metrics();
+        let metrics = self.process().metrics();
         let progress = metrics.replication.into_iter().flatten();
         let matched = progress.map(|(peer, matched)| (peer, position(matched).0));
         State {
             term: metrics.current_term,
-            vote: self.vote.in_term(metrics.current_term),
+            vote: self.votes.get(&metrics.current_term).copied(),
             role: role(metrics.state),
             commit: position(metrics.local_committed).0,
             last: self.log().len() as u64,
@@ -176,60 +274,15 @@ impl Server for Openraft {
     }
 
     fn log(&self) -> Vec<kit::Entry> {
-        self.store.data().whole_log()
+        self.process().store.memory().data.whole_log()
     }
 
     fn applied(&self) -> Vec<kit::Entry> {
-        self.store.data().machine.entries.clone()
+        self.process().store.memory().machine.entries.clone()
     }
 
     fn describe(packet: &Packet) -> (u64, Body) {
         (packet.term, packet.body.clone())
-    }
-}
-
-/// The part of a server that a crash ends.
-struct Process {
-    raft: Raft,
-    network: Network,
-    runtime: Runtime,
-    skips_timeout: bool,
-}
-
-impl Process {
-    fn start(setup: &Setup, store: &Store) -> Self {
-        let config = Config {
-            enable_tick: false,
-            heartbeat_interval: HEARTBEAT_MS,
-            install_snapshot_timeout: HEARTBEAT_MS,
-            election_timeout_min: ELECTION_MS,
-            election_timeout_max: ELECTION_MS + 1,
-            max_payload_entries: setup.batch.unwrap_or(BATCH) as u64,
-            max_in_snapshot_log_to_keep: 0,
-            snapshot_policy: SnapshotPolicy::Never,
-            enable_leader_restore: Some(has_option("--restore-leader")),
-            ..Config::default()
-        };
-        let config = config.validate().unwrap().into();
-        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
-        let network = Network { id: setup.id, ..Network::default() };
-        let raft = runtime.block_on(Raft::new(setup.id, config, network.clone(), store.clone(), store.clone()));
-        Self { raft: raft.unwrap(), network, runtime, skips_timeout: false }
-    }
-
-    fn run(&self, task: impl Future<Output: Send> + Send + 'static) {
-        self.runtime.spawn(task);
-        self.advance(STEP_MS);
-    }
-
-    /// Let time pass. A paused clock advances only when all tasks wait.
-    fn advance(&self, milliseconds: u64) {
-        self.runtime.block_on(async { tokio::time::sleep(Duration::from_millis(milliseconds)).await });
-    }
-
-    fn metrics(&self) -> RaftMetrics<Types> {
-        self.runtime.block_on(self.raft.with_raft_state(|_| ())).expect("the library has stopped");
-        self.raft.metrics().borrow_watched().clone()
     }
 }
 
