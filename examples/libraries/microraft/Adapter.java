@@ -200,7 +200,7 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
         while (!tasks.isEmpty()) run(tasks.remove());
         var failure = logged;
         logged = null;
-        // After a disk error, the judge would take a failure for a proper stop. But the library runs on.
+        // After a disk error, the judge would take a failure for a stop, although the library may run on.
         if (failure != null && !hasDiskError) throw new IllegalStateException(failure);
         if (!disk.isFlushed() && !hasPendingWrites()) beginWrite(disk);
     }

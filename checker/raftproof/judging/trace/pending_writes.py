@@ -73,7 +73,7 @@ class DiskGuarantees:
 
         `has_written` says that the start itself has changed the disk, as when a sole voter elects itself at once.
         """
-        disk = self._old_disk if has_written else self._disk
+        disk = self._disk_before_campaign(server) if has_written else self._disk
         has_heard_leader = server.acknowledged.term >= disk.current_term or disk.log != server.log
         return replace(
             server,
@@ -85,6 +85,13 @@ class DiskGuarantees:
             acknowledged=TermIndex(disk.current_term if has_heard_leader else 0),
             leader_commit=TermIndex(),
         )
+
+    def _disk_before_campaign(self, crashed: SpecServer) -> SpecServer:
+        """Infer the disk at the crash from the disk after the campaign. Pending writes may have landed unreported."""
+        old, new = self._old_disk, self._disk
+        landed = new.log.common_with(crashed.log)
+        log = new.log.cut(landed) if landed > new.log.common_with(old.log) else old.log
+        return replace(crashed if crashed.current_term < new.current_term else old, log=log)
 
     def forget_past(self) -> None:
         """Forget the server's earlier in-memory states at a crash, because they can no longer reach the disk."""

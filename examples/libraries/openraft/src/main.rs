@@ -50,7 +50,11 @@ fn main() {
     let library = Library {
         configuration_from: "appended",
         clock: Some(CLOCK),
-        options: vec![("max_payload_entries", vec![300, 1, 2]), ("keeps_snapshots", vec![1, 0])],
+        options: vec![
+            ("max_payload_entries", vec![300, 1, 2]),
+            ("keeps_snapshots", vec![1, 0]),
+            ("saves_committed", vec![1, 0]),
+        ],
         ..Library::new("openraft 0.10.0-alpha.37", CAPABILITIES)
     };
     kit::serve(library, Openraft::new);
@@ -161,7 +165,7 @@ impl Server for Openraft {
         });
     }
 
-    /// The duties that the library meets.
+    /// The duties that the library meets. By design, a leader whose lease has expired refuses writes and changes.
     #[rustfmt::skip]
     fn promises(&self, _: &Setup) -> Vec<&'static str> {
         vec![
@@ -169,7 +173,6 @@ impl Server for Openraft {
             "vote-for-an-unknown-server", "answer-an-old-leader", "send-heartbeats", "keep-leading",
             "follow-the-leader", "follow-an-unknown-leader", "acknowledge-all-entries", "announce-the-election",
             "begin-with-a-no-op", "back-off", "wait-after-a-heartbeat",
-            "append-writes", "pipeline-writes", "accept-a-change",
         ]
     }
 

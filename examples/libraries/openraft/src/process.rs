@@ -76,6 +76,7 @@ impl Process {
         let effects = Effects::default();
         let store = Store::open(disk, effects.clone());
         store.memory().has_lost_snapshot = setup.option("keeps_snapshots") == 0;
+        store.memory().saves_committed = setup.option("saves_committed") == 1;
         let network = Network::new(setup.id, effects.clone());
         let raft =
             Raft::new(setup.id, config.validate().unwrap().into(), network.clone(), store.clone(), store.clone());

@@ -57,6 +57,8 @@ pub struct Memory {
     pub has_ended_appends: bool,
     /// An application may save only its state machine. Then a restart leaves it without a snapshot.
     pub has_lost_snapshot: bool,
+    /// The library recommends saving the commit index, but its trait's default method does nothing.
+    pub saves_committed: bool,
     /// The callbacks of the pending appends, with their versions.
     unflushed: Vec<(u64, IOFlushed<Types>)>,
 }
@@ -135,6 +137,9 @@ impl RaftLogStorage<Types> for Store {
         self.save(|data| data.vote = Some(*vote))
     }
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<()> {
+        if !self.memory().saves_committed {
+            return Ok(());
+        }
         self.save(|data| data.committed = committed)
     }
     async fn read_committed(&mut self) -> Result<Option<LogId>> {

@@ -56,6 +56,17 @@ def stored(*entries: Record) -> Record:
 TRACES: dict[str, tuple[list[Record], list[str], str | None]] = {
     "the entry reaches the disk": ([step("b", "complete", WITH_ENTRY, disk=stored(entry(1, "x")))], [], None),
     "only the restart shows that": ([step("b", "start", WITH_ENTRY, disk=stored(entry(1, "x")))], [], None),
+    "only a restart with a campaign shows that": (
+        [step("b", "start", state(2, "b", "candidate", 0, 1), disk={**stored(entry(1, "x")), "term": 2, "vote": "b"})],
+        [],
+        None,
+    ),
+    "such a restart invents an entry": (
+        [step("c", "start", state(1, "c", "candidate", 0, 1), log=log(0, entry(1, "x")),
+              disk={**stored(entry(1, "x")), "vote": "c"})],
+        ["longer-log-after-restart"],
+        None,
+    ),
     "a follower deletes it after a failed write": ([step("b", "fail", WITHOUT_ENTRY, log=log(0))], [], None),
     "a leader does so": (
         [step("a", "fail", state(1, "a", "leader", 0, 0), log=log(0))], ["leader-changes-its-log"], "Leader Append-Only"
