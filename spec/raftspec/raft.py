@@ -16,6 +16,8 @@ starts with an empty log.
 Every action is durable immediately, with one exception: a leader may replicate uncommitted entries while it is still
 writing them (LoseEntries). Losing a disk is outside Raft's assumptions.
 
+Each guard is named after the step that it forbids, such as vote-twice.
+
 On a first reading, treat `configuration(n)` as all servers, and skip ChangeConfiguration. Implementations differ in
 when a membership change *counts* (takes effect) on a server: when the entry is appended (thesis), or when it is applied
 (etcd). `when_appended` selects the rule, and the proof covers both.
@@ -276,13 +278,15 @@ TIMEOUT = Action(
     "A server times out and starts an election: it increments its term and votes for itself.",
     "section 5.2",
     (n,),
-    guard={
-        "it does not lead": ~leader[n],
-        "it is a voter": any_of(when_appended[()], is_voter[n, configuration(n)]),
-        "its log has at most one change that is not yet in effect": for_all(
-            [j], implies(all_of(j >= 1, j < last_change(n)), changed_at[log[n, j]] <= counted(n)), [log[n, j]]
+    guards=(
+        Guard("it does not lead", ~leader[n], name="time-out-while-leading"),
+        Guard("it is a voter", any_of(when_appended[()], is_voter[n, configuration(n)]), name="campaign-as-learner"),
+        Guard(
+            "its log has at most one change that is not yet in effect",
+            for_all([j], implies(all_of(j >= 1, j < last_change(n)), changed_at[log[n, j]] <= counted(n)), [log[n, j]]),
+            name="campaign-two-changes-behind",
         ),
-    },
+    ),
     update=(
         reached[current_term[n] + 1].becomes(TRUE),
         current_term[n].becomes(current_term[n] + 1),
@@ -298,7 +302,7 @@ REQUEST_VOTE = Action(
     "A candidate requests votes, sending the index and term of its last entry.",
     "section 5.2",
     (n,),
-    guard={"it is a candidate": candidate[n]},
+    guards=(Guard("it is a candidate", candidate[n], name="ask-for-votes-as-follower"),),
     update=(request_vote[n, current_term[n], last_index[n], last_term(n)].becomes(TRUE),),
 )
 UPDATE_TERM = Action(
@@ -306,7 +310,10 @@ UPDATE_TERM = Action(
     "A server that sees a newer term adopts it, becomes a follower, and clears its vote.",
     "section 5.1; Figure 2, All Servers",
     (n, t),
-    guard={"the term is newer": t > current_term[n], "some server has started an election in that term": reached[t]},
+    guards=(
+        Guard("the term is newer", t > current_term[n], name="term-goes-back"),
+        Guard("some server has started an election in that term", reached[t], name="skip-terms"),
+    ),
     update=(
         current_term[n].becomes(t),
         candidate[n].becomes(FALSE),
@@ -320,11 +327,21 @@ HANDLE_REQUEST_VOTE = Action(
     "its own.",
     "section 5.2 and 5.4.1; Figure 2, RequestVote",
     (n, c, i, u),
-    guard={
-        "the request is for the server's current term": request_vote[c, current_term[n], i, u],
-        "the candidate's log is at least as up to date as the server's": is_up_to_date(n, i, u),
-        "the server has not voted for another candidate": any_of(~voted[n], voted_for[n] == c),
-    },
+    guards=(
+        Guard(
+            "the request is for the server's current term",
+            request_vote[c, current_term[n], i, u],
+            name="vote-in-another-term",
+        ),
+        Guard(
+            "the candidate's log is at least as up to date as the server's",
+            is_up_to_date(n, i, u),
+            name="no-up-to-date-check",
+        ),
+        Guard(
+            "the server has not voted for another candidate", any_of(~voted[n], voted_for[n] == c), name="vote-twice"
+        ),
+    ),
     update=(
         voted[n].becomes(TRUE),
         voted_for[n].becomes(c),
@@ -336,11 +353,11 @@ HANDLE_VOTE = Action(
     "A candidate counts a vote cast in its current term.",
     "section 5.2",
     (n, v, t),
-    guard={
-        "the vote is for this server": vote[v, t, n],
-        "the vote was cast in the server's current term": t == current_term[n],
-        "the server is a candidate": candidate[n],
-    },
+    guards=(
+        Guard("the vote is for this server", vote[v, t, n], name="count-votes-nobody-gave"),
+        Guard("the vote was cast in the server's current term", t == current_term[n], name="count-stale-votes"),
+        Guard("the server is a candidate", candidate[n], name="count-votes-late"),
+    ),
     update=(votes_granted[n, v].becomes(TRUE),),
 )
 BECOME_LEADER = Action(
@@ -348,13 +365,15 @@ BECOME_LEADER = Action(
     "A candidate with the votes of a quorum becomes the leader of its term.",
     "section 5.2",
     (n, q),
-    guard={
-        "it is a candidate": candidate[n],
-        "every server of a quorum has voted for it": for_all(
-            [p], implies(member[p, q], votes_granted[n, p]), [member[p, q]]
+    guards=(
+        Guard("it is a candidate", candidate[n], name="lead-without-candidacy"),
+        Guard(
+            "every server of a quorum has voted for it",
+            for_all([p], implies(member[p, q], votes_granted[n, p]), [member[p, q]]),
+            name="lead-without-the-votes",
         ),
-        "a quorum of its configuration agrees": is_quorum[q, configuration(n)],
-    },
+        Guard("a quorum of its configuration agrees", is_quorum[q, configuration(n)], name="lead-without-a-quorum"),
+    ),
     update=(
         candidate[n].becomes(FALSE),
         leader[n].becomes(TRUE),
@@ -376,7 +395,7 @@ STEP_ASIDE = Action(
     "A candidate that cannot win, or a leader that cannot reach a quorum, becomes a follower in the same term.",
     "section 5.2; thesis, section 6.2",
     (n,),
-    guard={"it is a candidate or leads": any_of(candidate[n], leader[n])},
+    guards=(Guard("it is a candidate or leads", any_of(candidate[n], leader[n]), name="step-aside-again"),),
     update=(candidate[n].becomes(FALSE), leader[n].becomes(FALSE)),
 )
 
@@ -387,7 +406,10 @@ REQUEST_PRE_VOTE = Action(
     "A server asks who would vote for it in a later term.",
     "thesis, section 9.6",
     (n, t),
-    guard={"it does not lead": ~leader[n], "the term is later": t > current_term[n]},
+    guards=(
+        Guard("it does not lead", ~leader[n], name="pre-vote-as-leader"),
+        Guard("the term is later", t > current_term[n], name="pre-vote-for-an-old-term"),
+    ),
     update=(pre_vote_request[n, t, last_index[n], last_term(n)].becomes(TRUE),),
 )
 HANDLE_REQUEST_PRE_VOTE = Action(
@@ -395,11 +417,15 @@ HANDLE_REQUEST_PRE_VOTE = Action(
     "A server grants a pre-vote to any server whose log is at least as up to date as its own.",
     "thesis, section 9.6",
     (n, c, t, i, u),
-    guard={
-        "the server asks": pre_vote_request[c, t, i, u],
-        "the term is not older than the server's": t >= current_term[n],
-        "the log is at least as up to date as the server's": is_up_to_date(n, i, u),
-    },
+    guards=(
+        Guard("the server asks", pre_vote_request[c, t, i, u], name="grant-pre-vote-unasked"),
+        Guard("the term is not older than the server's", t >= current_term[n], name="grant-pre-vote-for-an-old-term"),
+        Guard(
+            "the log is at least as up to date as the server's",
+            is_up_to_date(n, i, u),
+            name="grant-pre-vote-to-any-log",
+        ),
+    ),
     update=(pre_vote[n, t, c].becomes(TRUE),),
 )
 
@@ -417,13 +443,15 @@ CLIENT_REQUEST = Action(
     "A leader appends a client's command or a no-op to its log.",
     "section 5.3; Figure 2, Leaders",
     (n, e),
-    guard={
-        "it leads": leader[n],
-        "the entry is from the current term": term_of[e] == current_term[n],
-        "the configuration stays": all_of(
-            configuration_of[e] == configuration_at(n, last_index[n]), changed_at[e] == last_change(n)
+    guards=(
+        Guard("it leads", leader[n], name="append-as-follower"),
+        Guard("the entry is from the current term", term_of[e] == current_term[n], name="append-of-any-term"),
+        Guard(
+            "the configuration stays",
+            all_of(configuration_of[e] == configuration_at(n, last_index[n]), changed_at[e] == last_change(n)),
+            name="change-as-a-command",
         ),
-    },
+    ),
     update=APPEND,
 )
 APPEND_ENTRIES = Action(
@@ -431,12 +459,20 @@ APPEND_ENTRIES = Action(
     "A leader sends any range of its log, and a commit index. An empty range is a heartbeat.",
     "section 5.3",
     (n, m, prev, last, commit),
-    guard={
-        "it leads": leader[n],
-        "the message is a new one": ~append_sent[m],
-        "the entries are a part of its log": all_of(prev >= 0, prev <= last, last <= last_index[n]),
-        "the index is at most its commit index": all_of(commit >= 0, commit <= commit_index[n]),
-    },
+    guards=(
+        Guard("it leads", leader[n], name="append-entries-from-anyone"),
+        Guard("the message is a new one", ~append_sent[m], name="send-a-message-anew"),
+        Guard(
+            "the entries are a part of its log",
+            all_of(prev >= 0, prev <= last, last <= last_index[n]),
+            name="send-more-than-the-log",
+        ),
+        Guard(
+            "the index is at most its commit index",
+            all_of(commit >= 0, commit <= commit_index[n]),
+            name="claim-more-as-committed",
+        ),
+    ),
     update=(
         append_sent[m].becomes(TRUE),
         append_term[m].becomes(current_term[n]),
@@ -455,11 +491,15 @@ STEP_DOWN = Action(
     "A candidate that receives AppendEntries from the leader of its term becomes a follower, and keeps its vote.",
     "section 5.2; Figure 2, Candidates",
     (n, m),
-    guard={
-        "AppendEntries was sent": append_sent[m],
-        "the message is from the server's current term": append_term[m] == current_term[n],
-        "the server is a candidate": candidate[n],
-    },
+    guards=(
+        Guard("AppendEntries was sent", append_sent[m], name="step-down-at-will"),
+        Guard(
+            "the message is from the server's current term",
+            append_term[m] == current_term[n],
+            name="step-down-for-any-leader",
+        ),
+        Guard("the server is a candidate", candidate[n], name="step-down-again"),
+    ),
     update=(candidate[n].becomes(FALSE),),
 )
 writes = Definition("writes", (m, k), k <= append_last[m], "Message m has an entry at index k.")
@@ -475,30 +515,50 @@ HANDLE_APPEND_ENTRIES = Action(
     "first conflicting or missing entry, or else the index after the message's last entry.",
     "section 5.3; Figure 2, AppendEntries",
     (n, m, k),
-    guard={
-        "AppendEntries was sent": append_sent[m],
-        "the message is from the server's current term": append_term[m] == current_term[n],
-        "the server is a follower": all_of(~leader[n], ~candidate[n]),
-        "its log has the entry before the new ones": any_of(
-            append_prev[m] == 0,
-            all_of(append_prev[m] <= last_index[n], term_of[log[n, append_prev[m]]] == append_prev_term[m]),
+    guards=(
+        Guard("AppendEntries was sent", append_sent[m], name="append-what-nobody-sent"),
+        Guard(
+            "the message is from the server's current term",
+            append_term[m] == current_term[n],
+            name="append-from-another-term",
         ),
-        "k is one of the new indexes, or the next": all_of(append_prev[m] < k, k <= append_last[m] + 1),
-        "before k the log has the message's entries": for_all(
-            [j],
-            implies(
-                all_of(append_prev[m] < j, j < k),
-                all_of(j <= last_index[n], term_of[log[n, j]] == term_of[append_entry[m, j]]),
+        Guard("the server is a follower", all_of(~leader[n], ~candidate[n]), name="append-as-candidate"),
+        Guard(
+            "its log has the entry before the new ones",
+            any_of(
+                append_prev[m] == 0,
+                all_of(append_prev[m] <= last_index[n], term_of[log[n, append_prev[m]]] == append_prev_term[m]),
             ),
-            [append_entry[m, j]],
-            [log[n, j]],
+            name="no-previous-entry-check",
         ),
-        "at k the message or the log ends, or their terms differ": any_of(
-            k == append_last[m] + 1,
-            k > last_index[n],
-            ~(term_of[log[n, k]] == term_of[append_entry[m, k]]),
+        Guard(
+            "k is one of the new indexes, or the next",
+            all_of(append_prev[m] < k, k <= append_last[m] + 1),
+            name="write-from-anywhere",
         ),
-    },
+        Guard(
+            "before k the log has the message's entries",
+            for_all(
+                [j],
+                implies(
+                    all_of(append_prev[m] < j, j < k),
+                    all_of(j <= last_index[n], term_of[log[n, j]] == term_of[append_entry[m, j]]),
+                ),
+                [append_entry[m, j]],
+                [log[n, j]],
+            ),
+            name="skip-conflicts",
+        ),
+        Guard(
+            "at k the message or the log ends, or their terms differ",
+            any_of(
+                k == append_last[m] + 1,
+                k > last_index[n],
+                ~(term_of[log[n, k]] == term_of[append_entry[m, k]]),
+            ),
+            name="truncate-without-conflict",
+        ),
+    ),
     update=(
         last_index[n].becomes(if_else(writes(m, k), append_last[m], last_index[n])),
         log[n, j].becomes(append_entry[m, j], where=all_of(writes(m, k), k <= j, j <= append_last[m])),
@@ -515,18 +575,24 @@ REFUSE_APPEND_ENTRIES = Action(
     "prevLogIndex and all later entries; i is its new last index.",
     "section 5.3; Figure 2, AppendEntries",
     (n, m, i),
-    guard={
-        "AppendEntries was sent": append_sent[m],
-        "the sender leads the server's term": append_term[m] == current_term[n],
-        "the server is a follower": all_of(~leader[n], ~candidate[n]),
-        "its log lacks the entry before the new ones": all_of(
-            append_prev[m] >= 1,
-            any_of(append_prev[m] > last_index[n], ~(term_of[log[n, append_prev[m]]] == append_prev_term[m])),
+    guards=(
+        Guard("AppendEntries was sent", append_sent[m], name="refuse-what-nobody-sent"),
+        Guard("the sender leads the server's term", append_term[m] == current_term[n], name="refuse-stale-leaders"),
+        Guard("the server is a follower", all_of(~leader[n], ~candidate[n]), name="refuse-as-candidate"),
+        Guard(
+            "its log lacks the entry before the new ones",
+            all_of(
+                append_prev[m] >= 1,
+                any_of(append_prev[m] > last_index[n], ~(term_of[log[n, append_prev[m]]] == append_prev_term[m])),
+            ),
+            name="refuse-what-matches",
         ),
-        "it deletes only the conflicting suffix, if anything": any_of(
-            i == last_index[n], all_of(append_prev[m] <= last_index[n], i + 1 == append_prev[m])
+        Guard(
+            "it deletes only the conflicting suffix, if anything",
+            any_of(i == last_index[n], all_of(append_prev[m] <= last_index[n], i + 1 == append_prev[m])),
+            name="refuse-and-delete-more",
         ),
-    },
+    ),
     update=(last_index[n].becomes(i),),
 )
 ACKNOWLEDGE_COMMITTED = Action(
@@ -535,12 +601,18 @@ ACKNOWLEDGE_COMMITTED = Action(
     "have them too.",
     "section 5.4",
     (n, m, i),
-    guard={
-        "AppendEntries was sent": append_sent[m],
-        "the sender leads the server's term": append_term[m] == current_term[n],
-        "the server is a follower": all_of(~leader[n], ~candidate[n]),
-        "it knows that those entries are committed": all_of(i >= 0, i <= commit_index[n]),
-    },
+    guards=(
+        Guard("AppendEntries was sent", append_sent[m], name="acknowledge-unasked"),
+        Guard(
+            "the sender leads the server's term", append_term[m] == current_term[n], name="acknowledge-to-stale-leaders"
+        ),
+        Guard("the server is a follower", all_of(~leader[n], ~candidate[n]), name="acknowledge-committed-as-candidate"),
+        Guard(
+            "it knows that those entries are committed",
+            all_of(i >= 0, i <= commit_index[n]),
+            name="acknowledge-what-is-not-committed",
+        ),
+    ),
     update=(
         acknowledgement[n, current_term[n], i].becomes(TRUE),
         acknowledged[n, current_term[n]].becomes(greater(acknowledged[n, current_term[n]], i)),
@@ -551,12 +623,20 @@ HANDLE_ACKNOWLEDGEMENT = Action(
     "A leader advances the match index of a follower that has acknowledged entries.",
     "section 5.3; Figure 2, Leaders",
     (n, p, i, u),
-    guard={
-        "it leads": leader[n],
-        "the follower has acknowledged this index": acknowledgement[p, u, i],
-        "the acknowledgement is from the leader's current term": u == current_term[n],
-        "the match index advances": i > match_index[n, p],
-    },
+    guards=(
+        Guard("it leads", leader[n], name="count-acknowledgements-late"),
+        Guard(
+            "the follower has acknowledged this index",
+            acknowledgement[p, u, i],
+            name="count-acknowledgements-nobody-sent",
+        ),
+        Guard(
+            "the acknowledgement is from the leader's current term",
+            u == current_term[n],
+            name="count-stale-acknowledgements",
+        ),
+        Guard("the match index advances", i > match_index[n, p], name="match-index-goes-back"),
+    ),
     update=(match_index[n, p].becomes(i),),
 )
 ADVANCE_COMMIT_INDEX = Action(
@@ -564,16 +644,26 @@ ADVANCE_COMMIT_INDEX = Action(
     "A leader commits an entry from its own term that a quorum stores, and with it all earlier entries.",
     "section 5.3 and 5.4.2; Figure 2, Leaders",
     (n, i, q),
-    guard={
-        "it leads": leader[n],
-        "the commit index advances": i > commit_index[n],
-        "the leader has the entry": i <= last_index[n],
-        "the entry is from the leader's current term": term_of[log[n, i]] == current_term[n],
-        "every server of a quorum has it": for_all(
-            [p], implies(member[p, q], any_of(p == n, match_index[n, p] >= i)), [member[p, q]]
+    guards=(
+        Guard("it leads", leader[n], name="commit-as-follower"),
+        Guard("the commit index advances", i > commit_index[n], name="commit-index-goes-back"),
+        Guard("the leader has the entry", i <= last_index[n], name="commit-what-is-not-there"),
+        Guard(
+            "the entry is from the leader's current term",
+            term_of[log[n, i]] == current_term[n],
+            name="commit-of-old-terms",
         ),
-        "a quorum of its configuration agrees": is_commit_quorum[q, configuration(n)],
-    },
+        Guard(
+            "every server of a quorum has it",
+            for_all([p], implies(member[p, q], any_of(p == n, match_index[n, p] >= i)), [member[p, q]]),
+            name="commit-without-acknowledgements",
+        ),
+        Guard(
+            "a quorum of its configuration agrees",
+            is_commit_quorum[q, configuration(n)],
+            name="commit-without-a-quorum",
+        ),
+    ),
     update=(
         commit_index[n].becomes(i),
         commit_term[n].becomes(current_term[n]),
@@ -591,7 +681,10 @@ APPLY = Action(
     "A server applies entries that it knows to be committed.",
     "section 5.3; Figure 2, All Servers",
     (n, i),
-    guard={"it has not applied them": applied[n] < i, "it knows them to be committed": i <= commit_index[n]},
+    guards=(
+        Guard("it has not applied them", applied[n] < i, name="applied-goes-back"),
+        Guard("it knows them to be committed", i <= commit_index[n], name="apply-what-is-not-committed"),
+    ),
     update=(applied[n].becomes(i),),
 )
 TELL_COMMITTED = Action(
@@ -599,7 +692,13 @@ TELL_COMMITTED = Action(
     "A server announces the index and term of a committed entry, for example in a heartbeat or vote.",
     "etcd/raft, where heartbeats carry a commit index only; raft-rs, where votes do",
     (n, i),
-    guard={"it knows that the entry is committed": all_of(i >= 1, i <= commit_index[n])},
+    guards=(
+        Guard(
+            "it knows that the entry is committed",
+            all_of(i >= 1, i <= commit_index[n]),
+            name="tell-what-is-not-committed",
+        ),
+    ),
     update=(
         told[i, term_of[log[n, i]], current_term[n]].becomes(TRUE),
         told_commit_term[i, term_of[log[n, i]], current_term[n]].becomes(commit_term[n]),
@@ -612,13 +711,13 @@ LEARN_COMMITTED = Action(
     "leader of an intermediate term could still make it delete the entry.",
     "section 5.3, Log Matching: it has all that were committed with the entry",
     (n, i, u, t),
-    guard={
-        "a server has announced the commit": told[i, u, t],
-        "the announcement is not from a later term": t <= current_term[n],
-        "this server does not lead": ~leader[n],
-        "the commit index advances": i > commit_index[n],
-        "it has the entry": all_of(i <= last_index[n], term_of[log[n, i]] == u),
-    },
+    guards=(
+        Guard("a server has announced the commit", told[i, u, t], name="learn-what-nobody-told"),
+        Guard("the announcement is not from a later term", t <= current_term[n], name="learn-from-a-later-term"),
+        Guard("this server does not lead", ~leader[n], name="learn-while-leading"),
+        Guard("the commit index advances", i > commit_index[n], name="learn-less"),
+        Guard("it has the entry", all_of(i <= last_index[n], term_of[log[n, i]] == u), name="learn-without-the-entry"),
+    ),
     update=(
         commit_index[n].becomes(i),
         commit_term[n].becomes(told_commit_term[i, u, t]),
@@ -633,7 +732,7 @@ START_READ = Action(
     "A client starts a read. The server must never reuse the request id, even after a restart.",
     "thesis, section 6.4",
     (n, x),
-    guard={"the read is a new one": ~requested[x]},
+    guards=(Guard("the read is a new one", ~requested[x], name="reuse-a-request-id"),),
     update=(
         requested[x].becomes(TRUE),
         elected_then[x, t].becomes(elected[t]),
@@ -646,14 +745,16 @@ CHOOSE_READ_INDEX = Action(
     "term, so that it follows everything that earlier leaders committed.",
     "thesis, section 6.4, steps 1 and 2",
     (n, x, i),
-    guard={
-        "it leads": leader[n],
-        "the read has started": requested[x],
-        "the index is at least its commit index": i >= commit_index[n],
-        "the entry at that index is from the current term": all_of(
-            i >= 1, i <= last_index[n], term_of[log[n, i]] == current_term[n]
+    guards=(
+        Guard("it leads", leader[n], name="choose-as-follower"),
+        Guard("the read has started", requested[x], name="choose-before-the-read"),
+        Guard("the index is at least its commit index", i >= commit_index[n], name="choose-below-the-commit-index"),
+        Guard(
+            "the entry at that index is from the current term",
+            all_of(i >= 1, i <= last_index[n], term_of[log[n, i]] == current_term[n]),
+            name="choose-before-an-own-entry",
         ),
-    },
+    ),
     update=(read_index[x, current_term[n], j].becomes(TRUE, where=j >= i),),
 )
 ACKNOWLEDGE_READS = Action(
@@ -661,7 +762,7 @@ ACKNOWLEDGE_READS = Action(
     "A server answers a heartbeat, which confirms its term for all reads started so far.",
     "thesis, section 6.4, step 3",
     (n,),
-    guard={},
+    guards=(),
     update=(read_ack[n, current_term[n], x].becomes(TRUE, where=requested[x]),),
 )
 CONFIRM_READ = Action(
@@ -669,14 +770,18 @@ CONFIRM_READ = Action(
     "A leader confirms a read index, because a quorum was still in its term after the read started.",
     "thesis, section 6.4, step 3",
     (n, x, k, q),
-    guard={
-        "it leads": leader[n],
-        "it has chosen this index": read_index[x, current_term[n], k],
-        "every server of a quorum has answered since the read started": for_all(
-            [p], implies(member[p, q], any_of(p == n, read_ack[p, current_term[n], x])), [member[p, q]]
+    guards=(
+        Guard("it leads", leader[n], name="confirm-as-follower"),
+        Guard("it has chosen this index", read_index[x, current_term[n], k], name="confirm-any-index"),
+        Guard(
+            "every server of a quorum has answered since the read started",
+            for_all([p], implies(member[p, q], any_of(p == n, read_ack[p, current_term[n], x])), [member[p, q]]),
+            name="confirm-without-answers",
         ),
-        "a quorum of its configuration agrees": is_commit_quorum[q, configuration(n)],
-    },
+        Guard(
+            "a quorum of its configuration agrees", is_commit_quorum[q, configuration(n)], name="read-without-a-quorum"
+        ),
+    ),
     update=(confirmed[x, k].becomes(TRUE),),
 )
 ANSWER_READ = Action(
@@ -684,7 +789,10 @@ ANSWER_READ = Action(
     "A server that has applied the entry at a confirmed read index answers the read from its state machine.",
     "thesis, section 6.4, steps 4 and 5",
     (n, x, k),
-    guard={"a leader has confirmed the index": confirmed[x, k], "the server has applied it": k <= applied[n]},
+    guards=(
+        Guard("a leader has confirmed the index", confirmed[x, k], name="answer-unconfirmed"),
+        Guard("the server has applied it", k <= applied[n], name="answer-before-applying"),
+    ),
     update=(answered[x, applied[n]].becomes(TRUE),),
 )
 
@@ -696,10 +804,18 @@ RESTART = Action(
     "any earlier value, such as the end of its snapshot, and it reapplies the later entries.",
     "Figure 2, State; section 7",
     (n, commit, i),
-    guard={
-        "the new commit index is at most the old one": all_of(commit >= 0, commit <= commit_index[n]),
-        "it has applied nothing beyond the new commit index": all_of(i >= 0, i <= commit),
-    },
+    guards=(
+        Guard(
+            "the new commit index is at most the old one",
+            all_of(commit >= 0, commit <= commit_index[n]),
+            name="know-more-after-restart",
+        ),
+        Guard(
+            "it has applied nothing beyond the new commit index",
+            all_of(i >= 0, i <= commit),
+            name="apply-more-on-restart",
+        ),
+    ),
     update=(
         candidate[n].becomes(FALSE),
         leader[n].becomes(FALSE),
@@ -714,12 +830,20 @@ LOSE_ENTRIES = Action(
     "A leader crashes while writing new entries that it may already have sent, and loses them. Restart follows.",
     "thesis, section 10.2.1",
     (n, last),
-    guard={
-        "it leads": leader[n],
-        "it loses the entries after this index": all_of(last >= 0, last < last_index[n]),
-        "the lost entries are from its current term": term_of[log[n, last + 1]] == current_term[n],
-        "it has committed none of them": commit_index[n] <= last,
-    },
+    guards=(
+        Guard("it leads", leader[n], name="lose-entries-as-follower"),
+        Guard(
+            "it loses the entries after this index",
+            all_of(last >= 0, last < last_index[n]),
+            name="gain-entries-in-a-crash",
+        ),
+        Guard(
+            "the lost entries are from its current term",
+            term_of[log[n, last + 1]] == current_term[n],
+            name="lose-entries-of-earlier-terms",
+        ),
+        Guard("it has committed none of them", commit_index[n] <= last, name="lose-committed-entries"),
+    ),
     update=(leader[n].becomes(FALSE), last_index[n].becomes(last), acknowledged[n, current_term[n]].becomes(last)),
 )
 
@@ -737,16 +861,26 @@ CHANGE_CONFIGURATION = Action(
     "A leader appends a membership change, once the previous change is settled.",
     "thesis, sections 4.1 and 4.3; the last guard is the correction of 2015",
     (n, e),
-    guard={
-        "it leads": leader[n],
-        "the entry is from the current term": term_of[e] == current_term[n],
-        "the entry changes the configuration": changed_at[e] == last_index[n] + 1,
-        "the new configuration may directly follow the old one": may_follow[configuration(n), configuration_of[e]],
-        "the previous change is settled": last_change(n) <= settled(n),
-        "where changes count at once, an entry of the leader's term is committed": any_of(
-            ~when_appended[()], all_of(commit_index[n] >= 1, term_of[log[n, commit_index[n]]] == current_term[n])
+    guards=(
+        Guard("it leads", leader[n], name="change-as-follower"),
+        Guard("the entry is from the current term", term_of[e] == current_term[n], name="change-of-any-term"),
+        Guard("the entry changes the configuration", changed_at[e] == last_index[n] + 1, name="change-unseen"),
+        Guard(
+            "the new configuration may directly follow the old one",
+            may_follow[configuration(n), configuration_of[e]],
+            name="change-two-servers",
         ),
-    },
+        Guard(
+            "the previous change is settled", last_change(n) <= settled(n), name="change-before-the-last-is-committed"
+        ),
+        Guard(
+            "an entry of the leader's term is committed, if changes count at once",
+            any_of(
+                ~when_appended[()], all_of(commit_index[n] >= 1, term_of[log[n, commit_index[n]]] == current_term[n])
+            ),
+            name="change-before-an-own-commit",
+        ),
+    ),
     update=(*APPEND, change_settled[current_term[n], last_index[n] + 1].becomes(settled(n))),
 )
 

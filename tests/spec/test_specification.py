@@ -47,6 +47,7 @@ from raftspec.raft import (
 )
 from raftspec.universe import cluster
 from tests.checker.proving.safety.controls.changing import (
+    guards_of,
     with_assignments,
     with_guard,
     without_assignment,
@@ -61,7 +62,7 @@ REAL_OR_MESSAGE = (FunctionKind.PERSISTENT, FunctionKind.VOLATILE, FunctionKind.
 
 def read_by_the_state(action: Action) -> Iterator[Expression]:
     """Yield everything on which it depends whether an action happens and what the state is then, memories apart."""
-    yield from action.guard.values()
+    yield from action.preconditions
     for assignment in action.update:
         if assignment.function.kind in REAL_OR_MESSAGE:
             yield from (*assignment.arguments, assignment.value, assignment.where)
@@ -90,7 +91,7 @@ TIMEOUT = RAFT.action("Timeout")
 @pytest.mark.parametrize(
     "action",
     [
-        replace(TIMEOUT, guard={"nobody was elected": ~elected[current_term[n]]}),
+        replace(TIMEOUT, guards=guards_of({"nobody was elected": ~elected[current_term[n]]})),
         with_assignments(TIMEOUT, voted[n].becomes(elected[0])),
         with_assignments(TIMEOUT, voted[n].becomes(TRUE, where=elected[0])),
     ],
@@ -152,7 +153,7 @@ def test_servers_act_on_their_own_state(action: Action) -> None:
 @pytest.mark.parametrize(
     ("action", "seen"),
     [
-        (replace(TIMEOUT, guard={"nobody leads": ~leader[p]}), {"reads leader"}),
+        (replace(TIMEOUT, guards=guards_of({"nobody leads": ~leader[p]})), {"reads leader"}),
         (with_assignments(TIMEOUT, commit_index[n].becomes(last_index[p])), {"reads last_index"}),
         (with_assignments(TIMEOUT, commit_index[p].becomes(0)), {"changes commit_index"}),
     ],
@@ -199,7 +200,7 @@ def absences_that_matter(action: Action) -> set[str]:
     """Return the relations of messages of which it matters that they are not true."""
     return {
         function.name
-        for guard in action.guard.values()
+        for guard in action.preconditions
         if not is_freshness(guard)
         for function, is_positive in signs(guard, True)
         if function.kind is FunctionKind.MESSAGE and function.initially is False and is_positive is not True
@@ -213,13 +214,13 @@ def test_messages_may_always_be_acted_upon_later(action: Action) -> None:
 
 def test_an_action_that_waits_for_silence_is_seen() -> None:
     for guard in (~vote[n, t, n], implies(append_sent[m], append_term[m] == 0), ~all_of(vote[n, t, n], leader[n])):
-        assert absences_that_matter(replace(TIMEOUT, guard={"silence": guard}))
+        assert absences_that_matter(replace(TIMEOUT, guards=guards_of({"silence": guard})))
 
 
 @pytest.mark.parametrize("action", RAFT.actions, ids=lambda action: action.name)
 def test_messages_are_read_if_sent_and_written_if_not(action: Action) -> None:
     """What stays as it was sent is what AppendEntries says; all that else changes is that more was sent."""
-    guards = action.guard.values()
+    guards = action.preconditions
     is_sent = any(isinstance(guard, Application) and guard.function == append_sent for guard in guards)
     is_unsent = any(map(is_freshness, guards))
     contents = {f for f in RAFT.functions if f.kind is FunctionKind.MESSAGE and f.initially is None}
@@ -245,7 +246,9 @@ def test_names_are_unique_and_everything_has_a_meaning() -> None:
     assert all(action.source for action in RAFT.actions)
     assert all(proposition.source for proposition in (*RAFT.safety, *RAFT.steps))
     assert all(proposition.meaning.endswith(".") for proposition in (*propositions, *RAFT.actions))
-    assert all(name.strip() for action in RAFT.actions for name in action.guard)
+    guards = [guard for action in RAFT.actions for guard in action.guards]
+    assert all(guard.meaning.strip() for guard in guards)
+    assert len({guard.name for guard in guards}) == len(guards)
 
 
 def test_every_function_is_used() -> None:
@@ -268,8 +271,8 @@ def test_quorums_are_majorities(servers: int) -> None:
 
 def changed_guards(changed: Specification, action: Action) -> set[str]:
     """Return the guards of an action that a changed specification does not have as they are."""
-    guards = changed.action(action.name).guard
-    return {name for name, guard in action.guard.items() if guards.get(name) is not guard}
+    guards = {guard.name: guard for guard in changed.action(action.name).guards}
+    return {guard.name for guard in action.guards if guards.get(guard.name) is not guard}
 
 
 MENTIONED = set().union(*(functions_in(proposition.formula) for proposition in RAFT.invariants))
@@ -285,7 +288,7 @@ def test_every_guard_is_needed_or_known_not_to_be(action: Action) -> None:
     """Some mutant without the guard, or with less of it, breaks the proof; or one does not, and says why."""
     needed = {name for one in MUTANTS if one.breaks for name in changed_guards(one.specification, action)}
     harmless = {name for one in HARMLESS for name in changed_guards(one.specification, action)}
-    assert needed | harmless == set(action.guard)
+    assert needed | harmless == {guard.name for guard in action.guards}
 
 
 def test_mutants_change_the_action_that_they_name_and_no_other() -> None:
@@ -295,10 +298,10 @@ def test_mutants_change_the_action_that_they_name_and_no_other() -> None:
 
 
 def test_changing_an_unknown_name_raises_specification_error() -> None:
-    with pytest.raises(SpecificationError, match="Timeout has no guard 'it leads'; it has: it does not lead"):
+    with pytest.raises(SpecificationError, match="Timeout has no guard 'it leads'; it has: time-out-while-leading"):
         without_guard(TIMEOUT, "it leads")
     with pytest.raises(SpecificationError, match="Timeout has no guard 'it leads'; it has: none"):
-        with_guard(replace(TIMEOUT, guard={}), "it leads", TRUE)
+        with_guard(replace(TIMEOUT, guards=()), "it leads", TRUE)
     with pytest.raises(SpecificationError, match="Restart does not change acknowledgement"):
         without_assignment(RAFT.action("Restart"), acknowledgement)
     with pytest.raises(SpecificationError, match="there is no axiom 'Quorums'"):

@@ -218,8 +218,13 @@ def expectation(annotation: Any) -> str:
 
 def in_words(annotation: Any) -> str:
     # Lists come last, because their description ends with the alternatives for their items.
-    options = sorted(options_of(annotation), key=lambda option: option_in_words(option).startswith("a list"))
+    options = sorted(options_of(annotation), key=is_list)
     return listed(list(dict.fromkeys(map(option_in_words, options))), "or")
+
+
+def is_list(option: Any) -> bool:
+    origin = get_origin(option)
+    return isinstance(origin, type) and issubclass(origin, Iterable) and not issubclass(origin, tuple | Mapping)
 
 
 def option_in_words(option: Any) -> str:
@@ -235,7 +240,7 @@ def option_in_words(option: Any) -> str:
         return "a tuple" if ... in parameters else f"a tuple of {counted(len(parameters), 'item')}"
     if isinstance(origin, type) and issubclass(origin, Mapping):
         return "a dict"
-    if isinstance(origin, type) and issubclass(origin, Iterable):
+    if is_list(option):
         return "a list" if parameters[0] is Any else f"a list, in which each item is {in_words(parameters[0])}"
     return class_in_words(origin or option)
 

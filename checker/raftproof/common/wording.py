@@ -47,11 +47,9 @@ def join_lines(lines: Iterable[str]) -> str:
     return "\n".join(map(printable, lines))
 
 
-def requirement_text(action: str, guard: str) -> str:
-    """Return a clause that says what an action of the specification requires, given one of its guards that is false."""
-    # The condition of a guard "where A, B" is true whenever the guard is false, so only B needs to be said.
-    requirement = guard.partition(", ")[2] if guard.startswith("where ") else guard
-    return f"{action} requires that {name_the_server(requirement)}"
+def requirement_text(action: str, precondition: str) -> str:
+    """Return a clause that says what an action of the specification requires, given the meaning of a false guard."""
+    return f"{action} requires that {name_the_server(precondition)}"
 
 
 def name_the_server(clause: str) -> str:

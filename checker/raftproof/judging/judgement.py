@@ -8,7 +8,6 @@ A judgement can have two kinds of limitations:
   input. An open condition makes the verdict inconclusive.
 """
 
-import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple
@@ -33,6 +32,7 @@ class Violation:
         reason: Why the event violates the requirement, such as the guard that is false.
         before: The known state before the event.
         after: The state or result that the event reports.
+        precondition: The meaning of the false guard, if the reason is just a guard of the specification.
     """
 
     where: str
@@ -41,6 +41,7 @@ class Violation:
     reason: str
     before: Mapping[str, Any] = field(default_factory=dict)
     after: Mapping[str, Any] = field(default_factory=dict)
+    precondition: str = ""
 
 
 def unmet_requirement(violation: Violation) -> str | None:
@@ -48,8 +49,7 @@ def unmet_requirement(violation: Violation) -> str | None:
 
     Returns None if the violation is not about a precondition (a guard), but about a safety property, for example.
     """
-    quoted = re.fullmatch(r'the guard "(.*)" is false', violation.reason)
-    return requirement_text(violation.requirement, quoted[1]) if quoted else None
+    return requirement_text(violation.requirement, violation.precondition) if violation.precondition else None
 
 
 def deviation_text(violation: Violation, subject: str) -> str:

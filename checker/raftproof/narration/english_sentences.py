@@ -7,9 +7,14 @@ The sentences for inputs of the model, such as a crash, a read or a leadership t
 `raftproof.checking.raft.notation`: properties quote them too, and may not import this package.
 """
 
+from typing import Literal
+
 from raftproof.common.wording import listed, server_phrase
 from raftproof.narration.records import NarratedStep, ShownState
 from raftproof.oracle import trace_format as trace
+
+LogView = Literal["exact", "applied", "unrelated"]
+"""What a shown log reveals: the effect of the message, only the applied entries, or a change for another cause."""
 
 
 def entries_text(first: int, last: int) -> str:
@@ -52,7 +57,13 @@ def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for ea
     return f"a {type(message).__name__} message"
 
 
-def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, applies_later: bool = False) -> None:
+def add_sentence(
+    told: NarratedStep,
+    before: ShownState,
+    step: trace.TraceStep,
+    applies_later: bool = False,
+    log_view: LogView = "exact",
+) -> None:
     """Reword a step that handles a message or a timeout, so that it names the effect, such as "votes for s1".
 
     With `applies_later`, a follower is said to apply entries only if the step reports that.
@@ -70,7 +81,7 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, 
             told.text = f"restarts as the leader of term {after.term}"
         told.badge = after.term
     elif step.message:
-        told.text = received_text(before, after, step.message, step)
+        told.text = received_text(before, after, step.message, step, log_view)
     else:
         told.text = unprompted_text(step, applies_later) or told.text
         if told.text == trace.EVENTS["other"] and step.sends:
@@ -140,7 +151,9 @@ def is_answer(sent: trace.Message, request: trace.Message) -> bool:
     return sent.to == request.sender and type(sent).__name__ == f"{type(request).__name__}Response"
 
 
-def received_text(before: ShownState, after: ShownState, message: trace.Message, step: trace.TraceStep) -> str:
+def received_text(
+    before: ShownState, after: ShownState, message: trace.Message, step: trace.TraceStep, log_view: LogView
+) -> str:
     sender = server_phrase(message.sender)
     answer = next((sent for sent in step.sends if is_answer(sent, message)), None)
     received = f"{message_text(message)} from {sender}"
@@ -164,8 +177,11 @@ def received_text(before: ShownState, after: ShownState, message: trace.Message,
             return f"does not vote for {sender} in term {message.term}{reason}"
         case trace.AppendEntries(), trace.AppendEntriesResponse(success=False):
             previous = f"entry {message.prev_index} of term {message.prev_term}"
-            reason = f": it lacks {previous}" if lacks(before, message.prev_index, message.prev_term) else ""
+            is_lacking = log_view != "applied" and lacks(before, message.prev_index, message.prev_term)
+            reason = f": it lacks {previous}" if is_lacking else ""
             return f"refuses {received}{reason}"
+    if log_view == "unrelated" and isinstance(message, trace.AppendEntries) and before.log != after.log:
+        return f"gets {received}{deletion_text(before, after)}"
     return effect_text(before, after, message, received)
 
 

@@ -9,9 +9,9 @@ def Apply(cluster, n, server, received, m, arguments, deviate):
     log = server.log
     i = arguments['i']
     if not (server.applied < i):
-        deviate(GuardViolation('Apply', 'it has not applied them'))
+        deviate(GuardViolation('Apply', 'applied-goes-back'))
     if not (i <= server.commit_index):
-        deviate(GuardViolation('Apply', 'it knows them to be committed'))
+        deviate(GuardViolation('Apply', 'apply-what-is-not-committed'))
     return replace(server, applied=i), ()
 
 This is about ten times as fast as `raftspec.logic.evaluator`, against which the tests compare it.
@@ -126,9 +126,9 @@ class ActionCompiler:
             f"{parameter} = arguments[{parameter!r}]" for parameter in self._parameters if parameter not in ("n", "m")
         )
         # Every false guard is reported, so that a waived guard cannot hide another false guard.
-        for guard, formula in self._action.guard.items():
-            yield f"if not {self._value(formula, self._parameters)}:"
-            yield f"    deviate(GuardViolation({name!r}, {guard!r}))"
+        for guard in self._action.guards:
+            yield f"if not {self._value(guard.formula, self._parameters)}:"
+            yield f"    deviate(GuardViolation({name!r}, {guard.name!r}))"
         facts = []
         for function, assignment in self._updates.items():
             if assignment.function.kind is not FunctionKind.MESSAGE:

@@ -351,7 +351,7 @@ def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Map
     violations = []
     if state.votes is not None and not state.votes <= now.votes_granted:
         reason = f"it counts a vote of {', '.join(sorted(state.votes - now.votes_granted))} without a valid response"
-        violations.append(StepViolation("HandleVote", reason, "votes"))
+        violations.append(StepViolation("HandleVote", reason, "count-votes-nobody-gave"))
     if not state.match:
         return violations
     known = dict(now.match_index)
@@ -362,10 +362,10 @@ def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Map
                 f"its match index for {follower} is {index}, but {follower} has acknowledged {known.get(follower, 0)}"
                 " in this term"
             )
-            violations.append(StepViolation("HandleAcknowledgement", reason, "match index"))
+            violations.append(StepViolation("HandleAcknowledgement", reason, "count-acknowledgements-nobody-sent"))
         if follower in matched and index < matched[follower]:
             reason = f"the match index of {follower} goes back from {matched[follower]} to {index}"
-            violations.append(StepViolation("HandleAcknowledgement", reason, "match index goes back"))
+            violations.append(StepViolation("HandleAcknowledgement", reason, "match-index-goes-back"))
     return violations
 
 
@@ -399,7 +399,7 @@ def check_sent(sequence: ActionSequence, message: Any, content: Content = None) 
         sequence = sequence.while_leading()
         term = sequence.now.current_term
     if message.term != term and kind not in OF_ANY_TERM:
-        guard = "term of a refusal" if is_refusal(message) else "term of a message"
+        guard = "refuse-in-another-term" if is_refusal(message) else "send-in-another-term"
         sequence.deviate(
             StepViolation("UpdateTerm", f"it sends a message of term {message.term} in term {term}", guard)
         )
@@ -426,11 +426,11 @@ def check_position(sequence: ActionSequence, message: msg.AppendEntriesResponse 
         matched = sequence.acknowledged_in(sequence.now.current_term)
         if message.success and message.index > matched:
             reason = f"it acknowledges index {message.index}, but its log matches up to {matched}"
-            sequence.deviate(StepViolation("HandleAppendEntries", reason, "acknowledged index"))
+            sequence.deviate(StepViolation("HandleAppendEntries", reason, "acknowledge-unmatched-entries"))
     elif type(message) is msg.Fetch and not sequence.now.log.contains(message.last_index, message.last_term):
         entry = f"entry {message.last_index} of term {message.last_term}"
         reason = f"it fetches the entries after {entry}, but its log is {sequence.now.log}"
-        sequence.deviate(StepViolation("HandleAppendEntries", reason, "fetched position"))
+        sequence.deviate(StepViolation("HandleAppendEntries", reason, "fetch-with-another-log"))
 
 
 def is_refusal(message: msg.Message) -> bool:
@@ -467,9 +467,9 @@ def check_snapshot(sequence: ActionSequence, message: msg.InstallSnapshot) -> No
     index = message.index
     if log.term_at(index) != message.index_term:
         reason = f"the entry at {index} has term {log.term_at(index)}, not {message.index_term}"
-        sequence.deviate(StepViolation("AppendEntries", reason, "term of a snapshot"))
+        sequence.deviate(StepViolation("AppendEntries", reason, "snapshot-of-another-term"))
     known = sequence.now.configuration_at(log.last_change(index))
     if message.configuration is not None and message.configuration != known:
         reason = f"the configuration at {index} is {known}, not {message.configuration}"
-        sequence.deviate(StepViolation("Apply", reason, "configuration of a snapshot"))
+        sequence.deviate(StepViolation("Apply", reason, "snapshot-of-other-members"))
     sequence.send_snapshot(message.term, index)

@@ -253,7 +253,7 @@ class ActionSequence:
         match = self.now.match_of(to)
         if commit > match:
             reason = f"a heartbeat has commit index {commit}, but {to} is known to match only up to {match}"
-            self.deviate(StepViolation("AppendEntries", reason, "heartbeat"))
+            self.deviate(StepViolation("AppendEntries", reason, "heartbeat-beyond-match"))
         return self.send(Append(term, self.n, log.term_at(commit), log.part(commit, commit), commit))
 
     def send_snapshot(self, term: int, index: int) -> Append:

@@ -80,8 +80,11 @@ class StepViolation(Exception):  # noqa: N818 - a result of the judgement, not a
     Attributes:
         action: The name of the action or the property.
         reason: The false guard, with the values of this step.
-        guard: A key that is the same for all violations of this kind; by default the reason.
+        guard: The name of the false guard, or else of the wrong value; by default the reason.
+        precondition: The meaning of the false guard, if it is one of the specification's.
     """
+
+    precondition = ""
 
     def __init__(self, action: str, reason: str, guard: str = "") -> None:
         super().__init__(f"{action} is violated: {reason}")
@@ -186,6 +189,8 @@ WITHOUT_GHOSTS = with_fields(
 
 ACTIONS = {action.name: action for action in WITHOUT_GHOSTS.actions}
 
+MEANINGS = {guard.name: guard.meaning for action in raft.ACTIONS for guard in action.guards}
+
 
 # The functions that compiled actions call
 
@@ -194,7 +199,8 @@ class GuardViolation(StepViolation):
     """Raised when one of an action's guards in the specification is false."""
 
     def __init__(self, action: str, guard: str) -> None:
-        super().__init__(action, f'the guard "{guard}" is false', guard)
+        self.precondition = MEANINGS[guard]
+        super().__init__(action, f'the guard "{self.precondition}" is false', guard)
 
 
 def wrong_content(function: str, contained: Any, expected: Any, index: int | None = None) -> StepViolation:

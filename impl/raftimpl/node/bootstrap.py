@@ -18,7 +18,7 @@ from raftimpl.core.types import Configuration, Log, Persist, Snapshot
 from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name
 from raftimpl.node.disk_machine import MachineThread, OnDisk
 from raftimpl.node.driver.snapshotter import replica_from_disk
-from raftimpl.node.errors import ConfigurationError, DiskError
+from raftimpl.node.errors import ConfigurationError, DiskError, MachineAheadError
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import UnknownMachine, takes
 from raftimpl.node.membership import membership_view_of
@@ -321,7 +321,7 @@ def abandon_interrupted_force(directory: DataDir, own: Members, replica: Replica
             " again, replace this member instead (`remove_member`, `add_member`, `join=True`)"
         )
     if replica.on_disk and replica.on_disk.is_ahead:
-        raise DiskError(
+        raise MachineAheadError(
             f"{interrupted} after the state machine had applied uncommitted commands: repeat that start. To return to"
             f" the old cluster instead, delete {replica.on_disk.thread.directory}, which the node then rebuilds"
         )

@@ -21,6 +21,10 @@ class DiskError(RaftError):
     """
 
 
+class MachineAheadError(DiskError):
+    """A state machine on disk has applied uncommitted commands, so it must be rebuilt before its node rejoins."""
+
+
 class DamageError(DiskError):
     """A file in the data directory is damaged or missing. `description` is the message without the repair advice."""
 

@@ -73,9 +73,9 @@ class FormulaEvaluator:
     def false_guard(self, action: Action, state: State, arguments: Mapping[str, Value]) -> str | None:
         """Return the name of the first false guard, or None if the action is enabled."""
         scope = Scope(state, EMPTY, dict(arguments))
-        for name, guard in action.guard.items():
-            if not self.compiled(guard)(scope):
-                return name
+        for guard in action.guards:
+            if not self.compiled(guard.formula)(scope):
+                return guard.name
         return None
 
     def after(self, action: Action, state: State, arguments: Mapping[str, Value]) -> State:

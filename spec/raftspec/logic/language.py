@@ -316,24 +316,47 @@ class Assignment:
 
 
 @dataclass(frozen=True, eq=False)
+class Guard:
+    """A precondition of an action.
+
+    Code, baselines and `--allow` refer to a guard only by its `name`, so its `meaning` can be reworded freely.
+    """
+
+    meaning: str
+    formula: Expression
+    name: str
+
+
+@dataclass(frozen=True)
 class Action:
     """A state transition. It is enabled when all its guards are true, and makes all its assignments simultaneously.
 
-    `meaning` describes the action in words, and `source` cites the paper. `guard` maps each guard's name to its
-    formula.
+    `meaning` describes the action in words, and `source` cites the paper.
     """
 
     name: str
     meaning: str
     source: str
     parameters: tuple[Variable, ...]
-    guard: Mapping[str, Expression]
+    guards: tuple[Guard, ...]
     update: tuple[Assignment, ...]
 
     def __post_init__(self) -> None:
         changed = [assignment.function.name for assignment in self.update]
         if len(set(changed)) != len(changed):
             raise SpecificationError(f"action {self.name} changes a function twice: {', '.join(changed)}")
+
+    @property
+    def preconditions(self) -> list[Expression]:
+        """The formulas of the guards."""
+        return [guard.formula for guard in self.guards]
+
+    def guard(self, name: str) -> Guard:
+        """Return the guard with this name, or raise SpecificationError."""
+        guards = {guard.name: guard for guard in self.guards}
+        if name not in guards:
+            raise SpecificationError(f"{self.name} has no guard {name!r}; it has: {', '.join(guards) or 'none'}")
+        return guards[name]
 
     def is_everywhere(self, argument: Expression) -> TypeGuard[Variable]:
         """Return whether an argument of an assignment ranges over all values."""

@@ -47,8 +47,9 @@ def action_faults(action: Action) -> Iterator[str]:
     parameters = {parameter.name for parameter in action.parameters}
     if len(parameters) < len(action.parameters):
         yield f"{action.name} has two parameters of the same name"
-    for name, guard in action.guard.items():
-        yield from expression_faults(f"guard {name!r} of {action.name}", guard, parameters, may_read_ghosts=False)
+    for guard in action.guards:
+        place = f"guard {guard.name!r} of {action.name}"
+        yield from expression_faults(place, guard.formula, parameters, may_read_ghosts=False)
     for assignment in action.update:
         yield from assignment_faults(action, assignment, parameters)
 

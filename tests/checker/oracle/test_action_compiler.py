@@ -17,6 +17,7 @@ from raftspec import raft
 from raftspec.logic import Action, SpecificationError
 from raftspec.logic.evaluator import FormulaEvaluator, Universe
 from raftspec.universe import Entry
+from tests.checker.proving.safety.controls.changing import guards_of
 from tests.support.sizes import sized
 
 SERVERS = ["a", "b", "c"]
@@ -134,10 +135,10 @@ def compare_once(action: Action, evaluator: FormulaEvaluator, cluster: ActionEva
     state |= variables_of(server) | fields_of(append, entries) | {received.name: {received.arguments: True}}
     state |= {"append_sent": {(append,): not is_sending}, "reached": {(term,): True for term in cluster.reached}}
 
-    expected = [name for name, guard in action.guard.items() if not evaluator.value(guard, state, **bindings)]
+    expected = [guard.name for guard in action.guards if not evaluator.value(guard.formula, state, **bindings)]
     violations: list[StepViolation] = []
     after, facts = COMPILED[action.name](cluster, "a", server, received, append, given, violations.append)
-    assert [one.guard for one in violations if one.guard in action.guard] == expected
+    assert [one.guard for one in violations if one.precondition] == expected
     if expected:
         return False
     changes = list(evaluator.changes(action, state, bindings))
@@ -182,6 +183,6 @@ def test_a_compiled_action_agrees_with_its_formulas(name: str, when_appended: bo
 
 
 def test_an_action_that_reads_another_server_is_not_compiled() -> None:
-    action = replace(raft.HANDLE_VOTE, guard={"the voter follows": ~raft.leader[raft.v]})
+    action = replace(raft.HANDLE_VOTE, guards=guards_of({"the voter follows": ~raft.leader[raft.v]}))
     with pytest.raises(SpecificationError, match="uses the state of another server"):
         source_of(action)

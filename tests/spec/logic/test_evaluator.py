@@ -294,7 +294,7 @@ UPDATES = {
 @given(state=states(), server=st.sampled_from(range(2)), value=st.sampled_from(range(3)))
 @settings(max_examples=sized(20, 40))
 def test_assignments_evaluate_as_defined(name: str, state: State, server: int, value: int) -> None:
-    action = Action("Change", "", "", (x, a), {}, (UPDATES[name],))
+    action = Action("Change", "", "", (x, a), (), (UPDATES[name],))
     arguments = {"x": server, "a": value}
     after = EVALUATOR.after(action, state, arguments)
     changed = UPDATES[name].function.name
@@ -303,7 +303,7 @@ def test_assignments_evaluate_as_defined(name: str, state: State, server: int, v
 
 
 def test_all_assignments_are_carried_out_at_once() -> None:
-    swap = Action("Swap", "", "", (x, y), {}, (number[x].becomes(number[y]), friend[number_of(y)].becomes(y)))
+    swap = Action("Swap", "", "", (x, y), (), (number[x].becomes(number[y]), friend[number_of(y)].becomes(y)))
     state: State = {"number": {(1,): 2}, "friend": {(1,): 1}, "near": {}, "mark": {}}
     after = EVALUATOR.after(swap, state, {"x": 0, "y": 1})
     assert after["number"] == {(0,): 2, (1,): 2}
@@ -324,7 +324,7 @@ def test_the_first_guard_that_is_not_true_is_named() -> None:
     timeout = RAFT.action("Timeout")
     request = RAFT.action("ClientRequest")
     assert RAFT_IN_SMALL.false_guard(timeout, state, {"n": 0}) is None
-    assert RAFT_IN_SMALL.false_guard(request, state, {"n": 0, "e": Entry(1)}) == "it leads"
+    assert RAFT_IN_SMALL.false_guard(request, state, {"n": 0, "e": Entry(1)}) == "append-as-follower"
 
 
 def test_a_value_outside_of_the_universe_is_an_error() -> None:
@@ -337,8 +337,8 @@ def test_a_value_outside_of_the_universe_is_an_error() -> None:
 
 def test_states_are_equal_if_all_values_are() -> None:
     state = RAFT_IN_SMALL.initial()
-    there = Action("There", "", "", (n,), {}, (last_index[n].becomes(1), log[n, 1].becomes(log[n, 0])))
-    back = Action("Back", "", "", (n,), {}, (last_index[n].becomes(0), current_term[n].becomes(0)))
+    there = Action("There", "", "", (n,), (), (last_index[n].becomes(1), log[n, 1].becomes(log[n, 0])))
+    back = Action("Back", "", "", (n,), (), (last_index[n].becomes(0), current_term[n].becomes(0)))
     away = RAFT_IN_SMALL.after(there, state, {"n": 1})
     assert away != state
     assert RAFT_IN_SMALL.after(back, away, {"n": 1}) == state

@@ -112,7 +112,7 @@ def test_sorts(expression: Expression, sort: Sort) -> None:
 
 
 def action(*update: Assignment) -> Action:
-    return Action("Blink", "It blinks.", "", (n,), {}, update)
+    return Action("Blink", "It blinks.", "", (n,), (), update)
 
 
 def test_an_action_changes_a_function_once() -> None:

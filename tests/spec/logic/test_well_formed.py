@@ -36,6 +36,7 @@ from raftspec.raft import (
     term_of,
     voted,
 )
+from tests.checker.proving.safety.controls.changing import with_guards
 from tests.checker.proving.safety.controls.mutants import MUTANTS
 
 TIMEOUT = RAFT.action("Timeout")
@@ -43,7 +44,7 @@ RESTART = RAFT.action("Restart")
 
 
 def with_guard(formula: object) -> Specification:
-    return RAFT.with_action(replace(TIMEOUT, guard={**TIMEOUT.guard, "new": formula}))
+    return RAFT.with_action(with_guards(TIMEOUT, {"new": formula}))
 
 
 def with_update(*assignments: object) -> Specification:
@@ -63,7 +64,7 @@ NOBODY_LEADS = Proposition("nobody leads", for_all([p], implies(leader[p], ~lead
 
 ILL_FORMED: Mapping[str, tuple[Specification, str]] = {
     "two actions of a name": (
-        replace(RAFT, actions=(*RAFT.actions, Action("Restart", "", "", (n,), {}, (last_index[n].becomes(0),)))),
+        replace(RAFT, actions=(*RAFT.actions, Action("Restart", "", "", (n,), (), (last_index[n].becomes(0),)))),
         "2 actions are named 'Restart'",
     ),
     "two propositions of a name": (

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import Counterexample
+from raftproof.checking.engine.result import Counterexample, Obstacle
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.resource_limits import Budget, Limit, SearchLimits, SearchProgress
 from raftproof.model import System, Value
@@ -76,7 +76,7 @@ class Engine(Protocol):
 
     counterexample: Counterexample | None
 
-    inconclusive_reason: str | None
+    obstacle: Obstacle | None
     """Why the search has no verdict although it reached no limit. `check` then makes its next search."""
 
     def run(self) -> None:

@@ -126,25 +126,38 @@ class Unused:
 
 ONLY_AUDITS_REMAIN = "the exploration had ended without a violation, and only its audits were left"
 
-TOO_LARGE = "the system has too many states for plain Python"
-"""Why a search that merges or subsumes networks gives up at `SearchOptions.max_events`."""
+
+@dataclass(frozen=True)
+class Obstacle:
+    """Why a search gives up, although it has reached no limit.
+
+    Attributes:
+        alarm: The property that is false in an abstract state, to which the search has found no real behaviour.
+        lacks_only_witness: Whether all invariants hold, but no real behaviour confirms a `sometimes` property.
+        is_too_large: Whether a search that merges or subsumes networks has reached `SearchOptions.max_events`.
+    """
+
+    text: str
+    alarm: str = ""
+    lacks_only_witness: bool = False
+    is_too_large: bool = False
+
+    def __str__(self) -> str:
+        return self.text
 
 
-def may_be_violated(name: str) -> str:
-    """Return why a search gives up after an alarm about an invariant, if it finds no real behaviour for the alarm."""
-    return f"{name!r} may be violated"
+TOO_LARGE = Obstacle("the system has too many states for plain Python", is_too_large=True)
 
 
-def may_be_unreachable(name: str) -> str:
-    """Return why a search gives up if all invariants hold, but it finds no real witness for a `sometimes` property."""
-    return f"{name!r} may be unreachable"
+def may_be_violated(name: str) -> Obstacle:
+    return Obstacle(f"{name!r} may be violated", alarm=name)
 
 
 @dataclass(frozen=True)
 class Narrowing:
     """A search could not decide the requested bounds, and the search that replaced it covered only smaller bounds."""
 
-    reason: str
+    reason: Obstacle
     """Why the first search gave up, as in `Result.clock_failure`."""
 
     requested: str
@@ -313,7 +326,7 @@ class Result(BaseResult):
     by_epochs: bool = False
     """Whether the search explored one term or ballot at a time. See `Clock` for this optimization."""
 
-    clock_failure: str | None = None
+    clock_failure: Obstacle | None = None
     """Why the checker could not use your `System.clock`, or None if there was no such problem.
 
     `System.clock` tells the checker which term or ballot a process is in, which speeds up the search.
@@ -340,8 +353,8 @@ class Result(BaseResult):
         if self.counterexample:
             return Conclusion(claim, "violated")
         # An alarm about a step that the specification forbids says nothing new if such a step is already reported.
-        known_alarm = self.deviation and may_be_violated(self.deviation.violated)
-        narrowings = [narrowing for narrowing in self.narrowings if narrowing.reason != known_alarm]
+        known_alarm = self.deviation and self.deviation.violated
+        narrowings = [narrowing for narrowing in self.narrowings if narrowing.reason.alarm != known_alarm]
         conclusion = Conclusion(claim, self._outcome, tuple(dict.fromkeys(map(str, narrowings))))
         if not self.complete:
             return conclusion.with_open(f"the search stopped early ({self.limit or self.clock_failure})")

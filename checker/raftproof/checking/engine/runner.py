@@ -19,7 +19,7 @@ from raftproof.checking.engine.interface import Engine, SearchAborted, SearchOpt
 from raftproof.checking.engine.liveness import Behaviours, EventGraph
 from raftproof.checking.engine.modes import ENGINES, MODES, Mode, SearchAttempt, attempts_for
 from raftproof.checking.engine.property_monitor import require_distinct_names
-from raftproof.checking.engine.result import TOO_LARGE, Covered, Result, Unused, may_be_unreachable
+from raftproof.checking.engine.result import Covered, Result, Unused
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.tour import Tour, TourSearch
 from raftproof.common.argument_checks import checks_arguments
@@ -181,14 +181,14 @@ def _decide(
     attempt, *fallbacks = attempts
     engine = new_engine(attempt)
     _run(engine, first_variables)
-    clock_failure = engine.inconclusive_reason if attempt.uses_clock else None
-    has_proved_invariants = attempt.uses_clock and _lacks_only_witness(engine)
-    while fallbacks and engine.inconclusive_reason and not engine.limit:
-        if engine.inconclusive_reason == TOO_LARGE:  # a subsumption search would be too large as well
+    clock_failure = engine.obstacle if attempt.uses_clock else None
+    has_proved_invariants = clock_failure is not None and clock_failure.lacks_only_witness
+    while fallbacks and engine.obstacle and not engine.limit:
+        if engine.obstacle.is_too_large:  # a subsumption search would be too large as well
             fallbacks = [fallback for fallback in fallbacks if fallback.mode != "subsumption"]
         attempt = fallbacks.pop(0)
         spent = engine.budget
-        spent.note(f"{engine.inconclusive_reason}: exploring again {attempt}")
+        spent.note(f"{engine.obstacle}: exploring again {attempt}")
         # Free the earlier search. Collection was off while it ran, so its tables are all in the youngest generation.
         del engine
         gc.collect(0)
@@ -197,11 +197,6 @@ def _decide(
         _run(engine, first_variables)
     result = _result(engine, attempt.mode, bounds)
     return engine, replace(result, by_epochs=attempt.uses_clock or has_proved_invariants, clock_failure=clock_failure)
-
-
-def _lacks_only_witness(engine: Engine) -> bool:
-    """Return whether a search showed that all invariants hold, but could not confirm a `sometimes` property."""
-    return any(engine.inconclusive_reason == may_be_unreachable(checked.name) for checked in engine.monitor.properties)
 
 
 def _with_reachability(given: Property | Iterable[Property]) -> tuple[Property, ...]:
@@ -258,7 +253,7 @@ def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) 
         _check_start(engine)
         if engine.counterexample is None:
             engine.run()
-        if not engine.inconclusive_reason:
+        if not engine.obstacle:
             _check_liveness(engine)
     except (LimitError, MemoryError):
         raise

@@ -15,7 +15,7 @@ from raftproof.checking.engine.fair_cycles import FairSearch, shortest_path
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.liveness import Behaviours
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import Counterexample, Event, GlobalState
+from raftproof.checking.engine.result import Counterexample, Event, GlobalState, Obstacle
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.errors import ModelError, UsageError
 from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind
@@ -46,7 +46,7 @@ def is_plain_variables(system: System) -> bool:
 class VariablesSearch(Behaviours[int]):
     """The `Engine` of mode "variables". Edges are identified by their positions in `_actions` and `_targets`."""
 
-    inconclusive_reason: str | None = None
+    obstacle: Obstacle | None = None
     warning = None
     uses_symmetry = False
     evaluated_steps = ()

@@ -407,7 +407,7 @@ class RowBuilder:
         if run.counterexample is not None:
             raise UnfinishedError(f"a server raised {run.counterexample.error}")
         if not run.visited_all:
-            raise UnfinishedError(run.inconclusive_reason or str(run.limit))
+            raise UnfinishedError(str(run.obstacle or run.limit))
         return run
 
     def _confirm(self, row: FailureRow, cell: Cell, symmetry: bool) -> Cell:

@@ -17,7 +17,7 @@ from typing import Any
 from msgspec import structs
 
 from raftimpl.core import types as core
-from raftproof.checking.engine.result import Narrowing
+from raftproof.checking.engine.result import Narrowing, Obstacle
 from raftproof.checking.engine.symmetry import Permutation
 from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
@@ -78,7 +78,7 @@ def without_counts(bounds: Bounds) -> Bounds:
     return replace(bounds, **unlimited)
 
 
-def narrowing_to(fallback: Bounds, reason: str) -> Narrowing:
+def narrowing_to(fallback: Bounds, reason: Obstacle) -> Narrowing:
     """Describe how a search within the `fallback` bounds covers less than the term-by-term search would have."""
     requested = []
     checked = []

@@ -52,7 +52,7 @@ def _exploration_fields(result: Result) -> dict[str, Any]:
         "bounds": result.bounds,
         "mode": result.mode,
         "by_epochs": result.by_epochs,
-        "clock_failure": result.clock_failure,
+        "clock_failure": result.clock_failure and str(result.clock_failure),
         "symmetry": result.symmetry,
         "loses_messages": result.loses_messages,
         "abstract": result.is_abstract,

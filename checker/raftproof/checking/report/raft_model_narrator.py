@@ -49,7 +49,7 @@ from raftproof.narration.records import (
     ShownState,
 )
 from raftproof.oracle.action_sequence import USUAL_ACTION_OF
-from raftproof.oracle.actions import GuardViolation, StepViolation
+from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.trace_format import Message, TraceStep
 from raftproof.proving.flexible_quorums import flexible_quorums
 from raftspec.proof import RAFT
@@ -227,8 +227,8 @@ class RaftNarrator(Narrator):
 
 def deviation_text(violation: StepViolation) -> str:
     """Return a sentence that says how a step differs from the specification."""
-    if isinstance(violation, GuardViolation):
-        return f"{requirement_text(violation.action, violation.guard)}."
+    if violation.precondition:
+        return f"{requirement_text(violation.action, violation.precondition)}."
     if violation.guard in USUAL_ACTION_OF:  # the reason for a wrong value already names the actions
         return sentence(violation.reason)
     return f"The server does not follow {violation.action}: {violation.reason}."

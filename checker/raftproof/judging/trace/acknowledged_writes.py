@@ -9,7 +9,7 @@ from collections import OrderedDict
 from collections.abc import Mapping
 from itertools import islice
 
-from raftproof.judging.trace.guards import ANSWER_WRITE
+from raftproof.judging.trace.guards import ANSWER_WRITE, UNCOMMITTED_WRITE
 from raftproof.judging.trace.network import MAX_REMEMBERED
 from raftproof.judging.trace.properties import EntryId, violation
 from raftproof.oracle import trace_format as msg
@@ -65,7 +65,9 @@ class AcknowledgedWrites:
         if any(is_committed(entry, server, servers, logs) for entry in entries):
             return None
         why = "a leader without it can still be elected" if entries else "no log has an entry with that data"
-        return StepViolation(ANSWER_WRITE, f"it tells a client that write {value} is committed, but {why}", "committed")
+        return StepViolation(
+            ANSWER_WRITE, f"it tells a client that write {value} is committed, but {why}", UNCOMMITTED_WRITE
+        )
 
     def check_losses(self, committed: SpecLog) -> None:
         """Raise StepViolation if the `committed` log leaves no room for an acknowledged write."""

@@ -28,18 +28,15 @@ from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server_state import AppliedConfiguration, SpecServer, TermIndex
 from raftproof.oracle.trace_format import InstallSnapshot, Message, RequestVote, RequestVoteResponse, TraceStep
 
-QUORUM = "a quorum of its configuration agrees"
+QUORUM_GUARDS = ("lead-without-a-quorum", "commit-without-a-quorum")
 
-WAIVED_FOR_A_SOLE_VOTER = {
-    "the entry is from the leader's current term",
-    "where changes count at once, an entry of the leader's term is committed",
-}
+WAIVED_FOR_A_SOLE_VOTER = {"commit-of-old-terms", "change-before-an-own-commit"}
 
 CONSEQUENCES = {
-    "the leader has the entry": ("the entry is from the leader's current term", QUORUM),
-    "the entries are a part of its log": ("append_prev_term", "append_entry"),
-    "its log lacks the entry before the new ones": ("it deletes only the conflicting suffix, if anything",),
-    "term of a message": ("append_term",),
+    "commit-what-is-not-there": ("commit-of-old-terms", "commit-without-a-quorum"),
+    "send-more-than-the-log": ("append_prev_term", "append_entry"),
+    "refuse-what-matches": ("refuse-and-delete-more",),
+    "send-in-another-term": ("append_term",),
     "term": ("vote",),
 }
 """For each false guard or wrong value, the later checks of the same action that it makes meaningless."""
@@ -115,7 +112,11 @@ class ObservedStep(ActionSequence):
             leads_on = crashed.leader and state.role == "leader" and state.term == self.now.current_term
             self._restart(goes_on or leads_on)
             if leads_on and not may_lead_unelected(self.n, self.now, self._actions.when_appended):
-                self.deviate(StepViolation("Restart", self.mismatch("role", "follower", "leader").reason, "leads on"))
+                self.deviate(
+                    StepViolation(
+                        "Restart", self.mismatch("role", "follower", "leader").reason, "lead-on-after-restart"
+                    )
+                )
                 self.now = replace(self.now, leader=True)
                 goes_on = True
             is_same_campaign = state.role == "candidate" and state.term == self.now.current_term
@@ -159,11 +160,11 @@ class ObservedStep(ActionSequence):
         For example, a sole voter may be allowed to commit an entry of an earlier term directly.
         """
         guard = violation.guard
-        if guard == "some server has started an election in that term":
+        if guard == "skip-terms":
             return self._has_begun_an_election()
-        if guard == "it is a voter":
+        if guard == "campaign-as-learner":
             return self._abstains()
-        if guard == "the previous change is settled":
+        if guard == "change-before-the-last-is-committed":
             return self._actions.when_appended and self._may_commit_alone()
         return guard in WAIVED_FOR_A_SOLE_VOTER and self._may_commit_alone()
 
@@ -223,7 +224,7 @@ class ObservedStep(ActionSequence):
         term = self.now.log.term_at(last + 1)
         if not notice.lacks(last + 1, term):
             reason = f"it deletes entry {last + 1} of term {term}, which its leader also has"
-            self.deviate(StepViolation("RefuseAppendEntries", reason, "the leader lacks the deleted entries"))
+            self.deviate(StepViolation("RefuseAppendEntries", reason, "truncate-what-matches"))
         self.truncate(last)
         self._note_last_entry(is_late=True)
 
@@ -304,7 +305,7 @@ class ObservedStep(ActionSequence):
 
     def time_out(self) -> None:
         if self.now.leader:
-            self.deviate(StepViolation("Timeout", 'the guard "it does not lead" is false', "steps aside first"))
+            self.deviate(StepViolation("Timeout", "it starts an election while it leads", "campaign-as-leader"))
             self.take("StepAside")
         super().time_out()
 
@@ -316,11 +317,11 @@ class ObservedStep(ActionSequence):
         """
         if self.now.is_vote_implied:
             reason = f"it has led term {self.now.current_term}, and votes for {candidate} in it"
-            self.deviate(StepViolation("HandleRequestVote", reason, "the server has not voted for another candidate"))
+            self.deviate(StepViolation("HandleRequestVote", reason, "vote-twice"))
         is_repeated = self.now.voted_for == candidate and not self.now.is_vote_kept
         if is_repeated and not self.allows(lambda trial: trial.vote(candidate, term, index, last_term)):
             reason = "it repeats its vote for a request that is too old, or whose log is behind"
-            self.deviate(StepViolation("HandleRequestVote", reason, "repeated"))
+            self.deviate(StepViolation("HandleRequestVote", reason, "repeat-vote"))
         else:
             super().vote(candidate, term, index, last_term)
 
@@ -343,7 +344,7 @@ class ObservedStep(ActionSequence):
         """
         if last == self.now.log.last and not self.allows(lambda trial: trial.refuse_entries(append, last)):
             reason = "it rejects entries although its log contains the preceding entry"
-            self.deviate(StepViolation("RefuseAppendEntries", reason, "deletes nothing"))
+            self.deviate(StepViolation("RefuseAppendEntries", reason, "refuse-and-keep-entries"))
         else:
             deletes = last < self.now.log.last
             super().refuse_entries(append, last)
@@ -363,7 +364,7 @@ class ObservedStep(ActionSequence):
             reason = f"the message commits up to {specified}, but the commit index is {commit}"
             # A follower that already has a snapshot's entries may just acknowledge them (Raft paper, Figure 13, 6).
             if type(self._step.message) is not InstallSnapshot or append.entries:
-                self.deviate(StepViolation("HandleAppendEntries", reason, "commits less"))
+                self.deviate(StepViolation("HandleAppendEntries", reason, "commit-later"))
             append = replace(append, commit=commit)
         before = self.now.log
         super().handle(append)
@@ -375,7 +376,7 @@ class ObservedStep(ActionSequence):
         heard = max(self.now.leader_commit, TermIndex(append.term, append.commit)).index
         if commit <= min(heard, self.acknowledged_in(append.term), log.last):
             reason = f"the message commits up to {specified}, but it commits {commit}, known from other messages"
-            self.deviate(StepViolation("HandleAppendEntries", reason, "commits acknowledged"))
+            self.deviate(StepViolation("HandleAppendEntries", reason, "commit-acknowledged-entries"))
             super().handle(Append(append.term, append.leader, log.term_at(commit), log.part(commit, commit), commit))
 
     def commit_acknowledged(self, content: Content) -> None:
@@ -391,7 +392,7 @@ class ObservedStep(ActionSequence):
         follows = now.role == "follower" and self._step.event != "start" and log == self._log
         if follows and now.commit_index < commit <= min(heard, self.acknowledged_in(term), log.last):
             reason = f"it commits {commit}, known from earlier messages"
-            self.deviate(StepViolation("HandleAppendEntries", reason, "commits acknowledged"))
+            self.deviate(StepViolation("HandleAppendEntries", reason, "commit-acknowledged-entries"))
             self.now = replace(now, commit_index=commit)
 
     def note_commit(self, append: Append) -> None:
@@ -456,7 +457,9 @@ class ObservedStep(ActionSequence):
         if state.configuration is not None and state.configuration != members:
             violation = self.mismatch("configuration", members, state.configuration)
             is_harmless = members.has_voters_of(state.configuration)
-            self.deviate(StepViolation("Apply", violation.reason, "learners") if is_harmless else violation)
+            self.deviate(
+                StepViolation("Apply", violation.reason, "report-other-learners") if is_harmless else violation
+            )
 
     def _keep_vote(self) -> None:
         """Handle a server that did not clear its vote when it entered a newer term.
@@ -466,7 +469,11 @@ class ObservedStep(ActionSequence):
         vote = self._step.state.vote
         is_newer = self.now.current_term > self._before.current_term
         if is_newer and self.now.voted_for is None and vote is not None and vote == self._before.voted_for:
-            self.deviate(StepViolation("UpdateTerm", f"it keeps its vote for {vote} in a newer term", "keeps vote"))
+            self.deviate(
+                StepViolation(
+                    "UpdateTerm", f"it keeps its vote for {vote} in a newer term", "keep-vote-in-a-newer-term"
+                )
+            )
             self.now = replace(self.now, voted_for=vote, is_vote_kept=True)
 
     def _rests_on_reported_counts(self, violation: StepViolation) -> bool:
@@ -477,7 +484,7 @@ class ObservedStep(ActionSequence):
         """
         state = self._step.state
         now = self.now
-        if violation.guard != QUORUM or state.role != "leader":
+        if violation.guard not in QUORUM_GUARDS or state.role != "leader":
             return False
         if violation.action == "BecomeLeader":
             return now.configuration.is_quorum(now.votes_granted | (state.votes or frozenset()))
@@ -495,16 +502,18 @@ class ObservedStep(ActionSequence):
         received = type(self._step.message)
         match violation.action, violation.guard:
             case "Restart", "last index" if state.last > now.log.last and self._log.cut(now.log.last) == now.log:
-                return StepViolation(violation.action, violation.reason, "longer log")
+                return StepViolation(violation.action, violation.reason, "longer-log-after-restart")
             case "HandleRequestVote", "vote" if received is not RequestVote:
-                return StepViolation(UNCHANGED, violation.reason, "vote")
+                return StepViolation(UNCHANGED, violation.reason, "vote-changes-without-a-request")
             case "HandleAppendEntries", "log" | "last index" if received not in FROM_LEADER:
-                return StepViolation(UNCHANGED, violation.reason, "log")
-            case "AdvanceCommitIndex", "a quorum of its configuration agrees":
+                return StepViolation(UNCHANGED, violation.reason, "log-changes-without-entries")
+            case "AdvanceCommitIndex", "commit-without-a-quorum":
                 members = now.configuration_at(now.log.last_change(state.commit))
                 if members is not None and members.is_quorum(now.matching(state.commit) | {self.n}):
                     return StepViolation(
-                        violation.action, f"{violation.reason}; a quorum of {members} does", "members of entry"
+                        violation.action,
+                        f"{violation.reason}; a quorum of {members} does",
+                        "commit-by-the-members-of-the-entry",
                     )
         return violation
 

@@ -18,14 +18,12 @@ from raftproof.oracle.actions import ACTIONS, StepViolation
 from raftspec import properties
 
 
-class Guard(NamedTuple):
-    """A precondition of one of the specification's actions, such as "only a voter starts an election"."""
+class JudgedGuard(NamedTuple):
+    """A guard that the specification names, or a further check of the judge, such as that of an action's effect."""
 
     name: str
     """The name for reports and `--allow`. It describes a step that deviates from the guard."""
     action: str
-    guard: str
-    """The key that identifies this guard in `StepViolation.guard`."""
     is_needed: bool
     """Whether the proof needs it. A step that deviates from a needed guard is unsafe."""
 
@@ -45,148 +43,132 @@ UNCONFIRMED_READ = "read-without-a-quorum"
 """The guard that is checked only for an adapter that declares "lease_free_reads"."""
 
 HARMLESS = {
-    "Timeout": {"campaign-as-learner": "it is a voter", "campaign-as-leader": "steps aside first"},
-    "RequestVote": {"ask-for-votes-as-follower": "it is a candidate"},
-    "UpdateTerm": {
-        "skip-terms": "some server has started an election in that term",
-        "keep-vote-in-a-newer-term": "keeps vote",
-        "refuse-in-another-term": "term of a refusal",
-    },
-    "HandleRequestVote": {"repeat-vote": "repeated"},
-    "RequestPreVote": {
-        "pre-vote-as-leader": "it does not lead",
-        "pre-vote-for-an-old-term": "the term is later",
-        "pre-vote-with-another-log": "sent pre_vote_request",
-    },
-    "HandleRequestPreVote": {
-        "grant-pre-vote-for-an-old-term": "the term is not older than the server's",
-        "grant-pre-vote-to-any-log": "the log is at least as up to date as the server's",
-        "grant-pre-vote-unasked": "sent pre_vote",
-    },
-    "HandleAppendEntries": {"commit-later": "commits less", "commit-acknowledged-entries": "commits acknowledged"},
-    "RefuseAppendEntries": {"refuse-and-keep-entries": "deletes nothing"},
-    "HandleAcknowledgement": {"match-index-goes-back": "match index goes back"},
-    "LearnCommitted": {"learn-while-leading": "this server does not lead"},
-    "Apply": {"report-other-learners": "learners"},
-    "Network": {"repeat-or-reorder-messages": "delivery"},
+    "Timeout": ["campaign-as-learner", "campaign-as-leader"],
+    "RequestVote": ["ask-for-votes-as-follower"],
+    "UpdateTerm": ["skip-terms", "keep-vote-in-a-newer-term", "refuse-in-another-term"],
+    "HandleRequestVote": ["repeat-vote"],
+    "RequestPreVote": ["pre-vote-as-leader", "pre-vote-for-an-old-term", "pre-vote-with-another-log"],
+    "HandleRequestPreVote": ["grant-pre-vote-for-an-old-term", "grant-pre-vote-to-any-log", "grant-pre-vote-unasked"],
+    "HandleAppendEntries": ["commit-later", "commit-acknowledged-entries"],
+    "RefuseAppendEntries": ["refuse-and-keep-entries"],
+    "HandleAcknowledgement": ["match-index-goes-back"],
+    "LearnCommitted": ["learn-while-leading"],
+    "Apply": ["report-other-learners"],
+    "Network": ["repeat-or-reorder-messages"],
 }
-"""The guards that the safety proof does not need, as {action: {name for `--allow`: `StepViolation.guard`}}."""
+"""The names of the guards that the safety proof does not need, by action."""
 
 NEEDED = {
-    "Timeout": {"campaign-two-changes-behind": "its log has at most one change that is not yet in effect"},
-    "RequestVote": {"show-another-log": "sent request_vote"},
-    "UpdateTerm": {"send-in-another-term": "term of a message"},
-    "HandleRequestVote": {
-        "vote-in-another-term": "the request is for the server's current term",
-        "no-up-to-date-check": "the candidate's log is at least as up to date as the server's",
-        "vote-twice": "the server has not voted for another candidate",
-        "vote-unasked": "sent vote",
-        "wrong-vote-after-a-request": "vote",
-    },
-    "HandleVote": {"count-votes-nobody-gave": "votes"},
-    "BecomeLeader": {
-        "lead-without-candidacy": "it is a candidate",
-        "lead-without-a-quorum": "a quorum of its configuration agrees",
-    },
-    "ClientRequest": {"append-of-any-term": "the entry is from the current term"},
-    properties.LEADER_APPEND_ONLY.name: {"leader-changes-its-log": "log"},
-    "AppendEntries": {
-        "append-entries-from-anyone": "it leads",
-        "send-more-than-the-log": "the entries are a part of its log",
-        "claim-more-as-committed": "the index is at most its commit index",
-        "send-another-previous-term": "append_prev_term",
-        "send-other-entries": "append_entry",
-        "heartbeat-beyond-match": "heartbeat",
-        "snapshot-of-another-term": "term of a snapshot",
-    },
-    "HandleAppendEntries": {
-        "no-previous-entry-check": "its log has the entry before the new ones",
-        "acknowledge-unmatched-entries": "acknowledged index",
-        "fetch-with-another-log": "fetched position",
-        "wrong-log-after-entries": "log",
-    },
-    "RefuseAppendEntries": {
-        "refuse-what-matches": "its log lacks the entry before the new ones",
-        "truncate-what-matches": "the leader lacks the deleted entries",
-        "refuse-and-delete-more": "it deletes only the conflicting suffix, if anything",
-    },
-    "AcknowledgeCommitted": {"acknowledge-what-is-not-committed": "it knows that those entries are committed"},
-    "HandleAcknowledgement": {"count-acknowledgements-nobody-sent": "match index"},
-    "AdvanceCommitIndex": {
-        "commit-what-is-not-there": "the leader has the entry",
-        "commit-of-old-terms": "the entry is from the leader's current term",
-        "commit-without-a-quorum": "a quorum of its configuration agrees",
-        "commit-by-the-members-of-the-entry": "members of entry",
-    },
-    "Apply": {"snapshot-of-other-members": "configuration of a snapshot"},
-    "TellCommitted": {
-        "tell-what-is-not-committed": "it knows that the entry is committed",
-        "tell-another-term": "sent told",
-    },
-    "LearnCommitted": {
-        "learn-from-a-later-term": "the announcement is not from a later term",
-        "learn-without-the-entry": "it has the entry",
-    },
-    "Restart": {
-        "know-more-after-restart": "the new commit index is at most the old one",
-        "apply-more-on-restart": "it has applied nothing beyond the new commit index",
-        "lead-on-after-restart": "leads on",
-        "longer-log-after-restart": "longer log",
-    },
-    "ChangeConfiguration": {
-        "change-of-any-term": "the entry is from the current term",
-        "change-two-servers": "the new configuration may directly follow the old one",
-        "change-before-the-last-is-committed": "the previous change is settled",
-        "change-before-an-own-commit": "where changes count at once, an entry of the leader's term is committed",
-    },
-    "ConfirmRead": {UNCONFIRMED_READ: "confirmed"},
-    ANSWER_WRITE: {UNCOMMITTED_WRITE: "committed"},
-    PENDING_WRITES: {
-        "acknowledge-before-the-write": "acknowledgement",
-        "vote-before-the-write": "vote",
-        "campaign-before-the-write": "campaign",
-        "lead-before-the-write": "lead",
-        "count-pending-entries": "commit",
-        "overwrite-a-promise": "taken back",
-        "write-what-memory-never-had": "invented",
-    },
-    UNCHANGED: {"vote-changes-without-a-request": "vote", "log-changes-without-entries": "log"},
-    "Network": {"receive-what-nobody-sent": "never sent"},
+    "Timeout": ["campaign-two-changes-behind"],
+    "RequestVote": ["show-another-log"],
+    "UpdateTerm": ["send-in-another-term"],
+    "HandleRequestVote": [
+        "vote-in-another-term",
+        "no-up-to-date-check",
+        "vote-twice",
+        "vote-unasked",
+        "wrong-vote-after-a-request",
+    ],
+    "HandleVote": ["count-votes-nobody-gave"],
+    "BecomeLeader": ["lead-without-candidacy", "lead-without-a-quorum"],
+    "ClientRequest": ["append-of-any-term"],
+    properties.LEADER_APPEND_ONLY.name: ["leader-changes-its-log"],
+    "AppendEntries": [
+        "append-entries-from-anyone",
+        "send-more-than-the-log",
+        "claim-more-as-committed",
+        "send-another-previous-term",
+        "send-other-entries",
+        "heartbeat-beyond-match",
+        "snapshot-of-another-term",
+    ],
+    "HandleAppendEntries": [
+        "no-previous-entry-check",
+        "acknowledge-unmatched-entries",
+        "fetch-with-another-log",
+        "wrong-log-after-entries",
+    ],
+    "RefuseAppendEntries": ["refuse-what-matches", "truncate-what-matches", "refuse-and-delete-more"],
+    "AcknowledgeCommitted": ["acknowledge-what-is-not-committed"],
+    "HandleAcknowledgement": ["count-acknowledgements-nobody-sent"],
+    "AdvanceCommitIndex": [
+        "commit-what-is-not-there",
+        "commit-of-old-terms",
+        "commit-without-a-quorum",
+        "commit-by-the-members-of-the-entry",
+    ],
+    "Apply": ["snapshot-of-other-members"],
+    "TellCommitted": ["tell-what-is-not-committed", "tell-another-term"],
+    "LearnCommitted": ["learn-from-a-later-term", "learn-without-the-entry"],
+    "Restart": [
+        "know-more-after-restart",
+        "apply-more-on-restart",
+        "lead-on-after-restart",
+        "longer-log-after-restart",
+    ],
+    "ChangeConfiguration": [
+        "change-of-any-term",
+        "change-two-servers",
+        "change-before-the-last-is-committed",
+        "change-before-an-own-commit",
+    ],
+    "ConfirmRead": [UNCONFIRMED_READ],
+    ANSWER_WRITE: [UNCOMMITTED_WRITE],
+    PENDING_WRITES: [
+        "acknowledge-before-the-write",
+        "vote-before-the-write",
+        "campaign-before-the-write",
+        "lead-before-the-write",
+        "count-pending-entries",
+        "overwrite-a-promise",
+        "write-what-memory-never-had",
+    ],
+    UNCHANGED: ["vote-changes-without-a-request", "log-changes-without-entries"],
+    "Network": ["receive-what-nobody-sent"],
 }
-"""The guards that the safety proof needs, in the same form as `HARMLESS`."""
-
+"""The names of the guards that the safety proof needs, by action."""
 
 EFFECT_NAMES = {
-    "HandleRequestVote.vote": "wrong-vote-after-a-request",
-    "HandleAppendEntries.log": "wrong-log-after-entries",
+    ("RequestPreVote", "sent pre_vote_request"): "pre-vote-with-another-log",
+    ("HandleRequestPreVote", "sent pre_vote"): "grant-pre-vote-unasked",
+    ("RequestVote", "sent request_vote"): "show-another-log",
+    ("HandleRequestVote", "sent vote"): "vote-unasked",
+    ("HandleRequestVote", "vote"): "wrong-vote-after-a-request",
+    (properties.LEADER_APPEND_ONLY.name, "log"): "leader-changes-its-log",
+    ("AppendEntries", "append_prev_term"): "send-another-previous-term",
+    ("AppendEntries", "append_entry"): "send-other-entries",
+    ("HandleAppendEntries", "log"): "wrong-log-after-entries",
+    ("TellCommitted", "sent told"): "tell-another-term",
 }
-"""Clearer names for two generated guards, which users could otherwise confuse with the `UNCHANGED` guards."""
+"""The names for a wrong effect of an action, by the action and the variable. Other effects get generated names."""
 
 
-def all_guards() -> Iterator[Guard]:
+def effect_name(action: str, value: str) -> str:
+    """Return the name of an action's effect on a value, such as Restart.log: a restart keeps the log."""
+    value = "log" if value == "last index" else value
+    return EFFECT_NAMES.get((action, value), f"{action}.{value.replace(' ', '-')}")
+
+
+def all_guards() -> Iterator[JudgedGuard]:
     for table, is_needed in ((HARMLESS, False), (NEEDED, True)):
-        for action, guards in table.items():
-            yield from (Guard(name, action, guard, is_needed) for name, guard in guards.items())
-    # The effect of an action is a guard, too: Restart.log says that a restart keeps the log.
+        for action, names in table.items():
+            yield from (JudgedGuard(name, action, is_needed) for name in names)
     effects = [(action, value) for action, values in CHANGED_BY.items() for value in values]
     effects += [(action, value) for value, action in USUAL_ACTION_OF.items()]
     for action, value in effects:
-        name = f"{action}.{'log' if value == 'last index' else value.replace(' ', '-')}"
-        yield Guard(EFFECT_NAMES.get(name, name), action, value, True)
+        yield JudgedGuard(effect_name(action, value), action, True)
 
 
 GUARDS = {guard.name: guard for guard in all_guards()}
 
-BY_GUARD = {(guard.action, guard.guard): guard for guard in all_guards()}
 
-
-def guard_of(violation: StepViolation) -> Guard:
+def guard_of(violation: StepViolation) -> JudgedGuard:
     """Look up the guard (precondition) that `violation` breaks, to get its name and whether safety needs it.
 
     A guard that this module does not list counts as needed for safety, and `--allow` cannot waive it.
     """
-    unnamed = Guard(f"{violation.action}: {violation.guard}", violation.action, violation.guard, True)
-    return BY_GUARD.get((violation.action, violation.guard), unnamed)
+    listed = GUARDS.get(violation.guard) or GUARDS.get(effect_name(violation.action, violation.guard))
+    return listed or JudgedGuard(f"{violation.action}: {violation.guard}", violation.action, True)
 
 
 def allowed_guards(names: Collection[str], other_names: Collection[str] = ()) -> frozenset[str]:

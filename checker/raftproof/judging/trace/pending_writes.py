@@ -142,11 +142,13 @@ class DiskGuarantees:
         logs = (state.log for state in states)
         terms = [state for state in states if state.current_term == disk.current_term]
         if not any(disk.log.common_with(log) == disk.log.last for log in logs):
-            yield StepViolation(PENDING_WRITES, f"its disk has the log {disk.log}, which it never had", "invented")
+            yield StepViolation(
+                PENDING_WRITES, f"its disk has the log {disk.log}, which it never had", "write-what-memory-never-had"
+            )
         elif not any(disk.voted_for in (None, state.voted_for) for state in terms):
             vote = f"a vote for {disk.voted_for}" if disk.voted_for else "no vote"
             reason = f"its disk has term {disk.current_term} and {vote}, which it never had"
-            yield StepViolation(PENDING_WRITES, reason, "invented")
+            yield StepViolation(PENDING_WRITES, reason, "write-what-memory-never-had")
 
     def broken_guarantees(
         self, step: msg.TraceStep, now: SpecServer, past: ServerPast, counted_itself: int
@@ -158,7 +160,9 @@ class DiskGuarantees:
         """
         if step.disk is not None and (lack := self._lack(self._guaranteed, now)):
             yield StepViolation(
-                PENDING_WRITES, f"a disk write undoes something that the server had promised: {lack}", "taken back"
+                PENDING_WRITES,
+                f"a disk write undoes something that the server had promised: {lack}",
+                "overwrite-a-promise",
             )
             self._guaranteed = StorageGuarantee()
         guarantees = [
@@ -166,7 +170,9 @@ class DiskGuarantees:
         ]
         if counted_itself:
             guarantee = StorageGuarantee(now.current_term, last=counted_itself)
-            guarantees.append(("commit", f"it counts itself to commit entry {counted_itself}", guarantee))
+            guarantees.append(
+                ("count-pending-entries", f"it counts itself to commit entry {counted_itself}", guarantee)
+            )
         for guard, deed, guarantee in guarantees:
             if lack := self._lack(guarantee, now):
                 yield StepViolation(PENDING_WRITES, f"{deed}, but {lack}", guard)
@@ -182,13 +188,25 @@ class DiskGuarantees:
         match message:
             case msg.AppendEntriesResponse() | msg.Fetch() if index := msg.acknowledged_index(message):
                 guarantee = StorageGuarantee(term, last=min(index, origin.kept))
-                yield "acknowledgement", f"it acknowledges entry {index} in term {term}", guarantee
+                yield "acknowledge-before-the-write", f"it acknowledges entry {index} in term {term}", guarantee
             case msg.RequestVoteResponse(granted=True):
-                yield "vote", f"it votes for {message.to} in term {term}", StorageGuarantee(term, message.to)
+                yield (
+                    "vote-before-the-write",
+                    f"it votes for {message.to} in term {term}",
+                    StorageGuarantee(term, message.to),
+                )
             case msg.RequestVote():
-                yield "campaign", f"it asks for votes in term {term}", StorageGuarantee(term, origin.server.voted_for)
+                yield (
+                    "campaign-before-the-write",
+                    f"it asks for votes in term {term}",
+                    StorageGuarantee(term, origin.server.voted_for),
+                )
             case msg.AppendEntries() | msg.Heartbeat() | msg.InstallSnapshot():
-                yield "lead", f"it acts as the leader of term {term}", StorageGuarantee(term, origin.server.voted_for)
+                yield (
+                    "lead-before-the-write",
+                    f"it acts as the leader of term {term}",
+                    StorageGuarantee(term, origin.server.voted_for),
+                )
 
     def _lack(self, guarantee: StorageGuarantee, now: SpecServer) -> str:
         """Say how the disk lacks the term, vote or entries that `guarantee` requires, or return "" if it has them."""

@@ -9,7 +9,7 @@ the read therefore never counts, however late it arrives.
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from raftproof.judging.trace.guards import GUARDS, UNCONFIRMED_READ
+from raftproof.judging.trace.guards import UNCONFIRMED_READ
 from raftproof.judging.trace.voters import configurations_from
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.actions import StepViolation
@@ -81,8 +81,7 @@ class ReadConfirmations:
             f"read {answer.read} is answered, but since it began, a leader has been confirmed at most by "
             f"{msg.in_braces(confirming)}, which is no quorum of {leader.state.configuration}"
         )
-        guard = GUARDS[UNCONFIRMED_READ]
-        return StepViolation(guard.action, reason, guard.guard)
+        return StepViolation("ConfirmRead", reason, UNCONFIRMED_READ)
 
 
 def find_round_trips(reader: str, points: Sequence[CausalPoint]) -> list[CausalPoint]:

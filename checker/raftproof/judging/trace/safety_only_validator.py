@@ -349,7 +349,9 @@ def described(
     """Turn a StepViolation into a `Violation` for the report. `line` is 0 if the step is not from a file."""
     where = f"step {number:,}" + (f" (line {line:,})" if line else "")
     known = before.described() if before else {}
-    return Violation(where, str(step), violation.action, violation.reason, known, reported(step))
+    return Violation(
+        where, str(step), violation.action, violation.reason, known, reported(step), violation.precondition
+    )
 
 
 def reported(step: msg.TraceStep) -> dict[str, Any]:

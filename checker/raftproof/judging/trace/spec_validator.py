@@ -24,7 +24,7 @@ from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation, OpenCondition, Violation
 from raftproof.judging.trace.deviations import ObservedStep
 from raftproof.judging.trace.formats import SUPPORTED_FORMATS, require_no_history
-from raftproof.judging.trace.guards import Guard, allowed_guards, guard_of
+from raftproof.judging.trace.guards import JudgedGuard, allowed_guards, guard_of
 from raftproof.judging.trace.late_messages import find_unsent, is_timely
 from raftproof.judging.trace.network import MAX_REMEMBERED, NETWORKS, DuplicatingNetwork
 from raftproof.judging.trace.pending_writes import DiskGuarantees, own_count
@@ -70,7 +70,7 @@ class ReportedMatches(msgspec.Struct):
 class FalseGuard(NamedTuple):
     """A precondition of the specification that a step has violated, with the data needed to report it later."""
 
-    guard: Guard
+    guard: JudgedGuard
     violation: StepViolation
     step: msg.TraceStep
     before: SpecServer | None
@@ -449,10 +449,14 @@ class TraceValidator(SafetyValidator):
             has_finding = any(found.is_unsafe and not found.is_allowed for found in self.deviations.values())
             if (self.unsent or not has_finding) and len(self.unsent) < MAX_REMEMBERED:
                 self.unsent.setdefault(message, self._line)
-            self._note_deviation(StepViolation("Network", "the sender has sent no such message", "never sent"))
+            self._note_deviation(
+                StepViolation("Network", "the sender has sent no such message", "receive-what-nobody-sent")
+            )
             return self._content_if_sent_now(message)
         self._note_deviation(
-            StepViolation("Network", "the message has already arrived, or a later one has", "delivery")
+            StepViolation(
+                "Network", "the message has already arrived, or a later one has", "repeat-or-reorder-messages"
+            )
         )
         return content
 

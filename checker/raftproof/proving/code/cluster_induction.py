@@ -80,7 +80,7 @@ def history_changes_no_behaviour() -> None:
     for old, new in zip(RAFT.actions, lemmas.EXTENDED.actions, strict=True):
         added = [assignment.function for assignment in new.update[len(old.update) :]]
         is_history = all(function.kind is FunctionKind.GHOST and function not in RAFT.functions for function in added)
-        is_same = new.guard is old.guard and new.update[: len(old.update)] == old.update
+        is_same = new.guards is old.guards and new.update[: len(old.update)] == old.update
         path.require(f"{new.name} only has more history", is_same and is_history)
 
 
@@ -144,7 +144,7 @@ def any_action(spec: SpecState, name: str, n: Term) -> tuple[Term, SpecState]:
     action = lemmas.EXTENDED.action(name)
     bindings = {parameter.name: any_value(parameter) for parameter in action.parameters[1:]}
     actor = SpecState(spec.functions, n)
-    guard = all_of(*(actor.value(formula, **bindings) for formula in action.guard.values()))
+    guard = all_of(*(actor.value(formula, **bindings) for formula in action.preconditions))
     return guard, SpecState(actor.after(action, bindings).functions, spec.n)
 
 

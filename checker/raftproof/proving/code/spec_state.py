@@ -13,6 +13,7 @@ import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID
+from raftproof.common.wording import requirement_text
 from raftproof.proving.code.lemmas import EXTENDED, NO_ROUND_YET, greatest_id
 from raftproof.proving.flexible_quorums import least_commit_size
 from raftproof.proving.interpreter.operators import equal
@@ -280,8 +281,8 @@ class SpecState:
         action = EXTENDED.action(name)
         with path.under(when):
             bindings = {key: as_z3(value() if callable(value) else value) for key, value in parameters.items()}
-            for guard, formula in action.guard.items():
-                path.require(f"{name}: {guard}", self.value(formula, **bindings))
+            for guard in action.guards:
+                path.require(requirement_text(name, guard.meaning), self.value(guard.formula, **bindings))
             if name == raft.BECOME_LEADER.name:
                 path.assume(self.value(NO_ROUND_YET.formula))
         self.functions = self.after(action, bindings, when).functions

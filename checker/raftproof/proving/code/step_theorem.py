@@ -255,7 +255,7 @@ def restart(seen: SymbolicStep, leads: bool, has_written: bool = True) -> None:
 def after_a_loss(interpreter: Interpreter, spec: SpecState, leader: RecordValue) -> RecordValue:
     """Take the action LoseEntries with any index that its guards allow; return the leader with its shortened log."""
     last = path.unknown("last")
-    path.assume(*(spec.value(guard, last=last) for guard in raft.LOSE_ENTRIES.guard.values()))
+    path.assume(*(spec.value(guard, last=last) for guard in raft.LOSE_ENTRIES.preconditions))
     spec.take(raft.LOSE_ENTRIES.name, last=last)
     return up_to(interpreter, leader, last)
 

@@ -101,7 +101,7 @@ def chapters(specification: Specification) -> list[Chapter]:
 
 def formulas(specification: Specification) -> Iterator[Expression]:
     for action in specification.actions:
-        yield from action.guard.values()
+        yield from action.preconditions
         for assignment in action.update:
             yield from (*assignment.arguments, assignment.value, assignment.where)
     for chapter in chapters(specification):

@@ -13,6 +13,7 @@ from raftspec.logic import (
     Expression,
     Function,
     FunctionKind,
+    Guard,
     Proposition,
     Specification,
     Variable,
@@ -115,19 +116,20 @@ class MarkdownDocument:
         yield f"### {action.name}"
         yield paragraph(f"{action.meaning} ({action.source})")
         yield f"`{action.name}({', '.join(variable.name for variable in action.parameters)})`"
-        if action.guard:
+        if action.guards:
             yield "Guards:"
-            yield "\n".join(self.guard(name, guard) for name, guard in action.guard.items())
+            yield "\n".join(map(self.guard, action.guards))
         for title, of_ghosts in (("Assignments:", False), ("Ghost variables:", True)):
             assignments = [a for a in action.update if (a.function.kind is FunctionKind.GHOST) is of_ghosts]
             if assignments:
                 yield title
                 yield "\n".join(f"- `{TEXT.assigned(action, assignment)}`" for assignment in assignments)
 
-    def guard(self, name: str, guard: Expression) -> str:
-        if len(TEXT.lines(guard, FORMULA_WIDTH)) == 1:
-            return f"- {name}: `{TEXT.one_line(guard)}`"
-        return f"- {name}:\n{indent(self.block(guard), '  ')}"
+    def guard(self, guard: Guard) -> str:
+        title = f"- {guard.meaning} (`{guard.name}`):"
+        if len(TEXT.lines(guard.formula, FORMULA_WIDTH)) == 1:
+            return f"{title} `{TEXT.one_line(guard.formula)}`"
+        return f"{title}\n{indent(self.block(guard.formula), '  ')}"
 
     def propositions(self, propositions: Iterable[Proposition]) -> Iterator[str]:
         for proposition in propositions:

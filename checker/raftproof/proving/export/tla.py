@@ -277,9 +277,9 @@ class Module:
         """Yield an action as an operator: named guards, assignments and unchanged variables."""
         yield from comment(f"{action.meaning} ({action.source})")
         yield f"{call(action.name, action.parameters)} =="
-        for name, guard in action.guard.items():
-            yield from comment(name, INDENT)
-            yield from self.conjunct(self.notation.lines(guard, WIDTH))
+        for guard in action.guards:
+            yield from comment(guard.meaning, INDENT)
+            yield from self.conjunct(self.notation.lines(guard.formula, WIDTH))
         for assignment in action.update:
             yield from self.conjunct(self.notation.assignment(action, assignment))
         unchanged = self.unchanged({assignment.function.name for assignment in action.update})

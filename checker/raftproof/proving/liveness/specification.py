@@ -6,7 +6,7 @@ restrictions. RESTRICTED also adds four invariants. The module `state_proofs` pr
 formulas in `state_lemmas`.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
@@ -68,13 +68,13 @@ MORE_AXIOMS = (
     ),
 )
 
-LEADER_IS_LISTED = {"it is listed": is_listed(n, configuration_of[e])}
-MORE_GUARDS: dict[str, Mapping[str, Expression]] = {
-    "ClientRequest": LEADER_IS_LISTED,
-    "ChangeConfiguration": LEADER_IS_LISTED,
-    "LoseEntries": {"it stays listed": is_listed(n, configuration_at(n, last))},
-    "AppendEntries": {"the receiver is listed": is_listed(receiver[m], configuration(n))},
-    "HandleAppendEntries": {"it is the receiver": receiver[m] == n},
+LEADER_IS_LISTED = Guard("it is listed", is_listed(n, configuration_of[e]), name="append-unlisted")
+MORE_GUARDS = {
+    "ClientRequest": [LEADER_IS_LISTED],
+    "ChangeConfiguration": [LEADER_IS_LISTED],
+    "LoseEntries": [Guard("it stays listed", is_listed(n, configuration_at(n, last)), name="lose-the-own-listing")],
+    "AppendEntries": [Guard("the receiver is listed", is_listed(receiver[m], configuration(n)), name="send-to-anyone")],
+    "HandleAppendEntries": [Guard("it is the receiver", receiver[m] == n, name="receive-for-another")],
 }
 
 # The invariants
@@ -228,7 +228,7 @@ RESTRICTED = replace(
     ),
     axioms=(*RAFT.axioms, *MORE_AXIOMS),
     actions=tuple(
-        replace(action, guard={**action.guard, **MORE_GUARDS.get(action.name, {})})
+        replace(action, guards=(*action.guards, *MORE_GUARDS.get(action.name, ())))
         for action in WITH_CORE_ACTIONS.actions
     ),
     invariants=(*WITH_CORE_ACTIONS.invariants, *MORE_INVARIANTS),

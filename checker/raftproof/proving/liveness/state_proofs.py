@@ -389,7 +389,9 @@ STEPS_TO: dict[Callable[..., Term], Sequence[Lemma]] = {
 def statement_queries(statement: Callable[..., Term]) -> Iterator[tuple[str, EncodedObligation]]:
     """Yield the steps to a statement about any servers n and p, and then the statement."""
     encoding = Encoding(RESTRICTED, IntegerServers())
-    case = Action(statement.__name__, "", "", (n, p, q), {**DEFINITIONS, "q": q == live_voters[configuration(n)]}, ())
+    definitions = {**DEFINITIONS, "q": q == live_voters[configuration(n)]}
+    guards = tuple(Guard(f"{name} is defined", formula, name) for name, formula in definitions.items())
+    case = Action(statement.__name__, "", "", (n, p, q), guards, ())
     known = (*(derivation.proposition for derivation in RAFT.derived), *RAFT.safety)
     for lemma in STEPS_TO[statement]:
         if isinstance(lemma, Derivation):

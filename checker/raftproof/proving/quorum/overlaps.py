@@ -57,6 +57,10 @@ class Overlap(NamedTuple):
             return f"Any two {self.noun(self.first)}s"
         return f"Any {self.noun(self.first)} and any {self.noun(self.second)}"
 
+    @property
+    def is_about_reads(self) -> bool:
+        return "read" in (self.first, self.second)
+
     def noun(self, kind: QuorumKind) -> str:
         return "quorum" if self.is_general else f"{kind} quorum"
 

@@ -118,6 +118,7 @@ class RuleResult(ProofResult):
         other_progress: Like `progress`, for the read quorums and the fast quorums, if there are any.
         has_functions: Whether a rule was given as a Python function, so that `rules` contains only its name.
         uses_floats: Whether a rule is a Python function that computes with floats. See `assumptions`.
+        breaks_raft: Whether an overlap is refuted that our Raft relies on, so that the model checker can show the harm.
     """
 
     rules: Mapping[str, str]
@@ -133,6 +134,7 @@ class RuleResult(ProofResult):
     other_progress: tuple[Availability, ...] = ()
     has_functions: bool = False
     uses_floats: bool = False
+    breaks_raft: bool = False
 
     @property
     def overlap_clause(self) -> str:
@@ -183,7 +185,7 @@ class Requirement:
     """The requirement that a `first` quorum of n servers overlaps a `second` quorum of n + `added` servers.
 
     If `faulty` is set, the quorums must share more servers than may be Byzantine. If `has_third` is set, every other
-    `second` quorum must contain one of the shared servers.
+    `second` quorum must contain one of the shared servers. `is_about_reads` says that one of them is a read quorum.
     """
 
     name: str
@@ -194,6 +196,11 @@ class Requirement:
     added: int = 0
     faulty: QuorumSizes | None = None
     has_third: bool = False
+    is_about_reads: bool = False
+
+    @property
+    def is_about_raft(self) -> bool:
+        return not (self.is_about_reads or self.faulty or self.has_third)
 
     def disjoint_quorums(self, servers: int, least: int = 0) -> DisjointQuorums | None:
         """Return two quorums that share too few servers, each of at least `least`, if a cluster has them."""
@@ -282,6 +289,7 @@ def check_quorum_rule(
     inconclusive_reasons = [require_defined(size) for size in (*sizes.values(), fast, faulty) if size]
     examined = [examine(required, max(inconclusive_reasons)) for required in wanted]
     outcomes = tuple(outcome for outcome, _ in examined)
+    refuted = [required for required, outcome in zip(wanted, outcomes, strict=True) if outcome.verdict == "refuted"]
     found = min((pair for _, pair in examined if pair), key=lambda pair: (pair.added, pair.servers), default=None)
     progress = progress_of(first, second)
     result = RuleResult(
@@ -297,6 +305,7 @@ def check_quorum_rule(
         byzantine=faulty.text if faulty else None,
         other_progress=tuple(progress_of(other, other) for other in (sizes.get("read"), fast) if other and not found),
         uses_floats=any(size.uses_floats for size in (*sizes.values(), fast, faulty) if size),
+        breaks_raft=any(required.is_about_raft for required in refuted),
     )
     if result.verdict in ("refuted", "vacuous"):
         return result
@@ -308,7 +317,7 @@ def requirement(overlap: Overlap, sizes: Mapping[QuorumKind, QuorumSizes], fault
     second = sizes[overlap.second]
     sets = f"any set of at least {first.text} of n servers and any of at least {second.text}"
     meaning = f"For every n >= 1, {sets} share a server, so {overlap.reason}."
-    wanted = Requirement(overlap.name, meaning, overlap.source, first, second)
+    wanted = Requirement(overlap.name, meaning, overlap.source, first, second, is_about_reads=overlap.is_about_reads)
     if faulty is None:
         return wanted
     name = f"{overlap.subject} share a correct server"
@@ -331,6 +340,7 @@ def change_requirement(overlap: Overlap, sizes: Mapping[QuorumKind, QuorumSizes]
         sizes[overlap.first],
         sizes[overlap.second],
         added=1,
+        is_about_reads=overlap.is_about_reads,
     )
 
 

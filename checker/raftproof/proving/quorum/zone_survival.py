@@ -40,14 +40,15 @@ NO_SERVER_DOWN = "every server is running before the loss"
 
 QUORUMS_TOO_COMPLEX = "the search reached its limit, because these quorums are too complex"
 
-SURVIVES_LOSS = "The cluster survives the loss of"
-"""The start of the name of each survival requirement."""
-
 Probability = Fraction | float | str
 """A number from 0 to 1; as text also a percentage. A float stands for its shortest decimal digits."""
 
 Failures = dict[Ability, Failure | None]
 """For each ability, the smallest failure that ends it; None if it survives."""
+
+
+class SurvivalResult(TheoremResult):
+    """Whether a cluster survives a loss. If it does not, the `detail` is a whole sentence."""
 
 
 class SplitQuorums(NamedTuple):
@@ -331,7 +332,7 @@ def describe_effects(failures: Failures, cause: Failure) -> str:
 def check_survival(
     search: QuorumSearch, deployment: Deployment, loss: Loss, loss_text: str
 ) -> tuple[TheoremResult, Failures]:
-    name = f"{SURVIVES_LOSS} {loss_text}"
+    name = f"The cluster survives the loss of {loss_text}"
     started = time.perf_counter()
     with recording(name):
         failures = failures_of(search, deployment, loss)
@@ -341,7 +342,7 @@ def check_survival(
     if failure and deployment.down:
         causes = listed((*deployment.down, *failure.zones, *failure.servers))
         detail = f"without {causes}, {describe_effects(failures, failure)}"
-    return TheoremResult(name, meaning, "", "refuted" if failure else "proved", seconds, detail), failures
+    return SurvivalResult(name, meaning, "", "refuted" if failure else "proved", seconds, detail), failures
 
 
 def availability_of(search: QuorumSearch, deployment: Deployment, risks: Mapping[str, Fraction]) -> dict[str, Fraction]:

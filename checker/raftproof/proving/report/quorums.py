@@ -38,9 +38,9 @@ from raftproof.proving.quorum.zone_survival import (
     FIXED_MEMBERS,
     INDEPENDENT_FAILURES,
     NO_SERVER_DOWN,
-    SURVIVES_LOSS,
     DeploymentResult,
     SplitQuorums,
+    SurvivalResult,
     down_text,
 )
 from raftproof.proving.report.demonstrations import Demonstration, demonstration_of_deployment, demonstration_of_rule
@@ -85,7 +85,7 @@ def outcome_blocks(outcomes: Iterable[TheoremResult]) -> Iterator[Block]:
     texts = []
     for outcome in outcomes:
         text = f"{outcome.name}: {outcome.detail}" if outcome.detail else outcome.name
-        if outcome.verdict == "refuted" and outcome.name.startswith(SURVIVES_LOSS):
+        if outcome.verdict == "refuted" and isinstance(outcome, SurvivalResult):
             text = sentence(outcome.detail).removesuffix(".")
         elif outcome.verdict == "refuted" and outcome.detail:
             text = f'"{outcome.name}" is false. Counterexample: {outcome.detail}'
@@ -132,8 +132,7 @@ def demonstration_blocks(found: Demonstration | None) -> list[Block]:
 
 def rule_report(result: RuleResult, verbose: bool) -> Report:
     progress = result.progress
-    breaks_raft = any(outcome.verdict == "refuted" and is_about_raft(outcome) for outcome in result.outcomes)
-    needs_command = breaks_raft and not result.has_functions  # a command cannot take a Python function
+    needs_command = result.breaks_raft and not result.has_functions  # a command cannot take a Python function
     shown = demonstration_of_rule(result) if needs_command else None
     document = proof_document(
         "quorum",
@@ -155,10 +154,6 @@ def rule_report(result: RuleResult, verbose: bool) -> Report:
         report.add_section(*demonstration_blocks(shown))
     report.add_section(*assumption_blocks(result.assumptions, verbose))
     return report
-
-
-def is_about_raft(outcome: TheoremResult) -> bool:
-    return not any(word in outcome.name for word in ("read", "fast", "correct"))
 
 
 def rule_sections(result: RuleResult, verbose: bool) -> Iterator[list[Block]]:

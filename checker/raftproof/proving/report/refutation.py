@@ -11,10 +11,8 @@ import msgspec
 
 from raftimpl.core import types as core
 from raftproof.common.report.model import Block, Paragraph
-from raftproof.common.wording import requirement_text
 from raftproof.proving.code.assumptions import OPTIONS
 from raftproof.proving.code.counterexamples import Refutation
-from raftspec.proof import RAFT
 
 
 def advice_blocks(subject: str, found: Refutation, check_options: list[str]) -> list[Block]:
@@ -38,18 +36,11 @@ def advice_blocks(subject: str, found: Refutation, check_options: list[str]) -> 
     return blocks
 
 
-def condition_text(condition: str) -> str:
-    """If a condition begins with an action and one of its guards, say that the action requires the guard."""
-    name, _, rest = condition.partition(": ")
-    guards = [guard for action in RAFT.actions if action.name == name for guard in action.guard]
-    return requirement_text(name, rest) if rest.startswith(tuple(guards)) else condition
-
-
 def refutation_blocks(found: Refutation) -> Iterator[Block]:
     replay = found.replay
     yield f"{shown_path(found.place.file)}:{found.place.line}: in {found.place.function}"
     yield f"    {linecache.getline(found.place.file, found.place.line).strip()}"
-    yield labelled("Violates", condition_text(found.condition))
+    yield labelled("Violates", found.condition)
     yield ""
     yield Paragraph(
         "The step below was confirmed by running the code, but a real cluster may never reach its starting state."

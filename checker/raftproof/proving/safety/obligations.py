@@ -25,6 +25,7 @@ from raftspec.logic import (
     Action,
     Derivation,
     Function,
+    Guard,
     Proposition,
     Specification,
     Variable,
@@ -39,7 +40,7 @@ GUARD = "guard"
 INITIAL_STATE = "initial state"
 
 
-NO_CHANGE = Action("NoChange", "Nothing that a proposition mentions changes.", "", (), {}, ())
+NO_CHANGE = Action("NoChange", "Nothing that a proposition mentions changes.", "", (), (), ())
 
 
 @dataclass(frozen=True)
@@ -80,7 +81,7 @@ def nearby_hypotheses(specification: Specification, obligation: Obligation) -> t
         for assignment in action.update
         for part in (assignment.function[assignment.arguments], assignment.value, assignment.where)
     )
-    nearby = set().union(*map(functions_in, (obligation.proposition.formula, *action.guard.values(), *assigned)))
+    nearby = set().union(*map(functions_in, (obligation.proposition.formula, *action.preconditions, *assigned)))
     named = {invariant.name: invariant for invariant in specification.invariants}
     named |= {name_as_known(known): known for known in obligation.known}
     return (*(name for name, hypothesis in named.items() if functions_in(hypothesis.formula) <= nearby), GUARD)
@@ -147,11 +148,11 @@ def derived(
         derivation.proposition.meaning,
         "",
         (*(action.parameters if action else ()), *formula.variables),
-        {
-            **(action.guard if action else {}),
-            "the premise": premise,
-            "the proposition is true of all smaller values": derivation.smaller_cases(),
-        },
+        (
+            *(action.guards if action else ()),
+            Guard("the premise is true", premise, name="premise"),
+            Guard("the proposition is true of all smaller values", derivation.smaller_cases(), name="hypothesis"),
+        ),
         (),
     )
     end = Proposition("conclusion", conclusion, derivation.proposition.meaning)

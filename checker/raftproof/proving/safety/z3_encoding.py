@@ -97,7 +97,7 @@ class Symbolic:
         return new
 
     def guard(self, action: Action, scope: SymbolicScope) -> Any:
-        return self.value(all_of(*action.guard.values()), scope)
+        return self.value(all_of(*action.preconditions), scope)
 
     # Expressions
 

@@ -19,22 +19,24 @@ from raftproof.serving.torture.mutants import MUTANTS
 from raftproof.serving.torture.runs import STEADY_UNDER_CUT, TorturePlan, TortureRun
 from raftproof.serving.torture.simulated.etcd_host import NAMES
 
-CHECKS = (
+COMMON_CHECKS = (
     "the clients' history is linearizable, including its revision numbers (raftproof judge history)",
     "the specification allows every step in the servers' trace (raftproof judge trace)",
     "the final store contains every acknowledged write exactly once, at the revision reported to the client",
     "every read, even a stale one, returned the correct data for the revision that it reported",
     "after the last fault, writes succeed on all servers, leases expire, and all stores are equal",
     "a fully connected quorum keeps writing while other links stay cut (with --simulated or --cut)",
-    "a watch receives every change to its server's store once, in order (simulated runs only)",
-    "clients see only committed membership changes, and a restart never lowers the revision (simulated runs only)",
-    "with only a majority running, writes succeed and no acknowledged write is lost (simulated runs only)",
-    "backup, restore and --force-new-cluster lose no writes; wiped servers refuse to start (simulated runs only)",
-    "calls never hang; stopped nodes close their files; nodes can restart after a power failure (simulated runs only)",
-    "corrupted state is detected by comparing replicas, with no false alarms (simulated runs only)",
-    "a retried request id has no further effect; embedded nodes survive long faults and interrupted repairs "
-    "(simulated runs only)",
 )
+SIMULATED_CHECKS = (
+    "a watch receives every change to its server's store once, in order",
+    "clients see only committed membership changes, and a restart never lowers the revision",
+    "with only a majority running, writes succeed and no acknowledged write is lost",
+    "backup, restore and --force-new-cluster lose no writes; wiped servers refuse to start",
+    "calls never hang; stopped nodes close their files; nodes can restart after a power failure",
+    "corrupted state is detected by comparing replicas, with no false alarms",
+    "a retried request id has no further effect; embedded nodes survive long faults and interrupted repairs",
+)
+CHECKS = (*COMMON_CHECKS, *(f"{check} (simulated runs only)" for check in SIMULATED_CHECKS))
 
 TOTALS_TITLES = {"operations": "Requests", "outcomes": "Outcomes", "faults": "Faults", "servers": "Events"}
 
@@ -133,8 +135,7 @@ def find_caveats(series: TortureSeries) -> Iterator[str]:
     if plan.cut and not leaves_connected_majority(plan.cut, plan.servers):
         yield "progress under the cut was not required"
     if plan.seconds is not None:
-        skipped = sum(check.endswith("(simulated runs only)") for check in CHECKS)
-        yield f"{skipped} of {len(CHECKS)} checks run only with --simulated"
+        yield f"{len(SIMULATED_CHECKS)} of {len(CHECKS)} checks run only with --simulated"
 
 
 def torture_text(series: TortureSeries, verbose: bool) -> str:

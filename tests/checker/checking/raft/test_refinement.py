@@ -475,10 +475,10 @@ def test_the_verdict_does_not_depend_on_names(judged: tuple[ModelNode, Any, Step
 def test_the_actions_without_ghosts_do_all_that_is_real() -> None:
     for action in WITHOUT_GHOSTS.actions:
         whole = RAFT.action(action.name)
-        assert action.guard is whole.guard
+        assert action.guards is whole.guards
         omitted = [a for a in whole.update if a not in action.update]
         assert all(a.function.kind is FunctionKind.GHOST for a in omitted)
-        read = [*action.guard.values(), *(x for a in action.update for x in (*a.arguments, a.value, a.where))]
+        read = [*action.preconditions, *(x for a in action.update for x in (*a.arguments, a.value, a.where))]
         assert all(f.kind is not FunctionKind.GHOST for x in read for f in functions_in(x))
 
 

@@ -270,7 +270,7 @@ def test_rules_that_count_an_unlimited_event_fall_back() -> None:
     bounds = Bounds(servers=2, terms=1, writes=0, heartbeats=1)
     result = problem_of(bounds, f"{__name__}:CountsHeartbeats", "Election Safety").search(WHOLE)
     assert (result.verdict, result.conclusion.established) == ("inconclusive", ONE_HEARTBEAT)
-    assert "without end" in result.clock_failure
+    assert "without end" in result.clock_failure.text
 
 
 class ForgetsItsLeaderForANewerCandidate(Raft):
@@ -288,4 +288,4 @@ def test_a_fallback_holds_only_if_it_covers_the_announced_bounds(crashes: int, v
     bounds = Bounds(servers=2, writes=0, crashes=crashes)
     result = problem_of(bounds, f"{__name__}:ForgetsItsLeaderForANewerCandidate", "Election Safety").search(WHOLE)
     assert (result.verdict, result.by_epochs) == (verdict, False)
-    assert "stays in an earlier epoch" in result.clock_failure
+    assert "stays in an earlier epoch" in result.clock_failure.text

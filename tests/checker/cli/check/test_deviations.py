@@ -14,7 +14,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.process import has_fixed_members
-from raftproof.checking.raft.stages.deviations import KnownDeviation, kind_of_deviation
+from raftproof.checking.raft.stages.deviations import KnownDeviation, known_deviation
 from raftproof.checking.raft.stages.pipeline import new_check
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.runner import run_suite
@@ -183,11 +183,11 @@ def test_the_suite_follows_up_a_known_deviation_once_for_each_cluster_size(monke
 def test_a_deviation_of_another_kind_or_cluster_size_is_not_tolerated() -> None:
     problem = new_check(Bounds(servers=2, terms=1, writes=0), "half-rounded-down", ["refines-the-specification"])
     found = problem.check(()).counterexample
-    known = kind_of_deviation(found.explanation)
+    known = known_deviation(found, problem.bounds, problem.rules()).kind
     assert replace(problem, known_deviations=(KnownDeviation("another kind", 2),)).check(()).counterexample == found
     assert replace(problem, known_deviations=(KnownDeviation(known, 3),)).check(()).counterexample == found
     other = replace(problem, known_deviations=(KnownDeviation(known, 2),)).check(()).counterexample
-    assert kind_of_deviation(other.explanation) != known
+    assert known_deviation(other, problem.bounds, problem.rules()).kind != known
 
 
 @pytest.mark.slow
@@ -203,7 +203,7 @@ def test_sampled_runs_ignore_a_deviation_only_at_its_own_cluster_size() -> None:
     problem = new_check(Bounds(servers=2, terms=1, writes=0), "half-rounded-down", ["refines-the-specification"])
     batch = SampledCheck(**vars(problem), seeds=range(50))
     first = batch.check(())
-    known = KnownDeviation(kind_of_deviation(first.counterexample.explanation), first.bounds["servers"])
+    known = known_deviation(first.counterexample, Bounds.from_dict(first.bounds), problem.rules())
     assert replace(batch, known_deviations=(known,)).check(()).counterexample != first.counterexample
     elsewhere = known._replace(servers=99)
     assert replace(batch, known_deviations=(elsewhere,)).check(()).counterexample == first.counterexample

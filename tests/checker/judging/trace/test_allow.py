@@ -8,8 +8,8 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.common.errors import UsageError
-from raftproof.judging.trace.guards import GUARDS, HARMLESS, NEEDED, Guard
-from raftproof.oracle.actions import ACTIONS
+from raftproof.judging.trace.guards import EFFECT_NAMES, GUARDS, HARMLESS, NEEDED, UNCOMMITTED_WRITE, JudgedGuard
+from raftproof.oracle.actions import ACTIONS, MEANINGS
 from raftproof.pytest_plugin import Judge
 from raftspec.proof import RAFT
 from tests.checker.judging.trace.sample_traces import (
@@ -40,13 +40,24 @@ from tests.checker.proving.safety.controls.mutants import MUTANTS
 from tests.conftest import ROOT
 from tests.spec.test_specification import CLAIMED, changed_guards
 
-OF_SPECIFICATION = [one for one in GUARDS.values() if one.action in ACTIONS and one.guard in ACTIONS[one.action].guard]
+OF_SPECIFICATION = [one for one in GUARDS.values() if one.name in MEANINGS]
+
+
+def test_every_listed_guard_is_named_by_the_specification_or_by_the_judge() -> None:
+    """Otherwise a renamed guard would silently become an unknown, unsafe one."""
+    files = [
+        file for folder in ("oracle", "judging/trace") for file in (ROOT / "checker/raftproof" / folder).glob("*.py")
+    ]
+    source = "".join(file.read_text(encoding="utf-8") for file in files if file.name != "guards.py")
+    known = {*MEANINGS, *EFFECT_NAMES.values(), UNCOMMITTED_WRITE}
+    listed = [name for table in (HARMLESS, NEEDED) for names in table.values() for name in names]
+    assert [name for name in listed if name not in known and f'"{name}"' not in source] == []
 
 
 @pytest.mark.parametrize("guard", OF_SPECIFICATION, ids=lambda guard: guard.name)
-def test_a_guard_is_needed_if_the_proof_fails_without_it(guard: Guard) -> None:
+def test_a_guard_is_needed_if_the_proof_fails_without_it(guard: JudgedGuard) -> None:
     action = RAFT.action(guard.action)
-    controls = [mutant for mutant in MUTANTS if guard.guard in changed_guards(mutant.specification, action)]
+    controls = [mutant for mutant in MUTANTS if guard.name in changed_guards(mutant.specification, action)]
     assert controls or action not in CLAIMED
     assert guard.is_needed == any(mutant.breaks for mutant in controls)
 

@@ -233,7 +233,7 @@ def test_a_sole_voter_that_commits_a_late_entry_can_lose_it(tmp_path: Path) -> N
 
 
 def test_the_proof_does_not_need_the_vote_of_a_candidate() -> None:
-    abstains = without_guard(raft.TIMEOUT, "it is a voter")
+    abstains = without_guard(raft.TIMEOUT, "campaign-as-learner")
     abstains = without_assignment(without_assignment(abstains, raft.vote), raft.voted_for)
     no_vote = (raft.voted[raft.n].becomes(FALSE), raft.votes_granted[raft.n, raft.p].becomes(FALSE))
     specification = RAFT.with_action(with_assignments(abstains, *no_vote))

@@ -37,7 +37,7 @@ from tests.checker.judging.trace.sample_traces import (
     vote,
 )
 from tests.checker.judging.trace.test_steps import judged
-from tests.checker.proving.safety.controls.changing import without_assignment
+from tests.checker.proving.safety.controls.changing import guards_of, with_guards, without_assignment
 from tests.checker.proving.safety.test_controls import portfolio_with
 
 FIRST_TO_B = append("ab", 1, (0, 0), [FIRST], 0)
@@ -291,7 +291,7 @@ def truncation_action() -> Action:
             i >= raft.leader_last[term], ~(raft.term_of[raft.leader_log[term, i + 1]] == deleted_term)
         ),
     }
-    return replace(raft.REFUSE_APPEND_ENTRIES, guard=guard)
+    return replace(raft.REFUSE_APPEND_ENTRIES, guards=guards_of(guard))
 
 
 def resuming_restart() -> Action:
@@ -302,7 +302,7 @@ def resuming_restart() -> Action:
     counted = if_else(raft.when_appended[()], raft.last_index[n], raft.i)
     is_in_effect = implies(all_of(j >= 1, j < raft.last_change(n)), raft.changed_at[raft.log[n, j]] <= counted)
     may_campaign = {"at most one change is not yet in effect": for_all([j], is_in_effect, [raft.log[n, j]])}
-    return replace(restart, guard={**restart.guard, **may_campaign})
+    return with_guards(restart, may_campaign)
 
 
 @pytest.mark.slow

@@ -60,7 +60,7 @@ def test_nothing_is_lost(write: Callable[[Specification], str]) -> None:
         assert f"{action.name}({', '.join(v.name for v in action.parameters)})" in words
         assert action.meaning in words
         assert action.source in words
-        for guard in action.guard:
+        for guard in (guard.meaning for guard in action.guards):
             assert guard in words, guard
     for proposition in PROPOSITIONS:
         assert proposition.name in words or camel_case(proposition) in words, proposition.name
@@ -79,9 +79,9 @@ def test_every_part_of_an_action_counts(write: Callable[[Action], Iterable[objec
     """Without a guard, or without an assignment, what is written is another thing."""
     for action in RAFT.actions:
         whole = list(write(action))
-        for name in action.guard:
-            guard = {other: formula for other, formula in action.guard.items() if other != name}
-            assert list(write(changed(action, guard=guard))) != whole
+        for guard in action.guards:
+            others = tuple(other for other in action.guards if other is not guard)
+            assert list(write(changed(action, guards=others))) != whole
         for assignment in action.update:
             update = tuple(other for other in action.update if other is not assignment)
             assert list(write(changed(action, update=update))) != whole
@@ -170,7 +170,7 @@ ASSIGNMENTS = [
 
 @pytest.mark.parametrize(("assignment", "text", "tla"), ASSIGNMENTS, ids=[text for _, text, _ in ASSIGNMENTS])
 def test_assignments(assignment: Assignment, text: str, tla: str | None) -> None:
-    actions = (Action("Act", "It acts.", "nowhere", (n,), {}, (assignment,)),)
+    actions = (Action("Act", "It acts.", "nowhere", (n,), (), (assignment,)),)
     several = Specification((grid, mark), (), actions, (), (), ())
     assert f"- `{text}`\n" in specification_text(several)
     if tla:

@@ -126,7 +126,7 @@ def test_tlc_finds_them_and_no_error(model: TlcModel, states: int, depth: int, t
 @pytest.mark.parametrize("name", ["BecomeLeader", "ClientRequest", "HandleAppendEntries"])
 def test_tlc_finds_a_violation_without_guards(name: str, tmp_path: Path) -> None:
     action = RAFT.action(name)
-    careless = replace(action, guard={})
+    careless = replace(action, guards=())
     output = tlc(RAFT.with_action(careless), TlcModel(), tmp_path)
     assert re.search(r"(Invariant|Action property) \w+.* is violated", output), output
 
@@ -136,6 +136,6 @@ def test_tlc_finds_a_violation_without_guards(name: str, tmp_path: Path) -> None
     ("name", "broken"), [("ChooseReadIndex", "IndexedReadsHaveStarted"), ("AnswerRead", "ConfirmedReadsHaveStarted")]
 )
 def test_tlc_checks_reads(name: str, broken: str, tmp_path: Path) -> None:
-    careless = replace(RAFT.action(name), guard={})
+    careless = replace(RAFT.action(name), guards=())
     output = tlc(RAFT.with_action(careless), TlcModel(servers=1, indexes=1, with_changes=False, reads=1), tmp_path)
     assert f"Invariant {broken} is violated" in output, output

@@ -13,6 +13,7 @@ from raftproof.proving.liveness import specification, state_lemmas, state_proofs
 from raftproof.proving.safety.obligations import EncodedObligation
 from raftproof.proving.safety.portfolio import STRATEGIES, Proof, certificate_text, few_hypotheses, load_certificate
 from raftspec.logic import TRUE
+from tests.checker.proving.safety.controls.changing import with_guards
 from tests.support.sizes import sized
 
 PATTERNS = [strategy for strategy in STRATEGIES.values() if strategy.patterns]
@@ -54,8 +55,8 @@ def first_failure(statement: object) -> str | None:
 def test_the_invariants_need_each_new_guard(action: str, monkeypatch: pytest.MonkeyPatch) -> None:
     restricted = specification.RESTRICTED
     original = restricted.action(action)
-    guard = {**original.guard, **dict.fromkeys(specification.MORE_GUARDS[action], TRUE)}
-    monkeypatch.setattr(state_proofs, "RESTRICTED", restricted.with_action(replace(original, guard=guard)))
+    weakened = with_guards(original, {guard.name: TRUE for guard in specification.MORE_GUARDS[action]})
+    monkeypatch.setattr(state_proofs, "RESTRICTED", restricted.with_action(weakened))
     assert f"/{action}/" in (first_failure(None) or "")
 
 

@@ -28,6 +28,7 @@ from raftproof.proving.safety.portfolio import (
 from raftspec.logic import FALSE, Application, Proposition, Specification, all_of, for_all, implies, parts
 from raftspec.proof import RAFT
 from raftspec.raft import current_term, leader, n, p
+from tests.checker.proving.safety.controls.changing import with_guards
 from tests.conftest import ROOT
 from tests.support.sizes import sized
 
@@ -197,7 +198,7 @@ def test_a_lemma_that_is_false_stops_the_proof_of_its_action(monkeypatch: pytest
 def test_a_guard_that_excludes_everything_is_no_proof() -> None:
     """Nothing unsafe can happen if nothing can: all queries would be proved."""
     action = RAFT.action("BecomeLeader")
-    never = RAFT.with_action(replace(action, guard={**action.guard, "never": FALSE}))
+    never = RAFT.with_action(with_guards(action, {"never": FALSE}))
     outcome = every_action_happens(never)
     assert outcome.verdict == "inconclusive"
     assert "'never' is false" in outcome.detail
@@ -213,14 +214,14 @@ def test_hypotheses_that_contradict_each_other_are_no_proof() -> None:
 
 EDITS = [
     (
-        '        "the server has not voted for another candidate": any_of(~voted[n], voted_for[n] == c),\n',
-        "",
+        "any_of(~voted[n], voted_for[n] == c)",
+        "TRUE",
         "HandleRequestVote",
         "One Vote per Term",
     ),
     (
-        '"the entry is from the leader\'s current term": term_of[log[n, i]] == current_term[n]',
-        '"the entry is from the leader\'s current term": term_of[log[n, i]] <= current_term[n]',
+        "term_of[log[n, i]] == current_term[n],",
+        "term_of[log[n, i]] <= current_term[n],",
         "AdvanceCommitIndex",
         "Committed Entries Are of Their Term",
     ),

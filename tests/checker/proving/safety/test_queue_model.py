@@ -67,7 +67,7 @@ def test_the_queue_model_is_proved(request: pytest.FixtureRequest) -> None:
 
 def counting_its_memory() -> Specification:
     own = QUEUE.action("AdvanceCommitIndex")
-    return QUEUE.with_action(replace(own, guard=RAFT.action(own.name).guard))
+    return QUEUE.with_action(replace(own, guards=RAFT.action(own.name).guards))
 
 
 @pytest.mark.parametrize(

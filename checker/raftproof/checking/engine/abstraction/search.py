@@ -9,7 +9,7 @@ from raftproof.checking.engine.abstraction.epochs import EpochSteps
 from raftproof.checking.engine.abstraction.evaluator import AbstractEvaluator
 from raftproof.checking.engine.abstraction.state_names import Naming, StateName
 from raftproof.checking.engine.abstraction.states import AbstractState, EpochStates
-from raftproof.checking.engine.abstraction.steps import AlarmError, StepTable
+from raftproof.checking.engine.abstraction.steps import AlarmError, StepTable, obstacle_of
 from raftproof.checking.engine.abstraction.symmetry_check import verify_symmetry
 from raftproof.checking.engine.abstraction.voting import no_prediction, voting_cases
 from raftproof.checking.engine.audit.determinism import Answers
@@ -20,7 +20,7 @@ from raftproof.checking.engine.result import (
     ONLY_AUDITS_REMAIN,
     TOO_LARGE,
     Counterexample,
-    may_be_unreachable,
+    Obstacle,
     may_be_violated,
 )
 from raftproof.checking.engine.semantics import Semantics, describe
@@ -61,7 +61,7 @@ class AbstractionSearch:
         self.depth = 0
         self.visited_all = False
         self.limit: Limit | None = None
-        self.inconclusive_reason: str | None = None
+        self.obstacle: Obstacle | None = None
         self.counterexample: Counterexample | None = None
 
         self._system = system
@@ -86,10 +86,10 @@ class AbstractionSearch:
         except (LimitError, MemoryError, AsymmetryError):
             raise
         except OverflowError as error:
-            self.inconclusive_reason = self.inconclusive_reason or str(error) or describe(error)
+            self.obstacle = self.obstacle or obstacle_of(error)
         except Exception as error:  # a model need not be prepared for unreachable states
-            self.inconclusive_reason = self.inconclusive_reason or f"an abstract state causes {describe(error)}"
-        self.visited_all = not (self.inconclusive_reason or self.counterexample)
+            self.obstacle = self.obstacle or Obstacle(f"an abstract state causes {describe(error)}")
+        self.visited_all = not (self.obstacle or self.counterexample)
 
     def _audit_symmetry(self) -> None:
         self.budget.activity = "verifying the symmetry"
@@ -107,11 +107,11 @@ class AbstractionSearch:
             self.budget.activity = "confirming that the expected situations occur"
             self._confirm_witnesses()
         except AlarmError as alarm:
-            self.inconclusive_reason = str(alarm)  # set first, because the walks may raise or reach a limit
+            self.obstacle = obstacle_of(alarm)  # set first, because the walks may raise or reach a limit
             self.budget.activity = "looking for a counterexample"
             self._confirm_violation()
             if self.counterexample:
-                self.inconclusive_reason = None
+                self.obstacle = None
 
     def _explore(self) -> None:
         current = self._begin_first_epoch()
@@ -276,7 +276,7 @@ class AbstractionSearch:
             guided.search(distances, self._max_walked_events, partial(guided.witnesses.__contains__, name))
             depth = witness_depth(replaying, wanted[name], guided.witnesses.get(name, ()))
             if depth is None:
-                self.inconclusive_reason = may_be_unreachable(name)
+                self.obstacle = Obstacle(f"{name!r} may be unreachable", lacks_only_witness=True)
                 return
             confirmed[name] = depth
 

@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 from raftproof.checking.engine.abstraction.numbering import IDENTITY, Numbering, PermutationGroup, bits_of, mask_of
 from raftproof.checking.engine.audit.determinism import Answers, Observation
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import Event, may_be_violated
+from raftproof.checking.engine.result import Event, Obstacle, may_be_violated
 from raftproof.checking.engine.semantics import Semantics, ghost_after
 from raftproof.checking.engine.symmetry import Permutation, Symmetry
 from raftproof.checking.engine.tables.interners import ExactInterner, Interner
@@ -39,6 +39,14 @@ MessageAge = Literal["stale", "current", "newer"]
 
 class AlarmError(Exception):
     """A property or a side condition is false in an abstract state, which may be unreachable."""
+
+
+def obstacle_of(error: AlarmError | OverflowError) -> Obstacle:
+    """Return the obstacle that an exception carries as its argument, or else the exception's message as an obstacle."""
+    match error.args:
+        case [Obstacle() as obstacle]:
+            return obstacle
+    return Obstacle(str(error) or type(error).__name__)
 
 
 class StepEffect(NamedTuple):

@@ -40,7 +40,7 @@ from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.jit.cache import claim_first_use
 from raftproof.checking.engine.jit.kernel import interpreting
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import Counterexample, Event, GlobalState
+from raftproof.checking.engine.result import Counterexample, Event, GlobalState, Obstacle
 from raftproof.checking.engine.semantics import Semantics, may_lose
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.engine.symmetry import Symmetry
@@ -88,7 +88,7 @@ class BfsSearch:
         self.limit: Limit | None = None
         self.visited_all = False
         self.counterexample: Counterexample | None = None
-        self.inconclusive_reason: str | None = None
+        self.obstacle: Obstacle | None = None
         self._processes = len(system.processes)
         self._evaluator = VectorEvaluator(self.tables, self.monitor)
         self._threads = Threads(options.workers)

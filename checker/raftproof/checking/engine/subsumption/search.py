@@ -12,13 +12,13 @@ from typing import NamedTuple
 from raftproof.checking.engine.abstraction.evaluator import AbstractEvaluator
 from raftproof.checking.engine.abstraction.numbering import IDENTITY, bits_of
 from raftproof.checking.engine.abstraction.search import MAX_TRIAL_DEPTH, TICKS_PER_BUDGET_CHECK
-from raftproof.checking.engine.abstraction.steps import IMPOSSIBLE, AlarmError, StepTable
+from raftproof.checking.engine.abstraction.steps import IMPOSSIBLE, AlarmError, StepTable, obstacle_of
 from raftproof.checking.engine.abstraction.symmetry_check import verify_constraint, verify_inputs
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.counterexamples import counterexample, execute, first_violation, witness_depth
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import TOO_LARGE, Counterexample, Event
+from raftproof.checking.engine.result import TOO_LARGE, Counterexample, Event, Obstacle
 from raftproof.checking.engine.semantics import Semantics, describe
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.engine.subsumption.outcomes import OutcomeTable
@@ -90,7 +90,7 @@ class SubsumptionSearch:
         self.depth = 0
         self.visited_all = False
         self.limit: Limit | None = None
-        self.inconclusive_reason: str | None = None
+        self.obstacle: Obstacle | None = None
         self.counterexample: Counterexample | None = None
 
         self._options = options
@@ -124,13 +124,13 @@ class SubsumptionSearch:
             if error.limit.kind not in (LimitKind.STATES, LimitKind.DEPTH):
                 raise
             # The paths are not the shortest, so bfs mode may still find a violation within the same limit.
-            self.inconclusive_reason = f"the search of maximal networks has reached {error.limit}"
+            self.obstacle = Obstacle(f"the search of maximal networks has reached {error.limit}")
         except (MemoryError, AsymmetryError):
             raise
         except (AlarmError, OverflowError) as error:
-            self.inconclusive_reason = None if self.counterexample else str(error) or describe(error)
+            self.obstacle = None if self.counterexample else obstacle_of(error)
         except Exception as error:  # a model need not be prepared for the deliveries that `Relevance` tries
-            self.inconclusive_reason = f"a step that may be unreachable causes {describe(error)}"
+            self.obstacle = Obstacle(f"a step that may be unreachable causes {describe(error)}")
 
     def _explore(self) -> None:
         steps = self._steps

@@ -341,13 +341,16 @@ def check_commands(
             raise StepViolation("AppendEntries", "it sends entries whose commands differ from those in its log")
 
 
+def last_step(found: Counterexample) -> tuple[Any, Any, Any]:
+    """Return the server's state before a behaviour's last event, its input, and its step, which is None for a loss."""
+    pid, input, _ = found.events[-1]
+    return found.states[found.length - 1].processes[pid], input, found.steps[-1]
+
+
 def violated_action(found: Counterexample) -> str | None:
     """Return the name of the action that a behaviour's last step violates; None if the step is allowed."""
-    pid, input, _ = found.events[-1]
-    step = found.steps[-1]
-    states = found.states[found.length - 1].processes
-    before: ModelNode = states[pid]  # type: ignore[assignment]
-    violation = refinement(len(states)).violation(before, input, step) if step else None  # type: ignore[arg-type]
+    servers = len(found.states[0].processes)
+    violation = refinement(servers).violation(*last_step(found)) if found.steps[-1] else None
     return violation.action if violation else None
 
 

@@ -27,12 +27,14 @@ from raftproof.checking.raft.macro_steps import Group, RandomRun, kind_of_input
 from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader
 from raftproof.checking.raft.properties import raft_properties, safety
 from raftproof.checking.raft.properties.contract import CLAUSES
-from raftproof.checking.raft.properties.refinement import NAME
+from raftproof.checking.raft.properties.refinement import NAME, last_step, refinement
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.errors import UsageError
 from raftproof.common.randomness import Rng
 from raftproof.common.resource_limits import Budget
 from raftproof.model import Property, PropertyKind
+from raftproof.oracle.actions import GuardViolation
+from raftproof.proving.flexible_quorums import flexible_quorums
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
 
 CONTINUATIONS = 300
@@ -84,22 +86,29 @@ def is_deviation(found: Counterexample | None) -> bool:
     return found is not None and found.violated == NAME
 
 
-def kind_of_deviation(explanation: str | None) -> str:
-    """Return what all steps that break one guard have in common: their explanation, without numbers and lists."""
-    return re.sub(r"\[.*\]|\{.*\}|\d+", "", explanation or "")
+def kind_of_deviation(step: Sequence[Any], bounds: Bounds, rules: type[Raft]) -> str:
+    """Return the name of a forbidden step's false guard, or else its wrong effect without numbers and lists."""
+    violation = refinement(bounds.servers, bounds.spares, flexible_quorums(rules)).violation(*step)
+    if isinstance(violation, GuardViolation):
+        return violation.guard
+    return re.sub(r"\[.*\]|\{.*\}|\d+", "", str(violation))
 
 
-def tolerating(checked: Property, known: Collection[KnownDeviation], servers: int) -> Property:
+def known_deviation(found: Counterexample, bounds: Bounds, rules: type[Raft]) -> KnownDeviation:
+    return KnownDeviation(kind_of_deviation(last_step(found), bounds, rules), bounds.servers)
+
+
+def tolerating(checked: Property, known: Collection[KnownDeviation], bounds: Bounds, rules: type[Raft]) -> Property:
     """Make the refinement property ignore the deviations that are known for this cluster size.
 
     Other properties are returned unchanged.
     """
-    kinds = {deviation.kind for deviation in known if deviation.servers == servers}
+    kinds = {deviation.kind for deviation in known if deviation.servers == bounds.servers}
     if checked.name != NAME or not kinds:
         return checked
 
     def is_allowed_or_known(*step: Any) -> bool:
-        return checked.function(*step) or kind_of_deviation(checked.explanation(*step)) in kinds
+        return checked.function(*step) or kind_of_deviation(step, bounds, rules) in kinds
 
     return replace(checked, function=is_allowed_or_known)
 

@@ -37,7 +37,7 @@ from raftproof.checking.engine import Counterexample, Mode, PropertyResult, Resu
 from raftproof.checking.engine.case_split import WHOLE, WORKERS_LOST, Case, CaseSplit
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.modes import SearchAttempt
-from raftproof.checking.engine.result import blank_result, may_be_violated
+from raftproof.checking.engine.result import blank_result
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.checking.raft.bounds import Bounds
@@ -404,7 +404,7 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
     if is_deviation(result.counterexample) and len(invariants) > 1:
         result = replace(follow_deviation(problem, case, options, result, budget), seconds=budget.seconds)
     elif problem.known_deviations:  # the refinement has ignored some steps, so it has not been shown to hold
-        if any(narrowing.reason == may_be_violated(NAME) for narrowing in result.narrowings):
+        if any(narrowing.reason.alarm == NAME for narrowing in result.narrowings):
             # A false alarm about the refinement has reduced the bounds for all properties. The others can do better.
             result = search_without_refinement(problem, case, options, budget)
         others = tuple(checked for checked in result.properties if checked.name != NAME)
@@ -488,7 +488,7 @@ def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Propert
     bounds, rules = problem.bounds, variant_named(problem.variant)
     runs_own_timers = RECOVERY in problem.properties and timers_of(rules) is not Timers
     known = [
-        *(tolerating(checked, problem.known_deviations, bounds.servers) for checked in raft_properties(bounds, rules)),
+        *(tolerating(checked, problem.known_deviations, bounds, rules) for checked in raft_properties(bounds, rules)),
         *(checked for checked in on_request(bounds, rules) if checked.name != RECOVERY),
         recovery.as_property(),
         differs_from_raft(bounds, runs_own_timers),

@@ -17,7 +17,7 @@ from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, coverage_of, uncalled_rules
 from raftproof.checking.raft.process import RaftProcess
 from raftproof.checking.raft.rules_loader import code_of, variant_named
-from raftproof.checking.raft.stages.deviations import KnownDeviation, kind_of_deviation
+from raftproof.checking.raft.stages.deviations import KnownDeviation, known_deviation
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.suite.explorations import Exploration
 from raftproof.checking.raft.suite.ordering import likely_explorations
@@ -204,8 +204,8 @@ class SuiteRun:
         if result is None:
             return
         if result.deviation:
-            kind = kind_of_deviation(result.deviation.explanation)
-            self.deviations[position] = KnownDeviation(kind, result.bounds["servers"])
+            bounds = Bounds.from_dict(result.bounds)
+            self.deviations[position] = known_deviation(result.deviation, bounds, variant_named(self.variant))
         self.has_differed |= any(
             checked.name == DIFFERS and checked.verdict == "holds" for checked in result.properties
         )

@@ -245,7 +245,7 @@ class SampledCheck(RaftCheck):
     def _properties_within(self, bounds: Bounds, rules: type[Raft]) -> list[Property]:
         known = (*safety(bounds, rules), liveness_property(bounds, rules))
         wanted = (checked for checked in known if checked.name in self.properties)
-        return [tolerating(checked, self.known_deviations, bounds.servers) for checked in wanted]
+        return [tolerating(checked, self.known_deviations, bounds, self.rules()) for checked in wanted]
 
     def _take_run(self, seed: int, rules: type[Raft]) -> SwarmRun:
         rng = Rng(seed)

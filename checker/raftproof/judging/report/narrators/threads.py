@@ -1,6 +1,5 @@
 """Describe a run of `judge threads` in sentences: the servers' steps, and the faults that were injected."""
 
-import re
 from collections.abc import Iterator
 
 from msgspec.structs import replace
@@ -13,7 +12,7 @@ from raftproof.judging.threads.reproductions import RunReproduction
 from raftproof.judging.threads.schedules import MILLISECOND, SECOND
 from raftproof.judging.threads.server_steps import ObservedState, ServerStep, request_of, traced
 from raftproof.judging.threads.step_selection import OF_THE_NETWORK
-from raftproof.narration.english_sentences import add_sentence, entries_text, message_text
+from raftproof.narration.english_sentences import LogView, add_sentence, entries_text, message_text
 from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownMessage, ShownState
 from raftproof.oracle import trace_format as trace
 
@@ -140,13 +139,10 @@ class ThreadsNarrator:
         # A picture has room only for the end of a log, but the sentence must be true of the whole log.
         told.state = shown_state(after, is_complete=True)
         known = shown_state(before, is_complete=True)
-        add_sentence(told, known, step.as_trace_step())
-        told.state = shown_state(after)
         is_ignored = isinstance(step.message, trace.AppendEntries) and not holds_entries(after, step.message)
-        if is_ignored or step.event.kind == "return":
-            told.text = told.text.replace("stores", "gets", 1)
-        if not self._found.is_readable:  # then the log contains only the applied commands
-            told.text = re.sub(r": it lacks entry \d+ of term \d+", "", told.text)
+        log_view: LogView = "unrelated" if is_ignored else "exact"
+        add_sentence(told, known, step.as_trace_step(), log_view=log_view if self._found.is_readable else "applied")
+        told.state = shown_state(after)
         if step.message:
             told.kind = "receive"
             told.message = self._add_message(step.message, step.sent_at)

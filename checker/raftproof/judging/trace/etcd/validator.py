@@ -49,7 +49,7 @@ from raftproof.judging.trace.properties import SafetyProperties
 from raftproof.judging.trace.statistics import EtcdTraceDetails
 from raftproof.model import Network
 from raftproof.oracle.action_sequence import ActionSequence
-from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
+from raftproof.oracle.actions import ActionEvaluator, Append, GuardViolation, StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server_state import AppliedConfiguration, SpecServer, TermIndex
@@ -134,7 +134,9 @@ class EtcdTraceValidator:
                 self.unsent[without_snapshot(event.msg)] = lines.number
             where = f"event {self.checked + 1:,} (line {lines.number:,})"
             known = before.described() if before else {}
-            return Violation(where, str(event), violation.action, violation.reason, known, event.described())
+            return Violation(
+                where, str(event), violation.action, violation.reason, known, event.described(), violation.precondition
+            )
         self.checked += 1
         self._kinds[event.name] += 1
         return None
@@ -385,7 +387,9 @@ class EtcdTraceValidator:
         found = node.matching(event)
         changes = event.prop.cc.changes
         if not all(alternative.server.leader for alternative in found):
-            raise StepViolation("ChangeConfiguration" if changes else "ClientRequest", 'the guard "it leads" is false')
+            if changes:
+                raise GuardViolation("ChangeConfiguration", "change-as-follower")
+            raise GuardViolation("ClientRequest", "append-as-follower")
         if changes:
             node.changes = (*node.changes, changes)
         else:

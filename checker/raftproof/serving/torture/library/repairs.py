@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from raftimpl.common.json_logging import logger
 from raftimpl.node import ConfigurationError, DiskError, restore_backup
+from raftimpl.node.errors import MachineAheadError
 from raftimpl.node.salvage import salvage
 from raftimpl.node.storage import data_dir
 from raftimpl.node.storage.inspection import inspected
@@ -143,7 +144,7 @@ class RepairDrill:
         if self._has_other_majority and self._random.random() < 0.8:
             await self._serve_without_host()
         error = await self._attempt(self.host)
-        if isinstance(error, DiskError) and f"delete {DATA_DIR / data_dir.MACHINE}" in str(error):
+        if isinstance(error, MachineAheadError):
             delete(self.host, data_dir.MACHINE)
 
     async def needless_force(self) -> None:

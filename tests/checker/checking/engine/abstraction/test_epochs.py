@@ -161,9 +161,9 @@ def test_a_complete_search_has_every_state_and_step_of_reference_mode(system: Sy
         assert system.processes[0].flaw == "special process"
         event("asymmetric")
         return
-    event(search.inconclusive_reason or "complete")
+    event(search.obstacle or "complete")
     if not search.visited_all:
-        assert system.processes[0].flaw, search.inconclusive_reason
+        assert system.processes[0].flaw, search.obstacle
         return
     vectors, steps = reachable(system)
     assert set(steps) <= set(checked_steps)
@@ -292,13 +292,13 @@ def test_the_audits_repeat_every_stale_delivery() -> None:
 
 def test_an_error_during_the_walks_also_leads_to_the_fallback() -> None:
     result = check(scripted({(0, "timeout"): (None, 1, None)}), [])
-    assert (result.verdict, result.clock_failure) == ("holds", "the clock returns None instead of an integer")
+    assert (result.verdict, result.clock_failure.text) == ("holds", "the clock returns None instead of an integer")
 
 
 @pytest.mark.slow
 def test_epochs_are_limited() -> None:
     system = scripted({(at, "timeout"): (at + 1, at + 1, None) for at in range(150)}, processes=1)
-    assert "without end" in check(system, []).clock_failure
+    assert "without end" in check(system, []).clock_failure.text
     assert check(system, [], max_depth=3).verdict == "inconclusive"
 
 

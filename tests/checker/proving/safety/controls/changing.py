@@ -1,8 +1,9 @@
 """Functions that create mutants: they drop or replace a guard, an assignment or an axiom."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from raftspec.logic import Action, Assignment, Expression, Function, Specification, SpecificationError
+from raftspec.logic import Action, Assignment, Expression, Function, Guard, Specification, SpecificationError
 from raftspec.proof import RAFT
 from raftspec.universe import VoterSets
 
@@ -38,22 +39,26 @@ def harmless(name: str, changed: Action, description: str, remark: str) -> Mutan
     return mutant(name, changed, description, (), None, remark)
 
 
-def require_guard(action: Action, name: str) -> None:
-    """Raise SpecificationError unless the action has a guard of that name."""
-    if name not in action.guard:
-        raise SpecificationError(f"{action.name} has no guard {name!r}; it has: {', '.join(action.guard) or 'none'}")
+def guards_of(formulas: Mapping[str, Expression]) -> tuple[Guard, ...]:
+    """Return guards whose names also serve as their meanings."""
+    return tuple(Guard(name, formula, name) for name, formula in formulas.items())
+
+
+def with_guards(action: Action, formulas: Mapping[str, Expression]) -> Action:
+    """Return the action with these guards, replacing those of the same names."""
+    guards = {guard.name: guard for guard in (*action.guards, *guards_of(formulas))}
+    return replace(action, guards=tuple(guards.values()))
 
 
 def without_guard(action: Action, name: str) -> Action:
     """Return the action without a guard. Raises SpecificationError if it has no such guard."""
-    require_guard(action, name)
-    return replace(action, guard={key: guard for key, guard in action.guard.items() if key != name})
+    dropped = action.guard(name)
+    return replace(action, guards=tuple(guard for guard in action.guards if guard is not dropped))
 
 
 def with_guard(action: Action, name: str, formula: Expression) -> Action:
     """Return the action with a changed guard. Raises SpecificationError if it is missing."""
-    require_guard(action, name)
-    return replace(action, guard={**action.guard, name: formula})
+    return with_guards(action, {action.guard(name).name: formula})
 
 
 def without_assignment(action: Action, function: Function) -> Action:

@@ -60,7 +60,7 @@ class Planning:
     def __init__(self, evaluator: FormulaEvaluator, action: Action) -> None:
         self.evaluator = evaluator
         self.unknown = list(action.parameters)
-        self.conjuncts = [part for guard in action.guard.values() for part in conjuncts_of(guard)]
+        self.conjuncts = [part for guard in action.preconditions for part in conjuncts_of(guard)]
 
     def stages(self) -> Iterator[Stage]:
         """Yield the stages. Each removes the guards and parameters that it handles."""

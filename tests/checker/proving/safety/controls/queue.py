@@ -14,6 +14,7 @@ from raftspec.invariant import ACKNOWLEDGED_ENTRY, comes_from_leader, kept_until
 from raftspec.logic import *
 from raftspec.proof import RAFT, step, up_to
 from raftspec.raft import *
+from tests.checker.proving.safety.controls.changing import guards_of, with_guards
 
 now = current_term[n]
 
@@ -28,8 +29,8 @@ def changed(
     """Return an action with these assignments and guards added or replaced, and none to the functions `without`."""
     dropped = {each.function for each in update} | set(without)
     kept = tuple(each for each in action.update if each.function not in dropped)
-    guards = {**action.guard, **(guard or {})}
-    return replace(action, parameters=(*action.parameters, *parameters), guard=guards, update=(*kept, *update))
+    guards = with_guards(action, guard or {}).guards
+    return replace(action, parameters=(*action.parameters, *parameters), guards=guards, update=(*kept, *update))
 
 
 def extended(
@@ -70,7 +71,7 @@ DURABLE = extended(
         changed(
             ADVANCE_COMMIT_INDEX,
             guard={
-                "every server of a quorum has it": for_all(
+                "commit-without-acknowledgements": for_all(
                     [p], implies(member[p, q], if_else(p == n, durable[n], match_index[n, p]) >= i), [member[p, q]]
                 )
             },
@@ -148,7 +149,7 @@ QUEUE = extended(
             "A server queues a write, after which its disk has its present log up to an index, and nothing else.",
             "",
             (n, i),
-            guard={"it takes nothing back": all_of(submitted[n] <= i, i <= last_index[n])},
+            guards=guards_of({"it takes nothing back": all_of(submitted[n] <= i, i <= last_index[n])}),
             update=(
                 started[n].becomes(new),
                 write_last[n, new].becomes(i),
@@ -163,7 +164,7 @@ QUEUE = extended(
             "The oldest write of the queue reaches the disk. The server does not know yet.",
             "",
             (n,),
-            guard={"there is one": finished[n] < started[n]},
+            guards=guards_of({"there is one": finished[n] < started[n]}),
             update=(finished[n].becomes(finished[n] + 1),),
         ),
         Action(
@@ -171,12 +172,14 @@ QUEUE = extended(
             "A server learns that a write has finished: its term then, and the index and term of the last entry.",
             "",
             (n, a, i),
-            guard={
-                "the write has finished": all_of(awaited[n, a], a <= finished[n], i == write_last[n, a]),
-                "it was started in the server's term": write_term[n, a] == now,
-                "the index is new": all_of(durable[n] < i, i <= last_index[n]),
-                "the log still has its last entry": term_of[log[n, i]] == term_of[write_log[n, a, i]],
-            },
+            guards=guards_of(
+                {
+                    "the write has finished": all_of(awaited[n, a], a <= finished[n], i == write_last[n, a]),
+                    "it was started in the server's term": write_term[n, a] == now,
+                    "the index is new": all_of(durable[n] < i, i <= last_index[n]),
+                    "the log still has its last entry": term_of[log[n, i]] == term_of[write_log[n, a, i]],
+                }
+            ),
             update=(durable[n].becomes(i), acknowledges_itself(greater(acknowledged[n, now], i), where=leader[n])),
         ),
         changed(
@@ -197,17 +200,19 @@ QUEUE = extended(
             "A follower acknowledges an entry of a message, or the one before them, when that is durable.",
             "",
             (n, m, i),
-            guard={
-                "the leader of its term has sent the message": all_of(append_sent[m], append_term[m] == now),
-                "the server is a follower": all_of(~leader[n], ~candidate[n]),
-                "it has the entry": all_of(
-                    append_prev[m] <= i,
-                    i <= append_last[m],
-                    i <= last_index[n],
-                    term_at(n, i) == if_else(i == append_prev[m], append_prev_term[m], term_of[append_entry[m, i]]),
-                ),
-                "it is durable": i <= durable[n],
-            },
+            guards=guards_of(
+                {
+                    "the leader of its term has sent the message": all_of(append_sent[m], append_term[m] == now),
+                    "the server is a follower": all_of(~leader[n], ~candidate[n]),
+                    "it has the entry": all_of(
+                        append_prev[m] <= i,
+                        i <= append_last[m],
+                        i <= last_index[n],
+                        term_at(n, i) == if_else(i == append_prev[m], append_prev_term[m], term_of[append_entry[m, i]]),
+                    ),
+                    "it is durable": i <= durable[n],
+                }
+            ),
             update=(
                 acknowledgement[n, now, i].becomes(TRUE),
                 acknowledged[n, now].becomes(greater(acknowledged[n, now], i)),

@@ -5,13 +5,14 @@ useful arguments are preferred. They are still valid executions, because guidanc
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from random import Random
 
 from raftproof.proving.safety.executions import ActionStep, SpecExecution
 from raftspec.logic import Action, Expression, Specification, SpecificationError, all_of, for_all
 from raftspec.logic.evaluator import FormulaEvaluator, State
 from raftspec.raft import commit, commit_index, current_term, last, last_index, match_index, n, p, prev, t
+from tests.checker.proving.safety.controls.changing import with_guards
 from tests.checker.proving.safety.controls.enabled import Enabled
 
 WEIGHTS: Mapping[str, float] = {
@@ -52,7 +53,7 @@ def sensible(specification: Specification) -> Specification:
     """Return the specification with the extra guards of guided executions."""
     for name, guard in SENSIBLE.items():
         action = specification.action(name)
-        specification = specification.with_action(replace(action, guard={**action.guard, "it is sensible": guard}))
+        specification = specification.with_action(with_guards(action, {"it is sensible": guard}))
     return specification
 
 
