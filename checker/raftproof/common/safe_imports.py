@@ -7,33 +7,12 @@ would be unsafe, because many libraries try to import optional modules, and woul
 
 import os
 import sys
-from collections.abc import Callable, Collection, Mapping, Sequence
-from importlib import import_module
+from collections.abc import Mapping, Sequence
 from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
 from traceback import walk_stack
 from types import ModuleType
 from typing import Any
-
-
-def lazy_exports(package: str, names: Collection[str], modules: Sequence[str]) -> Callable[[str], Any]:
-    """Return a `__getattr__` that imports a package's public names on first use, so a command loads only what it needs.
-
-    Args:
-        package: The name of the package.
-        names: Its public names.
-        modules: The modules in which to look for a name, relative to the package. They are imported in this order
-            until one has the name, so the slow ones should come last.
-    """
-
-    def find(name: str) -> Any:
-        for module in modules if name in names else ():
-            found = getattr(import_module(f"{package}.{module}"), name, None)
-            if found is not None and not isinstance(found, ModuleType):  # a submodule may have the same name
-                return found
-        raise AttributeError(f"module {package!r} has no attribute {name!r}")
-
-    return find
 
 
 def interpreter_command(*arguments: str) -> list[str]:

@@ -4,7 +4,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Any, NamedTuple
 
-from raftproof.common.report import hooks
 from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict
 from raftproof.common.wording import counted, listed_briefly
 
@@ -59,7 +58,9 @@ class ProofResult(BaseResult):
         return " ".join(first_paragraph.split())
 
     def __str__(self) -> str:
-        return hooks.PROOF_TEXT(self)
+        from raftproof.proving.report.api import proof_text
+
+        return proof_text(self)
 
 
 def conclusion_of(claim: str, outcomes: Iterable[TheoremResult], *open_conditions: str) -> Conclusion:

@@ -62,7 +62,10 @@ def files_used_by(calls: Iterable[Call]) -> set[Path]:
 def imported_constants(path: Path) -> dict[str, Path]:
     """Return the defining file of each constant that a file imports, by name or as a part of a whole module."""
     constants: dict[str, Path] = {}
-    for node in ast.walk(syntax_of(path)):
+    stub = path.with_suffix(".pyi")
+    for node in ast.walk(syntax_of(stub if stub.is_file() else path)):
+        if isinstance(node, ast.ImportFrom) and node.level:
+            node.module = ".".join([*path.parent.relative_to(ROOT / "checker").parts, str(node.module)])
         if isinstance(node, ast.ImportFrom) and (source := file_of(str(node.module))):
             for alias in node.names:
                 if module := file_of(f"{node.module}.{alias.name}"):

@@ -13,46 +13,7 @@ function `check`, which runs them).
   processes), `graph` (as a graph).
 """
 
-from typing import TYPE_CHECKING
+import lazy_loader
 
-from raftproof.common.resource_limits import Limit, LimitKind, SearchProgress
-from raftproof.common.safe_imports import lazy_exports
-
-if TYPE_CHECKING:
-    from raftproof.checking.engine.graph import TooManyStatesError
-    from raftproof.checking.engine.modes import MODES, Mode
-    from raftproof.checking.engine.result import (
-        Counterexample,
-        Event,
-        GlobalState,
-        PropertyResult,
-        Result,
-        Unused,
-    )
-    from raftproof.checking.engine.runner import check
-    from raftproof.checking.engine.simulation.scheduler import Faults
-    from raftproof.checking.engine.simulation.walks import SimulatedProperty, Simulation, simulate
-
-__all__ = [
-    "MODES",
-    "Counterexample",
-    "Event",
-    "Faults",
-    "GlobalState",
-    "Limit",
-    "LimitKind",
-    "Mode",
-    "PropertyResult",
-    "Result",
-    "SearchProgress",
-    "SimulatedProperty",
-    "Simulation",
-    "TooManyStatesError",
-    "Unused",
-    "check",
-    "simulate",
-]
-
-__getattr__ = lazy_exports(
-    __name__, __all__, ("result", "modes", "runner", "graph", "simulation.scheduler", "simulation.walks")
-)
+# `__init__.pyi` lists the exported names, each of which is imported on first use.
+__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)

@@ -3,7 +3,6 @@
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal, NamedTuple
 
-from raftproof.common.report import hooks
 from raftproof.common.resource_limits import Limit, LimitKind
 from raftproof.common.verdict import EXPLANATIONS, BaseResult, Conclusion, HasVerdict, Verdict
 from raftproof.common.wording import counted
@@ -366,10 +365,14 @@ class Result(BaseResult):
     @property
     def headline(self) -> str:
         """The verdict and its reason in one line."""
-        return hooks.CHECK_HEADLINE(self)
+        from raftproof.checking.report.text import headline_of
+
+        return headline_of(self)
 
     def __str__(self) -> str:
-        return hooks.CHECK_TEXT(self)
+        from raftproof.checking.report.api import describe
+
+        return describe(self)
 
     @property
     def _claim(self) -> str:

@@ -14,33 +14,7 @@ Read `process` first, which runs one server, and then `system`, which joins the 
   and writes.
 """
 
-from typing import TYPE_CHECKING
+import lazy_loader
 
-from raftproof.common.safe_imports import lazy_exports
-
-if TYPE_CHECKING:
-    from raftimpl.core.raft import Raft
-    from raftproof.checking.raft.bounds import Bounds
-    from raftproof.checking.raft.mutants import MUTANTS, Mutant, mutant_named
-    from raftproof.checking.raft.notation import RaftLabels
-    from raftproof.checking.raft.properties import SAFETY, raft_properties, safety
-    from raftproof.checking.raft.stages.pipeline import check_raft
-    from raftproof.checking.raft.system import raft_system
-
-__all__ = [
-    "MUTANTS",
-    "SAFETY",
-    "Bounds",
-    "Mutant",
-    "Raft",
-    "RaftLabels",
-    "check_raft",
-    "mutant_named",
-    "raft_properties",
-    "raft_system",
-    "safety",
-]
-
-__getattr__ = lazy_exports(
-    __name__, __all__, ("bounds", "system", "notation", "mutants", "properties", "stages.pipeline")
-)
+# `__init__.pyi` lists the exported names, each of which is imported on first use.
+__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)

@@ -16,7 +16,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
-from raftimpl.core.raft import Raft
+from raftimpl.core.raft import Raft as Raft
 from raftimpl.timers import Timers, timers_of
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.mutants import MUTANTS, mutant_named

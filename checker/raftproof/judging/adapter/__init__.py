@@ -25,27 +25,7 @@ Two packages are not part of the judge. `reference` contains the adapters for ou
 searches small clusters exhaustively, for `raftproof check --adapter`.
 """
 
-from typing import TYPE_CHECKING
+import lazy_loader
 
-from raftproof.common.safe_imports import lazy_exports
-
-if TYPE_CHECKING:
-    from raftproof.judging.adapter.api import judge_adapter, replay_schedule, write_baseline
-    from raftproof.judging.adapter.model_checking.api import check_adapter
-    from raftproof.judging.adapter.model_checking.result import AdapterResult
-    from raftproof.judging.adapter.schedules.scripted import ScriptedCluster, scripted
-    from raftproof.judging.adapter.verdict import AdapterJudgement
-
-__all__ = [
-    "AdapterJudgement",
-    "AdapterResult",
-    "ScriptedCluster",
-    "check_adapter",
-    "judge_adapter",
-    "replay_schedule",
-    "scripted",
-    "write_baseline",
-]
-
-# `python -m raftproof.judging.adapter.reference` does not need the judge.
-__getattr__ = lazy_exports(__name__, __all__, ("schedules.scripted", "api", "model_checking.api"))
+# `__init__.pyi` lists the exported names, each of which is imported on first use.
+__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)

@@ -6,7 +6,6 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
-from raftproof.common.report import hooks
 from raftproof.common.wording import counted, listed
 from raftproof.judging.adapter import liveness
 from raftproof.judging.adapter.baseline.comparison import CheckedEntry, final_entries
@@ -171,7 +170,10 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         return [guard for guard in super()._accepted_unsafe_guards if guard in accepted]
 
     def _narrations(self) -> str:
-        return hooks.ADAPTER_FINDINGS_TEXT(self)
+        from raftproof.judging.report.adapters import adapter_report
+        from raftproof.judging.report.text import findings_text
+
+        return findings_text(adapter_report(self))
 
 
 def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJudgement:

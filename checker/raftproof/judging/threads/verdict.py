@@ -4,7 +4,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import get_args
 
-from raftproof.common.report import hooks
 from raftproof.common.wording import counted, listed_briefly
 from raftproof.judging.findings.deduplication import Finding, merge_findings
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
@@ -46,7 +45,10 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
     log: bytes = b""
 
     def _narrations(self) -> str:
-        return hooks.THREADS_FINDINGS_TEXT(self)
+        from raftproof.judging.report.text import findings_text
+        from raftproof.judging.report.threads import threads_report
+
+        return findings_text(threads_report(self, command=(), is_lab=False))
 
 
 def judgement_of(suite: ThreadsSuite, subject: str, skipped: list[SkippedPart], seconds: float) -> ThreadsJudgement:

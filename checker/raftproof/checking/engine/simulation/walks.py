@@ -23,7 +23,6 @@ from raftproof.common.argument_checks import checks_arguments, require_type
 from raftproof.common.capacity import peak_memory
 from raftproof.common.errors import UsageError
 from raftproof.common.randomness import seed_of_walk
-from raftproof.common.report import hooks
 from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, SearchLimits, SearchProgress
 from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict
 from raftproof.common.wording import counted
@@ -149,10 +148,14 @@ class Simulation(BaseResult):
     @property
     def headline(self) -> str:
         """The verdict and its reason in one line."""
-        return hooks.CHECK_HEADLINE(self)
+        from raftproof.checking.report.text import headline_of
+
+        return headline_of(self)
 
     def __str__(self) -> str:
-        return hooks.CHECK_TEXT(self)
+        from raftproof.checking.report.api import describe
+
+        return describe(self)
 
     @property
     def steps_per_second(self) -> float:

@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass
 
-from raftproof.common.report import hooks
 from raftproof.common.verdict import BaseResult, Conclusion, Verdict
 from raftproof.common.wording import counted, listed, printable
 from raftproof.judging.adapter.capabilities import Capabilities
@@ -79,4 +78,6 @@ class AdapterResult(BaseResult):
         return f"VIOLATED: {first.requirement}, after {counted(len(first.main.saved.steps), 'step')}."
 
     def __str__(self) -> str:
-        return f"{printable(self.headline)}\n\n{hooks.ADAPTER_CHECK_TEXT(self)}"
+        from raftproof.judging.report.explorations import result_text
+
+        return f"{printable(self.headline)}\n\n{result_text(self)}"

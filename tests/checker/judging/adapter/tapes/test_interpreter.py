@@ -12,7 +12,14 @@ from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reference.write_queue import QueuedServer
 from raftproof.judging.adapter.replay import Schedule, replay
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
-from raftproof.judging.adapter.tapes.operations import EVERYONE, NEWCOMER, Milestone, Selector, Tape, TapeOperation
+from raftproof.judging.adapter.tapes.operations import (
+    EVERYONE,
+    NEWCOMER,
+    Milestone,
+    Selector,
+    Tape,
+    TapeOperation,
+)
 from raftproof.judging.adapter.tapes.operations import OperationKind as Do
 from raftproof.model import Network
 from tests.checker.judging.adapter.duties.variants import adapter_of

@@ -1,0 +1,13 @@
+from .graph import TooManyStatesError as TooManyStatesError
+from .modes import MODES as MODES, Mode as Mode
+from .result import (
+    Counterexample as Counterexample,
+    Event as Event,
+    GlobalState as GlobalState,
+    PropertyResult as PropertyResult,
+    Result as Result,
+    Unused as Unused,
+)
+from .runner import check as check
+from .simulation.scheduler import Faults as Faults
+from .simulation.walks import SimulatedProperty as SimulatedProperty, Simulation as Simulation, simulate as simulate
