@@ -153,6 +153,6 @@ def judge_faulty_raft() -> Section:
     for step, deviation in found.causes:
         cause = deviation_text(deviation.first, f"In step {step}, server {found.server_of(step)}")
         lines += wrapped(cause, f"{INDENT}cause   ")
-    effect = f"Step {len(found.saved.steps)} violates {found.violation.requirement}: {found.violation.reason}."
+    effect = f"Step {len(found.saved.numbered_steps)} violates {found.violation.requirement}: {found.violation.reason}."
     lines += wrapped(effect, f"{INDENT}effect  ")
     return Section(lines, SUCCESS)

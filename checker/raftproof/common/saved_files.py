@@ -4,10 +4,9 @@ Each file declares its kind in a `format` or `schema` value. A command that rece
 not call it damaged, so every reader asks this module, whose error names the command that does open the file.
 """
 
-import json
 import os
 import shlex
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from enum import Enum
 from pathlib import Path
@@ -69,6 +68,7 @@ class FileSignature(msgspec.Struct):
     tag: Any = None
     event: Any = None
     process: Any = None
+    rule: Any = None
     meta: dict[str, Any] = msgspec.field(default_factory=dict, name="#meta")
 
     @property
@@ -130,11 +130,8 @@ def explain_wrong_kind(file: str | Path, expected: FileKind) -> Iterator[None]:
         raise wrong_kind(file, found, expected.description) from error
 
 
-def read_saved(path: Path, kind: FileKind, content_type: type[T], upgrade: Callable[[Any], Any] | None = None) -> T:
-    """Read a file that is a single JSON document. Raises UsageError if it is unreadable, FormatError if invalid.
-
-    `upgrade` converts each JSON object of the document to its present form.
-    """
+def read_saved(path: Path, kind: FileKind, content_type: type[T]) -> T:
+    """Read a file that is a single JSON document. Raises UsageError if it is unreadable, FormatError if invalid."""
     with explain_wrong_kind(path, kind):
         content = read_file(path)
         if not content.strip():
@@ -144,9 +141,8 @@ def read_saved(path: Path, kind: FileKind, content_type: type[T], upgrade: Calla
             raise wrong_kind(path, signature.file_kind, kind.description)
         if (signature.format, signature.schema) != (None, None) and signature.declared_format != kind.format:
             raise FormatError(str(path), 0, f"the format is {signature.declared_format!r}, expected {kind.format!r}")
-        if upgrade:
-            with suppress(ValueError, RecursionError):  # msgspec will describe the problem
-                content = json.dumps(json.loads(content, object_hook=upgrade)).encode()
+        if signature.file_kind and signature.rule is not None:
+            raise FormatError(str(path), 0, "saved before version 0.1.0, in a format that is gone: run the judge again")
         try:
             return msgspec.json.decode(content, type=content_type)
         except JSON_ERRORS as error:

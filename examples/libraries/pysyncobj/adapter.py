@@ -135,12 +135,12 @@ class PySyncObjServer(Server):
         if self._role() == "leader":
             self._clock += self._server.conf.leaderFallbackTimeout + EPSILON_S
         self._clock = max(self._clock, self._private("raftElectionDeadline")) + EPSILON_S
-        self.tick()
+        self.run_once()
 
     def heartbeat(self) -> None:
         if self._role() == "leader":
             self._clock += self._server.conf.appendEntriesPeriod + EPSILON_S
-            self.tick()
+            self.run_once()
 
     def promises(self) -> list[str]:
         """Return the duties that the library meets."""
@@ -153,7 +153,7 @@ class PySyncObjServer(Server):
 
     def propose(self, value: str) -> None:
         self._server.write(value)
-        self.tick()
+        self.run_once()
 
     def receive(self, sender: str, message: Packet) -> None:
         is_late_answer = message.content["type"] == "next_node_idx" and message.term < self._term()
@@ -163,7 +163,7 @@ class PySyncObjServer(Server):
         self._transport._onMessageReceived(self._nodes[sender], message.content)
         self._send()
 
-    def tick(self) -> bool:
+    def run_once(self) -> bool:
         before = (self.state(), self.log())
         self._activate()
         self._server.doTick()

@@ -11,14 +11,14 @@ import os
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, replace
 from importlib import import_module
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
-from raftproof.checking.engine.result import Counterexample, Narrowing, PropertyResult, Result
+from raftproof.checking.engine.result import Counterexample, PropertyResult, Result
 from raftproof.checking.engine.runner import NO_TRANSITION
 from raftproof.common.capacity import WORKER_BYTES
 from raftproof.common.files import MIB
@@ -148,8 +148,6 @@ class SavedResult(Result):
 
     counterexample: None
     deviation: None = None
-    # This field has no default, so that an older file, which does not say whether its bounds were narrowed, is ignored.
-    narrowings: tuple[Narrowing, ...] = field(kw_only=True)
 
 
 class CaseSplit:

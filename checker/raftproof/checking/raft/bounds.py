@@ -253,9 +253,7 @@ class Bounds:
     @staticmethod
     def from_dict(plain: dict[str, Any]) -> "Bounds":
         """Create bounds from a dict that `to_dict` returned. Raises UsageError if the dict is invalid."""
-        missing = ALWAYS_SAVED - plain.keys()
-        unknown = plain.keys() - {field.name for field in fields(Bounds)}
-        differing = missing | unknown
+        differing = plain.keys() ^ {field.name for field in fields(Bounds)}
         if differing:
             raise UsageError(f"invalid bounds of a Raft model: missing or unknown {', '.join(sorted(differing))}")
         try:
@@ -263,26 +261,6 @@ class Bounds:
         except msgspec.ValidationError as error:
             raise UsageError(f"invalid bounds of a Raft model: {error}") from error
 
-
-ALWAYS_SAVED = {
-    "servers",
-    "terms",
-    "writes",
-    "crashes",
-    "reads",
-    "heartbeats",
-    "compactions",
-    "transfers",
-    "quorum_timeouts",
-    "forwarding",
-    "crash_points",
-    "batch",
-    "network",
-    "lossy",
-    "candidates",
-    "cut",
-}
-"""The bounds that every version has saved in its files. Never add to this set, or older files become invalid."""
 
 MAX_COUNT = 9_999
 

@@ -28,7 +28,6 @@ from raftproof.checking.raft.system import raft_system
 from raftproof.checking.report.json_and_itf import SCHEMA, counterexample_document
 from raftproof.checking.report.raft_model_narrator import RaftNarrator
 from raftproof.common.errors import FormatError, UsageError
-from raftproof.common.former_names import current_name
 from raftproof.common.saved_files import FileKind, read_saved
 from raftproof.common.wording import counted
 from raftproof.model import Deliver
@@ -107,7 +106,7 @@ def load(path: Path) -> Recorded:
     read = read_saved(path, FileKind.COUNTEREXAMPLE, Recorded)
     if read.model != "raft":
         raise FormatError(str(path), 0, f"the model is {read.model!r}, expected 'raft'")
-    return msgspec.structs.replace(read, property=current_name(read.property))
+    return read
 
 
 def variant_of(read: Recorded, rules: str | None) -> str | None:

@@ -85,7 +85,7 @@ def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> Show
         title=found.title,
         reason=reason_of(found),
         summary=variant_text(found),
-        size=counted(len(saved.steps), "step"),
+        size=counted(len(saved.numbered_steps), "step"),
         rows=list(reproduction_facts(found, judgement)),
         narration=narrate_schedule(saved),
         traceback=list(traceback_lines(found.traceback)),
@@ -224,7 +224,7 @@ def is_guard(found: Reproduction) -> bool:
 
 def variant_text(found: Reproduction) -> str:
     needs = f", with {listed(found.needs)}" if found.needs and not is_guard(found) else ""
-    return f"{found.title}{needs} ({counted(len(found.saved.steps), 'step')})"
+    return f"{found.title}{needs} ({counted(len(found.saved.numbered_steps), 'step')})"
 
 
 def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:

@@ -9,7 +9,6 @@ from typing import NamedTuple
 import msgspec
 
 from raftproof.common.errors import FormatError
-from raftproof.common.former_names import current_name
 from raftproof.common.saved_files import FileKind, read_saved
 from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.findings.symptoms import Symptom
@@ -53,7 +52,7 @@ class SavedRun(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The contents of the file in which a failing schedule is saved for replay."""
 
     format: str
-    requirement: str = msgspec.field(name="rule")
+    requirement: str
     reason: str
     schedule: FaultSchedule
 
@@ -71,7 +70,7 @@ def read_saved_run(path: Path) -> SavedRun:
         is_fair = step.duration >= LIVENESS_TEST_TIME and 2 * len(step.servers) < saved.schedule.servers
         if step.do == "recover" and not is_fair:
             raise FormatError(str(path), 0, f"step {step.id} is 'recover': expected a live majority, and at least 30 s")
-    return msgspec.structs.replace(saved, requirement=current_name(saved.requirement))
+    return saved
 
 
 @dataclass(frozen=True)

@@ -56,7 +56,7 @@ func (w *world[M]) sortByLogs(servers []int) {
 // recover raises a suspicion unless the servers that are not down recover.
 func (p *player[M]) recover(down set, patience int, played *playedTape) {
 	start := len(p.events)
-	played.RecoveryStart = &start
+	played.LivenessTestStart = &start
 	r := livenessTest[M]{player: p, down: down, period: firstQuietRounds}
 	r.endFaults()
 	if goal := r.pursueGoals(patience); goal != "" {

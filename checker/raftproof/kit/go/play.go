@@ -91,14 +91,14 @@ type player[M any] struct {
 }
 
 type playedTape struct {
-	Steps         int         `json:"steps"`
-	Features      [][3]uint32 `json:"features,omitempty"`
-	Suspicion     string      `json:"suspicion,omitempty"`
-	Events        []event     `json:"events,omitempty"`
-	RecoveryStart *int        `json:"recovery_start,omitempty"`
-	Down          *[]string   `json:"down,omitempty"`
-	Traceback     []frame     `json:"traceback,omitempty"`
-	Input         string      `json:"input,omitempty"`
+	Steps             int         `json:"steps"`
+	Features          [][3]uint32 `json:"features,omitempty"`
+	Suspicion         string      `json:"suspicion,omitempty"`
+	Events            []event     `json:"events,omitempty"`
+	LivenessTestStart *int        `json:"liveness_test_start,omitempty"`
+	Down              *[]string   `json:"down,omitempty"`
+	Traceback         []frame     `json:"traceback,omitempty"`
+	Input             string      `json:"input,omitempty"`
 }
 
 // play runs a tape up to the first suspicion.

@@ -56,7 +56,7 @@ QUIET_EVENTS = ("timeout", "heartbeat", "propose", "other")
 STATE_KEYS = {"term", "vote", "role", "commit"}
 MUTABLE_KEYS = ("match", "votes")
 
-MAX_TICKS = 100
+MAX_ITERATIONS = 100
 """A library that still works after this number of iterations without an input has failed."""
 
 FAILURES = (Exception, SystemExit, CancelledError)
@@ -235,7 +235,7 @@ class ObservedServer:
         steps = self._unseen_step(request) if self._is_unseen() else self._whole_step(request)
         if "crash_after" in request:
             self.take({"do": "crash"})
-        for _ in self._ticks():
+        for _ in self._iterations():
             steps += self._whole_step({"do": "other"})
         return steps
 
@@ -246,18 +246,18 @@ class ObservedServer:
             self._read_disk()
         if "crash_after" in request:
             self.take({"do": "crash"})
-        for _ in self._ticks():
+        for _ in self._iterations():
             pass
 
-    def _ticks(self) -> Iterator[None]:
-        """Tick a running server until it is idle, and yield after each tick that did work."""
-        for _ in range(MAX_TICKS):
+    def _iterations(self) -> Iterator[None]:
+        """Run a server's loop until it is idle, and yield after each iteration that did work."""
+        for _ in range(MAX_ITERATIONS):
             self.server.host.prepare({})
-            if not (self._is_up and self.server.tick()):
+            if not (self._is_up and self.server.run_once()):
                 return
             self._complete_at_once()
             yield
-        raise RuntimeError(f"server {self.server.host.name} is not idle after {MAX_TICKS} ticks")
+        raise RuntimeError(f"server {self.server.host.name} is not idle after {MAX_ITERATIONS} iterations")
 
     def _is_unseen(self) -> bool:
         host = self.server.host

@@ -294,10 +294,10 @@ class Server(ABC):
         """
         return ()
 
-    def tick(self) -> bool:
+    def run_once(self) -> bool:
         """Run one iteration of the library's event loop, and return whether the library did any work.
 
-        Despite its name, this method must not advance the library's clock. After each input, such as a message,
+        This method must not advance the library's clock. After each input, such as a message,
         raftproof calls this method until it returns False, so do not return False while work remains. Each iteration
         that did work is recorded as a separate step in the trace.
         """

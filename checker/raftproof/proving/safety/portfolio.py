@@ -15,7 +15,6 @@ from typing import Any, NamedTuple
 import msgspec
 import z3
 
-from raftproof.common.former_names import current_name
 from raftproof.common.saved_files import FileKind, read_saved
 from raftproof.proving.safety.obligations import EncodedObligation, Encoding, Obligation, nearby_hypotheses
 from raftproof.proving.safety.z3_encoding import Symbolic
@@ -169,11 +168,7 @@ class CertificateDocument(msgspec.Struct):
 
 def load_certificate(path: Path = BUILT_IN_CERTIFICATE) -> Certificate:
     """Read a certificate. Raises UsageError if the file cannot be read, FormatError if it is invalid."""
-    certificate = {}
-    for saved_key, proof in read_saved(path, FileKind.CERTIFICATE, CertificateDocument).proofs.items():
-        key = "/".join(map(current_name, saved_key.split("/")))
-        certificate[key] = Proof(proof.strategy, tuple(map(current_name, proof.support)))
-    return certificate
+    return read_saved(path, FileKind.CERTIFICATE, CertificateDocument).proofs
 
 
 def certificate_text(certificate: Certificate) -> str:

@@ -99,7 +99,8 @@ def test_a_committed_schedule_is_replayed() -> None:
 
 
 NO_SUCH_SERVER = """{"format": "raftproof/schedule/1", "servers": ["1"], "network": "duplicating", "seed": 1,
-"rule": "", "reason": "", "peer": "", "trace": [], "header": {"format": "raftproof/trace/1", "servers": ["1"]},
+"requirement": "", "reason": "", "peer": "", "trace": [], "numbered_steps": [],
+"header": {"format": "raftproof/trace/1", "servers": ["1"]},
 "events": [{"number": 8, "do": "timeout", "server": "2"}]}"""
 
 BAD_FILES = {

@@ -241,7 +241,7 @@ def test_a_saved_stall_is_repeated_and_drawn_with_its_loop(tmp_path: Path) -> No
     assert judgement.findings[0].main.saved == saved
     assert "gets a refusal from server" in report_text(adapter_report(judgement)).partition("These steps repeat:")[2]
     loop = [step for step in narrate_schedule(saved).steps if step.repeats]
-    assert 0 < len(loop) == len(saved.steps) - saved.loop_start
+    assert 0 < len(loop) == len(saved.numbered_steps) - saved.loop_start
     assert "These steps repeat" in loop[0].heading
     assert replay_schedule(ReferenceAdapter(), file).is_accepted
 

@@ -86,7 +86,7 @@ def test_the_rightful_leader_is_not_blamed() -> None:
     found = judgement.findings[0].main
     assert [(step, deviation.guard) for step, deviation in found.causes] == [(6, "lead-without-a-quorum")]
     assert "In step 6, server 1 deviates" in " ".join(brief(judgement).split())
-    assert "quorum" not in str(found.saved.steps[4].marks)  # server 2 has two of three votes
+    assert "quorum" not in str(found.saved.numbered_steps[4].marks)  # server 2 has two of three votes
 
 
 def test_an_early_change_is_not_blamed_for_the_members_of_a_snapshot() -> None:
@@ -125,12 +125,11 @@ def test_all_formats_number_the_steps_alike(tmp_path: Path) -> None:
     assert judgement.violation.where == f"step {len(explored.steps)}"
 
 
-def test_a_schedule_of_an_earlier_version_is_still_told() -> None:
+def test_a_saved_stall_is_told_with_its_loop() -> None:
     saved = read_schedule(ROOT / "tests/data/schedules/stall-with-loop.json")
     narration = narrate_schedule(saved)
-    assert saved.numbered_steps is None
     assert narration.steps[0].text == "starts an election for term 1"
-    assert narration.steps[saved.liveness_test_positions[1]].heading == "These steps repeat"
+    assert narration.steps[saved.loop_start].heading == "These steps repeat"
 
 
 class MisnamesAMessage(ReferenceServer):

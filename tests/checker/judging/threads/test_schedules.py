@@ -60,6 +60,8 @@ def test_every_part_occurs() -> None:
 )
 def test_an_invalid_step_is_refused(tmp_path: Path, step: dict[str, Any], error: str) -> None:
     schedule = {"servers": 3, "seed": 0, "steps": [{"id": 1, "timeout": 1, **step}]}
-    (tmp_path / "saved").write_text(json.dumps({"format": FORMAT, "rule": "", "reason": "", "schedule": schedule}))
+    (tmp_path / "saved").write_text(
+        json.dumps({"format": FORMAT, "requirement": "", "reason": "", "schedule": schedule})
+    )
     with pytest.raises(FormatError, match=error):
         read_saved_run(tmp_path / "saved")

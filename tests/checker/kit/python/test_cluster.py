@@ -12,7 +12,7 @@ TIMEOUT = {"do": "timeout", "server": "1"}
 
 
 class Counter(Server):
-    """A timeout asks for two ticks, and each of them raises the term."""
+    """A timeout asks for two iterations, and each of them raises the term."""
 
     def __init__(self, host: Host, failing: set[str]) -> None:
         super().__init__(host)
@@ -25,17 +25,17 @@ class Counter(Server):
     def start(self) -> None:
         self.fail_if_asked("start")
         self.term = 0
-        self.pending_ticks = 0
+        self.pending_iterations = 0
 
     def crash(self) -> None:
         self.fail_if_asked("crash")
 
     def timeout(self) -> None:
         self.fail_if_asked("timeout")
-        self.pending_ticks = 2
+        self.pending_iterations = 2
 
     def heartbeat(self) -> None:
-        self.pending_ticks = 10**9
+        self.pending_iterations = 10**9
 
     def propose(self, value: str) -> None:
         raise SystemExit(value)
@@ -43,10 +43,10 @@ class Counter(Server):
     def receive(self, sender: str, message: Any) -> None:
         pass
 
-    def tick(self) -> bool:
-        if not self.pending_ticks:
+    def run_once(self) -> bool:
+        if not self.pending_iterations:
             return False
-        self.pending_ticks -= 1
+        self.pending_iterations -= 1
         self.term += 1
         return True
 
@@ -70,11 +70,11 @@ def events_and_terms(response: Json) -> list[tuple[str, int]]:
     return [(step["event"], step["state"]["term"]) for step in response["steps"]]
 
 
-def test_each_tick_is_a_step() -> None:
+def test_each_iteration_is_a_step() -> None:
     assert events_and_terms(begun_cluster(set()).ask(TIMEOUT)) == [("other", 1), ("other", 2)]
 
 
-def test_a_history_includes_its_ticks() -> None:
+def test_a_history_includes_its_iterations() -> None:
     run = {"do": "run", "server": "1", "history": [{"do": "restart"}, {"do": "timeout"}], "inputs": [{"do": "timeout"}]}
     (result,) = begun_cluster(set()).ask(run)["results"]
     assert events_and_terms(result) == [("other", 3), ("other", 4)]
@@ -86,7 +86,7 @@ def test_a_history_includes_its_ticks() -> None:
         (TIMEOUT, "ValueError: timeout"),
         (BEGIN, "ValueError: start"),
         ({"do": "propose", "server": "1", "value": "exit"}, "SystemExit: exit"),
-        ({"do": "heartbeat", "server": "1"}, "RuntimeError: server 1 is not idle after 100 ticks"),
+        ({"do": "heartbeat", "server": "1"}, "RuntimeError: server 1 is not idle after 100 iterations"),
     ],
 )
 def test_begin_after_a_failure_gives_a_fresh_cluster(asked: Json, error: str) -> None:

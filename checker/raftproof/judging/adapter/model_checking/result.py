@@ -75,7 +75,7 @@ class AdapterResult(BaseResult):
         if self.verdict != "violated":
             return self.conclusion.headline
         first = self.findings[0]
-        return f"VIOLATED: {first.requirement}, after {counted(len(first.main.saved.steps), 'step')}."
+        return f"VIOLATED: {first.requirement}, after {counted(len(first.main.saved.numbered_steps), 'step')}."
 
     def __str__(self) -> str:
         from raftproof.judging.report.explorations import result_text

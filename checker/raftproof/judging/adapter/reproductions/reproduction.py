@@ -35,7 +35,7 @@ TURNING_POINT = Mark("This step triggers the stall", "if the faults end before t
 class Reproduction:
     """A schedule that reproduces a failure, with everything that a report says about that failure.
 
-    All step numbers are positions in `saved.steps`, counted from 1.
+    All step numbers are positions in `saved.numbered_steps`, counted from 1.
 
     Attributes:
         violation: The violated property; for a deviation, the broken precondition of the specification.
@@ -76,7 +76,7 @@ class Reproduction:
         return self.saved.is_repeated
 
     def server_of(self, step: int) -> str:
-        return self.saved.steps[step - 1].server
+        return self.saved.numbered_steps[step - 1].server
 
     @property
     def title(self) -> str:

@@ -85,52 +85,28 @@ class StoredSchedule(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
 
 
 class SavedSchedule(StoredSchedule, frozen=True):
-    """The content of a schedule file: the events, the requirement that the library broke, and the resulting trace.
-
-    Some fields have another name in the file, so that the files of earlier versions stay readable.
-    """
+    """The content of a schedule file: the events, the requirement that the library broke, and the resulting trace."""
 
     format: str
-    requirement: str = msgspec.field(name="rule")
+    requirement: str
     reason: str
     implementation: str = msgspec.field(name="peer")
     header: TraceHeader
     trace: tuple[TraceStep, ...]
+    numbered_steps: tuple[SavedStep, ...]
     requests: tuple[dict[str, Any], ...] = ()
     """The raw requests that the adapter received, to repeat the run without raftproof. A replay uses `events`."""
     is_repeated: bool = True
     """False if the same requests did not show the failure again."""
-    numbered_steps: tuple[SavedStep, ...] | None = msgspec.field(default=None, name="story")
-    failed: SavedStep | None = None
-    """Only in old files without `numbered_steps`: the last request, if the adapter reported no step for it."""
-
-    liveness_test_start: int | None = msgspec.field(default=None, name="recovery_start")
+    liveness_test_start: int | None = None
     loop_start: int | None = None
-    """For a stall, how many steps precede the liveness test, and how many precede the loop that repeats forever.
-
-    Both count `numbered_steps`. In old files without that field, they count the steps of `trace`.
-    """
-
-    @property
-    def steps(self) -> Sequence[SavedStep]:
-        """The steps that a report shows. For old files that do not store them, they are rebuilt from the trace."""
-        if self.numbered_steps is not None:
-            return self.numbered_steps
-        steps = [SavedStep(step.server, describe_step(step), is_reported=True) for step in self.later_steps]
-        return [*steps, *filter(None, [self.failed])]
+    """For a stall, how many `numbered_steps` precede the liveness test, and how many precede its endless loop."""
 
     @property
     def later_steps(self) -> list[TraceStep]:
         """The trace without each server's initial startup, which reports do not show."""
         first = {step.server: position for position, step in reversed(list(enumerate(self.trace)))}
         return [step for position, step in enumerate(self.trace) if position != first[step.server]]
-
-    @property
-    def liveness_test_positions(self) -> tuple[int, int]:
-        """For a stalled run, the indexes in `steps` at which the faults end and at which the endless loop begins."""
-        starts = 0 if self.numbered_steps is not None else len(self.trace) - len(self.later_steps)
-        loop_start = len(self.steps) if self.loop_start is None else self.loop_start - starts
-        return (self.liveness_test_start or starts) - starts, loop_start
 
 
 def saved_schedule(
@@ -224,22 +200,10 @@ def write_schedule(saved: msgspec.Struct, path: Path) -> None:
 
 def read_schedule(path: Path) -> SavedSchedule:
     """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
-    saved = read_saved(path, FileKind.ADAPTER_SCHEDULE, SavedSchedule, with_omitted_fields)
+    saved = read_saved(path, FileKind.ADAPTER_SCHEDULE, SavedSchedule)
     if problem := problem_of_schedule(saved.schedule) or problem_of_steps(saved):
         raise FormatError(str(path), 0, problem)
     return saved
-
-
-def with_omitted_fields(record: dict[str, Any]) -> dict[str, Any]:
-    """Complete a message in a file from an earlier version, which did not write zeros and empty lists."""
-    match record.get("type"):
-        case "AppendEntries":
-            return {"entries": [], "commit": 0} | record
-        case "AppendEntriesResponse":
-            return {"index": 0} | record
-        case "Heartbeat":
-            return {"commit": 0} | record
-    return record
 
 
 def problem_of_schedule(schedule: Schedule) -> str:
@@ -270,8 +234,9 @@ def problem_of_events(events: Sequence[ClusterEvent], servers: Sequence[str]) ->
 
 def problem_of_steps(saved: SavedSchedule) -> str:
     """Check that a file's steps agree with its servers and its trace. Return the problem, or "" if there is none."""
-    if unknown := {*(step.server for step in saved.trace), *(step.server for step in saved.steps)} - {*saved.servers}:
+    steps = saved.numbered_steps
+    if unknown := {*(step.server for step in saved.trace), *(step.server for step in steps)} - {*saved.servers}:
         return f"a step names server {min(unknown)!r}, which is not in `servers`"
-    if [step.server for step in saved.steps if step.is_reported] != [step.server for step in saved.later_steps]:
-        return "the reported steps in `story` are not those in `trace`"
+    if [step.server for step in steps if step.is_reported] != [step.server for step in saved.later_steps]:
+        return "the reported steps in `numbered_steps` are not those in `trace`"
     return ""

@@ -39,7 +39,7 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         features: The coverage that the run has reached before the liveness test, and where it first did so.
         suspicion: The failure that the adapter's quick checks have found, or "". Equal texts suggest the same bug.
         events: All events, but only if the request has asked for them.
-        recovery_start: The number of events before the liveness test, if it has begun.
+        liveness_test_start: The number of events before the liveness test, if it has begun.
         down: If the liveness test has failed, the servers that were down during it.
         traceback: For a panic, the calls that led to it, the outermost first.
         input: For a panic, the last request, or the type of the message that it delivered.
@@ -49,12 +49,14 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     features: list[Sighting] = []
     suspicion: str = ""
     events: tuple[ClusterEvent, ...] = ()
-    recovery_start: Count | None = None
+    liveness_test_start: Count | None = None
     down: tuple[str, ...] | None = None
     traceback: tuple[StackFrame, ...] = ()
     input: str = ""
 
     def __post_init__(self) -> None:
+        if self.events and self.down is not None and self.liveness_test_start is None:
+            raise ValueError("expected `liveness_test_start` with `down`; a kit from before 0.1.0 must be replaced")
         if self.is_panic:  # a baseline tells panics apart in the same way, so a known panic cannot hide a new one
             name = panic_name(self.suspicion, without_helpers(self.traceback))
             force_setattr(self, "suspicion", f"{name} at {self.input}" if self.input else name)
@@ -73,7 +75,9 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         The adapter ends a run with a simplified liveness test. If that test has failed, the schedule replaces it with
         the judge's full liveness test.
         """
-        return Schedule(tape.setup, self.events if self.down is None else self.events[: self.recovery_start], self.down)
+        return Schedule(
+            tape.setup, self.events if self.down is None else self.events[: self.liveness_test_start], self.down
+        )
 
 
 class PlayResponse(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -47,7 +47,7 @@ class ScheduleNarrator:
 
     def narrate(self, footer: str) -> Narration:
         saved = self._saved
-        skipped = max(0, len(saved.steps) - MAX_STEPS)
+        skipped = max(0, len(saved.numbered_steps) - MAX_STEPS)
         narration = Narration("", list(saved.servers), [], footer=footer, skipped=skipped)
         matcher = MessageMatcher(narration, has_ids=True)
         for number, (step, reported, log) in enumerate(self._steps_with_logs(matcher), 1):
@@ -75,7 +75,7 @@ class ScheduleNarrator:
                 for message in step.sends:
                     matcher.send(message, 0)
         reported = iter(later)
-        for saved in self._saved.steps:
+        for saved in self._saved.numbered_steps:
             yield (saved, *next(reported)) if saved.is_reported else (saved, None, ())
 
     def _state_of(self, server: str, is_complete: bool = False) -> ShownState:
@@ -131,8 +131,9 @@ def add_stall(narration: Narration, saved: SavedSchedule) -> None:
 
     The title is also set, to name the violated liveness property.
     """
-    last = len(saved.steps)
-    liveness_test_start, loop_start = saved.liveness_test_positions
+    last = len(saved.numbered_steps)
+    liveness_test_start = saved.liveness_test_start or 0
+    loop_start = len(saved.numbered_steps) if saved.loop_start is None else saved.loop_start
     down = [server_phrase(server) for server in saved.down or ()]
     stay = f", but {listed(down)} {'stays' if len(down) == 1 else 'stay'} down" if down else ""
     end_of_faults = f"Messages in flight are lost. Then the faults end{stay}"

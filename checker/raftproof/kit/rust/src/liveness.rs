@@ -34,7 +34,7 @@ fn sort_by_logs(servers: &mut [usize], seen: &[Seen]) {
 
 /// Raise a suspicion unless the servers that are not down recover.
 pub fn recover<S: Server>(player: &mut Player<S>, down: Set, patience: usize, played: &mut PlayedTape) -> Watched<()> {
-    played.recovery_start = player.world.events.as_ref().map(Vec::len);
+    played.liveness_test_start = player.world.events.as_ref().map(Vec::len);
     let mut test = LivenessTest {
         player,
         down,

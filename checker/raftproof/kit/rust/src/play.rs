@@ -44,7 +44,7 @@ pub struct PlayedTape {
     features: Vec<[u32; 3]>,
     suspicion: String,
     events: Vec<Value>,
-    pub recovery_start: Option<usize>,
+    pub liveness_test_start: Option<usize>,
     pub down: Option<Vec<String>>,
     traceback: Vec<Value>,
     input: String,

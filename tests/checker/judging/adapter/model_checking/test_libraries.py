@@ -151,9 +151,9 @@ def test_the_step_in_which_a_library_fails_is_shown_and_drawn() -> None:
     result = checked(adapter_of(FailsAtAppendEntries))
     (finding,) = result.findings
     assert finding.kind == "panic"
-    server = finding.main.saved.steps[-1].server
+    server = finding.main.saved.numbered_steps[-1].server
     shown = " ".join(result_text(result, verbose=True).partition("✗ This step fails")[0].split())
-    assert f"{len(finding.main.saved.steps)}. server {server} gets " in shown
+    assert f"{len(finding.main.saved.numbered_steps)}. server {server} gets " in shown
     assert "because it receives AppendEntries" in shown
     narration = narrate_schedule(finding.main.saved)
     last = narration.steps[-1]

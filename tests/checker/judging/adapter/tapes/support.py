@@ -81,7 +81,7 @@ class PlayingAdapter(Cluster):
             "features": list(sightings.values()),
             "suspicion": failure or self._suspect(cluster),
             "events": cluster.events if with_events else [],
-            "recovery_start": start,
+            "liveness_test_start": start,
             "down": down if stall else None,
         }
         return msgspec.to_builtins(played)
