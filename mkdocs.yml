@@ -95,6 +95,7 @@ nav:
       - The specification of Raft: reference/specification.md
       - Supported Python: reference/supported-python.md
       - Performance: reference/performance.md
+      - What is stable: reference/stability.md
   - Design:
       - Other tools and the paper: design/comparison.md
       - Four behaviours to know: design/behaviours.md
