@@ -223,7 +223,7 @@ def test_errors_name_the_action_and_its_false_guard() -> None:
         GuardError, match=r"after 0 steps, Timeout\(n=3\) is not possible: the guard '3 is a Server' is false"
     ):
         run.perform("Timeout", n=3)
-    with pytest.raises(GuardError, match="'it leads' is false"):
+    with pytest.raises(GuardError, match="'append-as-follower' is false"):
         run.perform("ClientRequest", n=0, e=Entry(1))
 
 

@@ -2,6 +2,7 @@
 
 import importlib
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -26,15 +27,19 @@ THEOREMS = {theorem.name for theorem in QUORUM_THEOREMS} | {theorem.name for the
 THEOREMS |= CODE_THEOREMS.keys() | LIVENESS_THEOREMS.keys()
 
 
+@cache
+def checked_properties() -> set[str]:
+    return {name for part in SUITE for name in part.properties}
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row[0].strip()[:60])
 def test_every_reference_of_a_claim_exists(row: list[str]) -> None:
     _, implemented, checked, proved, tested = (cell.strip() for cell in row)
     for dotted in re.findall(r"`([\w.]+)`", implemented):
         assert resolves(dotted), dotted
-    names = {name for part in SUITE for name in part.properties}
     for name in filter(None, (part.strip() for part in checked.split(","))):
-        assert name in names or name in COMMANDS, name
+        assert name in checked_properties() or name in COMMANDS, name
     for name in filter(None, (part.strip() for part in proved.split(","))):
         assert name in THEOREMS, name
     references = re.findall(r"`(tests/[^`]+)`", tested)

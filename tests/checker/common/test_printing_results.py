@@ -1,4 +1,4 @@
-"""A result prints its report, although its module does not import the report."""
+"""A result imports its report only when it is printed, because reports load slowly."""
 
 import pickle
 import subprocess

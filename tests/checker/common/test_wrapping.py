@@ -18,3 +18,7 @@ def test_a_source_location_stays_on_one_line(place: str) -> None:
 def test_prose_between_a_key_and_a_location_is_wrapped() -> None:
     text = "the key /registry/pods was written by a client that no longer had the lock, see model.py:12"
     assert max(map(len, wrapped(text, columns=40))) <= 40
+
+
+def test_a_duration_keeps_its_unit() -> None:
+    assert wrapped("explored in 2.2 s, 3 steps", columns=16) == ["explored in", "2.2 s, 3 steps"]

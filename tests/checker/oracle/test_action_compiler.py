@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from raftproof.checking.raft.properties.reads import READ_ACTIONS
 from raftproof.oracle.action_compiler import SINGLE_VALUES, source_of
 from raftproof.oracle.actions import ACTIONS, COMPILED, WITHOUT_GHOSTS, ActionEvaluator, Append, Fact, StepViolation
 from raftproof.oracle.log import LogEntry, SpecLog
@@ -18,6 +17,7 @@ from raftspec.logic import Action, SpecificationError
 from raftspec.logic.evaluator import FormulaEvaluator, Universe
 from raftspec.universe import Entry
 from tests.checker.proving.safety.controls.changing import guards_of
+from tests.checker.proving.safety.controls.reads import READ_ACTIONS
 from tests.support.sizes import sized
 
 SERVERS = ["a", "b", "c"]

@@ -192,7 +192,7 @@ def test_walks_with_snapshots_are_accepted(options: list[str], tmp_path: Path) -
 
 
 REJECTED = {
-    "append-behind-snapshot": "Log Matching",
+    "append-behind-snapshot": "HandleAppendEntries",
     "snapshot-one-too-late": "AppendEntries",
     "snapshot-sets-term": "UpdateTerm",
     "compact-uncommitted": "HandleAppendEntries",
@@ -202,7 +202,7 @@ REJECTED = {
 """Mutants whose walks with snapshots are rejected, and at which property, or action that the step might be."""
 
 
-@pytest.mark.parametrize("mutant", sized(["snapshot-one-too-late"], REJECTED))
+@pytest.mark.parametrize("mutant", sized(["snapshot-one-too-late", "append-behind-snapshot"], REJECTED))
 def test_wrong_walks_with_snapshots_are_rejected(mutant: str, tmp_path: Path) -> None:
     file = tmp_path / "walk.jsonl"
     options = ["--mutant", mutant, "--servers", "3", "--property", "Election Safety", "--trace", str(file)]

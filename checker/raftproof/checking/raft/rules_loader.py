@@ -4,10 +4,13 @@ A variant is identified by a mutant's name, by "module:Class" for user-defined r
 mutant applied to user-defined rules.
 """
 
+import ast
+import hashlib
 import inspect
 import re
 import sys
 import sysconfig
+from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
 from inspect import getmembers, isfunction
@@ -31,15 +34,34 @@ Variant = str | type[Raft] | None
 DIGESTS: dict[ModuleType, str] = {}
 """The hashes of modules as they were at their import."""
 
-AUDITED_CORE = "57c38e87480a7ea37b329e9a16d6cb6bff7f2d37314232e5ad018204993f37b6"
-"""The `core_digest` of the core whose symmetry the thorough tests verify under all permutations.
+AUDITED_CORE = "e742d2ae49d2f6fcc587808dda6709cd3446dc91c75cda6e1ae6f9152f448d4e"
+"""The `core_digest` of the core whose symmetry `make soak` has verified under all permutations.
 
-Checks of that core try fewer permutations. Any edit changes the digest, and checks then make the full audit themselves.
+Checks of that core try fewer permutations. After an edit of its code, checks make the full audit themselves.
 """
 
 
+@cache
 def core_digest() -> str:
-    return digest_of(sorted(Path(inspect.getfile(Raft)).parent.glob("*.py")))
+    """Return a hash of the core's code. It ignores comments, docstrings and layout, and is the same on every Python."""
+    files = sorted(Path(inspect.getfile(Raft)).parent.glob("[!.]*.py"))
+    code = plain_syntax([ast.parse(file.read_bytes()) for file in files])
+    return hashlib.sha256(ascii(code).encode()).hexdigest()
+
+
+def plain_syntax(node: object) -> object:
+    """Return a syntax tree without its docstrings, and without empty fields, of which each new Python has more."""
+    match node:
+        case ast.Expr(ast.Constant(str())):
+            return None
+        case ast.Constant(value):
+            return [value]
+        case ast.AST():
+            fields = {name: plain_syntax(value) for name, value in ast.iter_fields(node)}
+            return type(node).__name__, sorted((name, value) for name, value in fields.items() if value)
+        case list():  # None can be an item, as the key of ** in a dict
+            return [plain for item in node if (plain := plain_syntax(item)) or item is None]
+    return node
 
 
 def needs_full_audit(variant: Variant) -> bool:

@@ -29,11 +29,13 @@ PATH_PART = r"[/\\][^\s:/\\]+(?: [^\s:/\\]+){0,4}"
 SOURCE_LOCATION = re.compile(rf"(?<!\S)\(?(?:[A-Za-z]:)?(?:{PATH_PART})+:\d+\S*")
 """FILE:LINE with an absolute path, which may contain spaces, and the punctuation around it."""
 
+DURATION = r"(?<!\S)\(?[\d.]+ s\b\S*"
+
 
 class PathKeepingWrapper(textwrap.TextWrapper):
-    """Treats FILE:LINE as one word, so that a terminal or an editor can still open it."""
+    """Treats FILE:LINE as one word, so that a terminal or an editor can still open it. A duration is one word, too."""
 
-    wordsep_simple_re = re.compile(f"({SOURCE_LOCATION.pattern}| +)")
+    wordsep_simple_re = re.compile(f"({SOURCE_LOCATION.pattern}|{DURATION}| +)")
 
 
 def terminal_columns() -> int:

@@ -23,7 +23,7 @@ from raftproof.oracle.action_inference import (
     unexplained_values,
 )
 from raftproof.oracle.action_sequence import ActionSequence
-from raftproof.oracle.actions import ActionEvaluator, Append, OnDeviation, StepViolation
+from raftproof.oracle.actions import ActionEvaluator, Append, GuardViolation, OnDeviation, StepViolation
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server_state import AppliedConfiguration, SpecServer, TermIndex
 from raftproof.oracle.trace_format import InstallSnapshot, Message, RequestVote, RequestVoteResponse, TraceStep
@@ -305,7 +305,9 @@ class ObservedStep(ActionSequence):
 
     def time_out(self) -> None:
         if self.now.leader:
-            self.deviate(StepViolation("Timeout", "it starts an election while it leads", "campaign-as-leader"))
+            violation = GuardViolation("Timeout", "time-out-while-leading")
+            violation.guard = "campaign-as-leader"  # unlike the guard itself, this is harmless: it steps aside first
+            self.deviate(violation)
             self.take("StepAside")
         super().time_out()
 

@@ -36,7 +36,18 @@ METHODS = {"tick": "advance_clock"}
 OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer", "check_quorum")
 """Each of these methods declares the capability of its name."""
 
-CALLED_METHODS = (*ARGUMENTS, "start", "receive", "tick", "state", "log", "describe", "applied", "store", "promises")
+CALLED_METHODS = (
+    *ARGUMENTS,
+    "start",
+    "receive",
+    "run_once",
+    "state",
+    "log",
+    "describe",
+    "applied",
+    "store",
+    "promises",
+)
 
 WRITE_REQUESTS = ("sync", "complete", "fail")
 

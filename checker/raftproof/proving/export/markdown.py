@@ -126,10 +126,9 @@ class MarkdownDocument:
                 yield "\n".join(f"- `{TEXT.assigned(action, assignment)}`" for assignment in assignments)
 
     def guard(self, guard: Guard) -> str:
-        title = f"- {guard.meaning} (`{guard.name}`):"
         if len(TEXT.lines(guard.formula, FORMULA_WIDTH)) == 1:
-            return f"{title} `{TEXT.one_line(guard.formula)}`"
-        return f"{title}\n{indent(self.block(guard.formula), '  ')}"
+            return f"- {guard.meaning}: `{TEXT.one_line(guard.formula)}` ({guard.name})"
+        return f"- {guard.meaning} ({guard.name}):\n{indent(self.block(guard.formula), '  ')}"
 
     def propositions(self, propositions: Iterable[Proposition]) -> Iterator[str]:
         for proposition in propositions:

@@ -52,7 +52,6 @@ class Symbolic:
     def __init__(self, with_patterns: bool = True) -> None:
         self.with_patterns = with_patterns
         self._sorts: dict[Sort, Any] = {}
-        self._functions: dict[str, Any] = {}
         self._fresh = 0
 
     def sort(self, sort: Sort) -> Any:

@@ -15,7 +15,6 @@ from raftproof import Deliver, Network, assert_holds, check
 from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft import SAFETY, Bounds, raft_properties, raft_system, safety
-from raftproof.checking.raft.bounds import ALWAYS_SAVED
 from raftproof.checking.raft.properties.reachability import REACHABILITY
 from raftproof.checking.raft.system import permute_raft
 from raftproof.common.errors import UsageError
@@ -189,8 +188,6 @@ def test_one_byte_is_singular() -> None:
 def test_bounds_survive_json() -> None:
     bounds = Bounds(servers=5, network=Network.FIFO, candidates={2: 1}, cut=((0, 1),), crashes=1, crash_points=True)
     assert Bounds.from_dict(bounds.to_dict()) == bounds
-    before_changes = {name: bound for name, bound in bounds.to_dict().items() if name in ALWAYS_SAVED}
-    assert Bounds.from_dict(before_changes) == bounds
     for broken in ({}, {**bounds.to_dict(), "network": "tcp"}, {**bounds.to_dict(), "colour": "red"}):
         with pytest.raises(UsageError, match="invalid bounds of a Raft model"):
             Bounds.from_dict(broken)

@@ -9,7 +9,7 @@ from raftproof.checking.engine import Result
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.rules_loader import code_of
 from raftproof.checking.raft.suite import SAMPLED, SUITE
-from raftproof.checking.raft.suite.sampling import CHOICES, NOT_DRAWN, SampledCheck, draw_bounds
+from raftproof.checking.raft.suite.sampling import CHOICES, SampledCheck, draw_bounds
 from raftproof.checking.raft.suite.selection import select_explorations
 from raftproof.checking.report.counterexample_file import Recorded, recorded, replay
 from raftproof.common.randomness import Rng
@@ -19,6 +19,9 @@ from tests.checker.proving.code import safe_rules
 from tests.support.sizes import sized
 
 SEEDS = range(SAMPLED[0].seeds.start, SAMPLED[-1].seeds.stop)
+
+NOT_DRAWN = {"candidates", "cut", "election_rule", "commit_rule"}
+"""The runs choose their own candidates and partitions, and a quorum rule would replace the rules under test."""
 
 
 def sample(variant: str | None, seeds: range = SEEDS, **limits: int) -> Result:

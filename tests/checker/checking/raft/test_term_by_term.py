@@ -1,5 +1,6 @@
 """The term-by-term search of Raft: what it reaches, and a sceptic's attempts to get a wrong HOLDS from it."""
 
+import ast
 from dataclasses import replace as with_fields
 from typing import Any
 
@@ -16,7 +17,7 @@ from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from raftproof.checking.raft.property_views import log_of
-from raftproof.checking.raft.rules_loader import AUDITED_CORE, code_of, core_digest, variant_named
+from raftproof.checking.raft.rules_loader import AUDITED_CORE, code_of, core_digest, plain_syntax, variant_named
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.symmetry import permute_entries, permute_node
 from raftproof.checking.raft.term_by_term import by_terms
@@ -68,9 +69,34 @@ def test_raft_holds_by_terms_under_all_permutations(feature: str, monkeypatch: p
     assert (result.verdict, result.by_epochs, result.clock_failure) == ("holds", True, None)
 
 
-@pytest.mark.slow
 def test_the_audited_core_is_the_current_one() -> None:
-    assert core_digest() == AUDITED_CORE, "update the constant once the test above passes with all features"
+    assert core_digest() == AUDITED_CORE, (
+        "the core's code has changed. Repeat the audit with\n"
+        "    SOAK=1 pytest tests/checker/checking/raft/test_term_by_term.py -k under_all_permutations\n"
+        f"and, if it passes, set AUDITED_CORE in checking/raft/rules_loader.py to {core_digest()}"
+    )
+
+
+def test_the_digest_sees_all_code_but_no_comment() -> None:
+    def plain(source: str) -> str:
+        return ascii(plain_syntax(ast.parse(source)))
+
+    assert plain("'a'\ndef f(x):\n  'b'\n  return (x)  # c\nY = 1\n'd'") == plain("def f(x): return x\nY = 1")
+    values = [
+        "0",
+        "False",
+        "None",
+        "''",
+        "[]",
+        "[0]",
+        "{**a, b: c}",
+        "{b: a, **c}",
+        "a[:b]",
+        "a[b:]",
+        "a < b",
+        "a <= b",
+    ]
+    assert len({plain(f"x = {value}") for value in values}) == len(values)
 
 
 def test_an_edited_core_gets_the_full_audit(monkeypatch: pytest.MonkeyPatch) -> None:

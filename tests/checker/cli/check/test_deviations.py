@@ -187,7 +187,7 @@ def test_a_deviation_of_another_kind_or_cluster_size_is_not_tolerated() -> None:
     assert replace(problem, known_deviations=(KnownDeviation("another kind", 2),)).check(()).counterexample == found
     assert replace(problem, known_deviations=(KnownDeviation(known, 3),)).check(()).counterexample == found
     other = replace(problem, known_deviations=(KnownDeviation(known, 2),)).check(()).counterexample
-    assert known_deviation(other, problem.bounds, problem.rules()).kind != known
+    assert other.violated != found.violated  # the search goes on, up to an exception in the core
 
 
 @pytest.mark.slow

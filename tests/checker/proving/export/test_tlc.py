@@ -15,13 +15,13 @@ from typing import Any
 
 import pytest
 
-from raftproof.checking.raft.properties.reads import READ_ACTIONS
 from raftproof.proving.export import TlcModel, tla_config, tla_module
 from raftproof.proving.export.tla import HINTS
 from raftspec.logic import Specification
 from raftspec.logic.evaluator import FormulaEvaluator, State
 from raftspec.proof import RAFT
 from raftspec.universe import cluster
+from tests.checker.proving.safety.controls.reads import READ_ACTIONS
 from tests.support.sizes import sized
 
 FOUND_BY_TLC = {

@@ -14,6 +14,7 @@ import numba
 from llvmlite import ir
 from numba.core import cgutils, types
 from numba.core.caching import UserProvidedCacheLocator
+from numba.core.registry import cpu_target
 from numba.extending import intrinsic
 
 from raftproof.checking.engine.jit.cache import cache_directory, locked
@@ -23,9 +24,17 @@ Function = Callable[..., Any]
 
 CACHE = cache_directory()
 
+OPTIONS: dict[str, object] = {"error_model": "numpy"}
+if hasattr(cpu_target.options, "_nrt"):  # a private option: without it, the kernels count references and are slower
+    OPTIONS["_nrt"] = False
+
 
 class CacheLocator(UserProvidedCacheLocator):  # type: ignore[misc]
     """Lets numba cache a kernel under its source, not under its file's path and time: installations share it."""
+
+    def __init__(self, function: Function, file: str) -> None:
+        super().__init__(function, file)
+        self._source = Path(file)
 
     @classmethod
     def from_function(cls, function: Function, file: str) -> "CacheLocator":
@@ -35,19 +44,18 @@ class CacheLocator(UserProvidedCacheLocator):  # type: ignore[misc]
         return str(CACHE)
 
     def get_source_stamp(self) -> bytes:
-        return hashlib.sha256(Path(self._py_file).read_bytes()).digest()
+        return hashlib.sha256(self._source.read_bytes()).digest()
 
 
 def cached(function: Function) -> Function:
     """Return a function that is compiled on its first call, or loaded from the cache."""
-    options = {"nogil": True, "error_model": "numpy", "_nrt": False}
     if CACHE is None:
-        return numba.njit(function, **options)  # type: ignore[no-any-return]
+        return numba.njit(function, nogil=True, **OPTIONS)  # type: ignore[no-any-return]
     # The setting is global, so it is changed only for this call: the user's program may use numba too.
     others = numba.config.CACHE_LOCATOR_CLASSES
     numba.config.CACHE_LOCATOR_CLASSES = f"{__name__}.{CacheLocator.__name__}"
     try:
-        compiled: Any = numba.njit(function, cache=True, **options)
+        compiled: Any = numba.njit(function, cache=True, nogil=True, **OPTIONS)
     finally:
         numba.config.CACHE_LOCATOR_CLASSES = others
     compiled.compile = one_at_a_time(compiled.compile, f"{function.__module__}.{function.__name__}")
@@ -73,7 +81,7 @@ def one_at_a_time(compile_or_load: Function, lock: str) -> Function:
 
 
 def inlined(function: Function) -> Function:
-    compiled: Function = numba.njit(function, inline="always", error_model="numpy", _nrt=False)
+    compiled: Function = numba.njit(function, inline="always", **OPTIONS)
     return compiled
 
 

@@ -18,8 +18,6 @@ from raftproof.proving.flexible_quorums import FlexibleQuorums
 from raftspec.logic.evaluator import FormulaEvaluator, Universe
 from raftspec.universe import Entry, VoterSets, cluster
 
-READ_ACTIONS = ("StartRead", "ChooseReadIndex", "AcknowledgeReads", "ConfirmRead", "AnswerRead")
-
 
 @cache
 def evaluator_for(members: VoterSets, quorums: FlexibleQuorums | None) -> FormulaEvaluator:

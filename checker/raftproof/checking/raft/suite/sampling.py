@@ -69,8 +69,6 @@ CHOICES: Mapping[str, Sequence[Any]] = {
 }
 """The values from which each bound is drawn. A value that is listed several times is more likely."""
 
-NOT_DRAWN = {"candidates", "cut", "election_rule", "commit_rule"}
-"""The runs choose their own candidates and partitions, and a quorum rule would replace the rules under test."""
 
 NEEDS = {
     "changes": ("spares", "learners", "joint", "redundant_changes", "promotions_only", "replacements_only"),

@@ -19,6 +19,8 @@ not a voter, and a joining server starts with an empty log.
 Every action is durable immediately, with one exception: a leader may replicate uncommitted entries while it
 is still writing them (LoseEntries). Losing a disk is outside Raft's assumptions.
 
+Each guard is named after the step that it forbids, such as vote-twice.
+
 On a first reading, treat `configuration(n)` as all servers, and skip ChangeConfiguration. Implementations
 differ in when a membership change *counts* (takes effect) on a server: when the entry is appended (thesis),
 or when it is applied (etcd). `when_appended` selects the rule, and the proof covers both.
@@ -863,7 +865,7 @@ ChangeConfiguration(n, e) ==
     /\ MayFollow(configuration(n), e.configuration)
     \* the previous change is settled
     /\ last_change(n) <= settled(n)
-    \* where changes count at once, an entry of the leader's term is committed
+    \* an entry of the leader's term is committed, if changes count at once
     /\ ~WhenAppended \/ (1 <= commit_index[n] /\ log[n][commit_index[n]].term = current_term[n])
     /\ last_index' = [last_index EXCEPT ![n] = last_index[n] + 1]
     /\ log' = [log EXCEPT ![n][last_index[n] + 1] = e]

@@ -104,3 +104,6 @@ READS = (
         STALE,
     ),
 )
+
+
+READ_ACTIONS = ("StartRead", "ChooseReadIndex", "AcknowledgeReads", "ConfirmRead", "AnswerRead")
