@@ -4,6 +4,7 @@ from .result import (
     Counterexample as Counterexample,
     Event as Event,
     GlobalState as GlobalState,
+    Obstacle as Obstacle,
     PropertyResult as PropertyResult,
     Result as Result,
     Unused as Unused,

@@ -253,6 +253,7 @@ class Bounds:
     @staticmethod
     def from_dict(plain: dict[str, Any]) -> "Bounds":
         """Create bounds from a dict that `to_dict` returned. Raises UsageError if the dict is invalid."""
+        # When you add a bound, give it a default here, so that the files of earlier releases stay readable.
         differing = plain.keys() ^ {field.name for field in fields(Bounds)}
         if differing:
             raise UsageError(f"invalid bounds of a Raft model: missing or unknown {', '.join(sorted(differing))}")

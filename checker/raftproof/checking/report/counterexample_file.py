@@ -20,28 +20,28 @@ from raftproof.checking.raft.liveness.continuations import lifted_restrictions
 from raftproof.checking.raft.liveness.recovery import RECOVERY
 from raftproof.checking.raft.macro_steps import MacroStepRun
 from raftproof.checking.raft.mutants import mutant_named
-from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import ModelInput, without_custom_fields
 from raftproof.checking.raft.properties import property_named
 from raftproof.checking.raft.rules_loader import split_name, variant_name, variant_named
 from raftproof.checking.raft.system import raft_system
 from raftproof.checking.report.json_and_itf import SCHEMA, counterexample_document
 from raftproof.checking.report.raft_model_narrator import RaftNarrator
-from raftproof.common.errors import FormatError, UsageError
+from raftproof.common.errors import FormatError, UsageError, known_name
 from raftproof.common.saved_files import FileKind, read_saved
 from raftproof.common.wording import counted
 from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 from raftproof.narration.records import Narration
+from raftspec.properties import CATALOGUE
 
 
 class RecordedEvent(msgspec.Struct, frozen=True):
-    """One event in a file. `text` is for the reader, and tells messages apart that differ only in custom fields."""
+    """One event in a file. `custom_fields` tells apart messages that differ only in the fields of custom rules."""
 
     pid: int
     input: ModelInput
     lost: bool = False
-    text: str = ""
+    custom_fields: str = ""
 
 
 class Recorded(msgspec.Struct, frozen=True):
@@ -82,6 +82,8 @@ def recorded(found: Counterexample, bounds: Bounds, mutant: str | None, version:
         shown["pid"] = event.pid
         shown["input"] = msgspec.to_builtins(_recorded_input(event))
         shown["lost"] = event.lost
+        if custom_fields := _custom_fields(event):
+            shown["custom_fields"] = custom_fields
     if lifted := lifted_restrictions(bounds, [found.violated]):
         document["lifted"] = lifted
     return {
@@ -101,11 +103,27 @@ def _recorded_input(event: Event) -> ModelInput:
     return event.input  # type: ignore[return-value]
 
 
+def _custom_fields(event: Event) -> str:
+    """Return the values of the fields that custom rules have added to an event's message; "" if there are none."""
+    if not isinstance(event.input, Deliver):
+        return ""
+    message: Any = event.input.message
+    inherited = without_custom_fields(message).__struct_fields__
+    return ", ".join(
+        f"{name}={getattr(message, name)!r}" for name in message.__struct_fields__ if name not in inherited
+    )
+
+
 def load(path: Path) -> Recorded:
     """Read a counterexample file. Raises FormatError, naming the file and the error."""
     read = read_saved(path, FileKind.COUNTEREXAMPLE, Recorded)
     if read.model != "raft":
         raise FormatError(str(path), 0, f"the model is {read.model!r}, expected 'raft'")
+    try:
+        Bounds.from_dict(read.bounds)
+        known_name("property", read.property, [RAISED, *CATALOGUE], "expected one of Raft's")
+    except UsageError as error:
+        raise FormatError(str(path), 0, f"{error}; if the file is from before 0.1.0, run its check again") from error
     return read
 
 
@@ -133,8 +151,8 @@ def events_of(read: Recorded, rules: str | None = None) -> list[Event]:
             for sent in run.sent
             if sent._replace(message=without_custom_fields(sent.message)) == event.envelope
         ]
-        same_text = [candidate for candidate in alike if saved.text.endswith(RaftLabels().input(candidate.input))]
-        events.append((*same_text, *alike, event)[0])
+        equal = [candidate for candidate in alike if _custom_fields(candidate) == saved.custom_fields]
+        events.append((*equal, *alike, event)[0])
         run.take(events[-1])
     return events
 

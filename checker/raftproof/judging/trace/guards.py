@@ -12,9 +12,9 @@ A guard is needed unless there is evidence that it is not. The evidence is one o
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from raftproof.common.errors import known_name
+from raftproof.common.errors import UsageError, known_name
 from raftproof.oracle.action_sequence import CHANGED_BY, USUAL_ACTION_OF
-from raftproof.oracle.actions import ACTIONS, StepViolation
+from raftproof.oracle.actions import ACTIONS, MEANINGS, StepViolation
 from raftspec import properties
 
 
@@ -185,6 +185,8 @@ def allowed_guards(names: Collection[str], other_names: Collection[str] = ()) ->
     kind = "guard, action or duty" if other_names else "guard or action"
     advice = "`raftproof docs reference/guards` lists the names for --allow"
     for given in names:
+        if given in MEANINGS and given not in (*GUARDS, *other_names):
+            raise UsageError(f"the guard {given!r} of the specification cannot be waived: {advice}")
         name = known_name(kind, given, [*GUARDS, *ACTIONS, *HARMLESS, *other_names], advice)
         allowed.update([name] if name in GUARDS else HARMLESS.get(name, ()))
     return frozenset(allowed)

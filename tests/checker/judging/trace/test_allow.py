@@ -8,7 +8,15 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.common.errors import UsageError
-from raftproof.judging.trace.guards import EFFECT_NAMES, GUARDS, HARMLESS, NEEDED, UNCOMMITTED_WRITE, JudgedGuard
+from raftproof.judging.trace.guards import (
+    EFFECT_NAMES,
+    GUARDS,
+    HARMLESS,
+    NEEDED,
+    UNCOMMITTED_WRITE,
+    JudgedGuard,
+    allowed_guards,
+)
 from raftproof.oracle.actions import ACTIONS, MEANINGS
 from raftproof.pytest_plugin import Judge
 from raftspec.proof import RAFT
@@ -282,3 +290,8 @@ def test_the_fixture_fails_unless_the_guard_is_named(judge: Judge, tmp_path: Pat
     with pytest.raises(pytest.fail.Exception, match=r"DEVIATES: .* an unsafe deviation \(no-up-to-date-check\)"):
         judge.trace(file, allow=["HandleRequestVote"], allow_inconclusive=True)
     assert judge.trace(file, allow=["no-up-to-date-check"]).unsafe
+
+
+def test_a_guard_that_only_the_specification_names_cannot_be_waived() -> None:
+    with pytest.raises(UsageError, match="'count-stale-votes' of the specification cannot be waived"):
+        allowed_guards(["count-stale-votes"])

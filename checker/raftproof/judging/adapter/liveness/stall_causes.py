@@ -1,8 +1,8 @@
 """Explain why a stalled cluster is stuck, so that two bugs with the same symptom can be told apart.
 
-The explanation is a short sentence, called the *obstacle*, such as "a learner refuses the leader's snapshot". It
+The explanation is a fixed phrase, called the *obstacle*, such as "a learner refuses the leader's snapshot". It
 describes only the final state, and names no particular server or timer, so a bug has the same obstacle in every run.
-Baselines store these sentences, so do not reword them.
+These phrases are the names of the obstacles in baselines, so they are stable.
 """
 
 from collections.abc import Iterator, Sequence

@@ -55,8 +55,6 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     input: str = ""
 
     def __post_init__(self) -> None:
-        if self.events and self.down is not None and self.liveness_test_start is None:
-            raise ValueError("expected `liveness_test_start` with `down`; a kit from before 0.1.0 must be replaced")
         if self.is_panic:  # a baseline tells panics apart in the same way, so a known panic cannot hide a new one
             name = panic_name(self.suspicion, without_helpers(self.traceback))
             force_setattr(self, "suspicion", f"{name} at {self.input}" if self.input else name)
@@ -140,6 +138,9 @@ class KitPlayer:
         try:
             played = msgspec.convert(said, PlayResponse).played
         except msgspec.ValidationError as error:
+            if "`recovery_start`" in str(error):
+                advice = "replace its folder kit/ with the one that `raftproof new adapter` writes"
+                raise AdapterError(f"{self._adapter.name}: its kit is older than 0.1.0: {advice}") from error
             raise AdapterError(f"{self._adapter.name}: invalid response {shown(said)} to play: {error}") from error
         if len(played) != len(tapes):
             raise AdapterError(f"{self._adapter.name}: invalid response to play: expected a result for each run")

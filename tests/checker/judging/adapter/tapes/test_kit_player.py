@@ -251,3 +251,8 @@ def test_a_process_that_has_grown_is_replaced_before_it_plays_again(monkeypatch:
         first = adapter._process
         KitPlayer(adapter).play([HARMLESS])
         assert first.poll() is not None
+
+
+def test_a_kit_from_before_the_first_release_must_be_replaced() -> None:
+    with pytest.raises(AdapterError, match="its kit is older"):
+        KitPlayer(responding("play", {"played": [{"steps": 1, "recovery_start": 1}]})).play([HARMLESS])
