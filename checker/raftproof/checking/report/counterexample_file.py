@@ -36,11 +36,12 @@ from raftspec.properties import CATALOGUE
 
 
 class RecordedEvent(msgspec.Struct, frozen=True):
-    """One event in a file. `custom_fields` tells apart messages that differ only in the fields of custom rules."""
+    """One event in a file. `text` is for the reader. `custom_fields` tells the messages of custom rules apart."""
 
     pid: int
     input: ModelInput
     lost: bool = False
+    text: str = ""
     custom_fields: str = ""
 
 
