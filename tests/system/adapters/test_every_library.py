@@ -28,6 +28,7 @@ FIGURE_8 = {
     "liferaft": ("reject", "Leader Completeness"),
     "pysyncobj": ("inconclusive", NO_OP_TRAVELS_ALONG),
     "raftos": ("reject", "One Vote per Term"),
+    "sofa_jraft": ("inconclusive", "does not overwrite the old entries of server 1"),
 }
 """The verdict and a part of its reason, as in docs/findings/README.md. The other libraries are accepted."""
 

@@ -29,6 +29,7 @@ BUGS = {
     "a-follower-has-compacted-more-than-its-leader": (LIVENESS, ""),
     "a-failed-write-after-a-truncation-stops-a-follower": (LIVENESS, "(appendEntries)"),
     "a-failed-write-leaves-a-gap-in-the-log": ("No Panic", "(NewRaft)"),
+    "a-slow-heartbeat-lowers-a-leaders-term": ("Election Safety", "(setCurrentTerm)"),
 }
 """The violated property, and a function in which a goroutine is paused, blocked or fails."""
 
@@ -52,7 +53,7 @@ def test_a_saved_schedule_shows_its_bug(name: str) -> None:
 @pytest.mark.usefixtures("half_written_vote")
 def test_seeds_repeat_and_random_runs_find_the_loop_of_snapshots(tmp_path: Path) -> None:
     program = build_simulation(FOLDER, tmp_path)
-    generated = (schedule_for(seed, FAULT_KINDS) for seed in range(1, 400))
+    generated = (schedule_for(seed, FAULT_KINDS) for seed in range(1, 2000))
     schedules = [schedule for part, schedule in generated if part == RANDOM_FAULTS]
     assert all(detailed_run(program, schedule) for schedule in schedules[:20])
     symptoms = (each.symptom for schedule in schedules for each in violations_in(program.run(schedule)))

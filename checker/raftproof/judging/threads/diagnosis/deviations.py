@@ -1,8 +1,8 @@
 """Finds the steps of a run that the specification forbids and that are relevant to the violation."""
 
+from bisect import bisect
 from collections.abc import Iterator
 from contextlib import suppress
-from itertools import islice
 
 from msgspec.structs import replace
 
@@ -93,7 +93,8 @@ def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerStep, Deviation]
     validator = TraceValidator(trace.TraceHeader(trace.FORMAT, names))
     for name in names:
         validator.step(trace.TraceStep(name, "start", trace.TraceState(0, None, "follower", 0, 0)))
-    excused = set(refusals_after_failed_writes(run))
+    # The specification has no failed writes, but a server must refuse what it cannot store.
+    may_refuse = set(steps_with_failed_writes(run))
     with suppress(InconclusiveError, MalformedStepError):
         for step in (step for step in run.steps if step.input):
             before, after = step.before, step.after
@@ -107,23 +108,20 @@ def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerStep, Deviation]
             unsafe = [deviation for deviation in validator.step_deviations if deviation.is_unsafe]
             if violation and not unsafe and violation.requirement != run.violation.symptom.requirement:
                 unsafe = [Deviation(violation, violation.requirement, is_unsafe=True)]
-            is_excused = step.position in excused
+            is_excused = step.position in may_refuse and any(map(is_refusal, step.sends))
             if not (step.is_guessed or is_excused) and step.event.time > 0:  # a new server may start in any term
                 yield from ((step, deviation) for deviation in unsafe)
             if violation:
                 return
 
 
-def refusals_after_failed_writes(run: RunEvidence) -> Iterator[int]:
-    """Yield the position of each server's first refusal after a failed write.
-
-    The specification has no failed writes, but a server must refuse what it cannot store.
-    """
-    refusals = [step for step in run.steps if any(map(is_refusal, step.sends))]
+def steps_with_failed_writes(run: RunEvidence) -> Iterator[int]:
+    """Yield the positions of a server's steps just before and after each failed write, which may belong to either."""
     for position, event in enumerate(run.events):
         if event.fault and event.fault.kind == "fail":
-            later = (step.position for step in refusals if step.server == event.server and step.position >= position)
-            yield from islice(later, 1)
+            own = [step.position for step in run.steps if step.input and step.server == event.server]
+            later = bisect(own, position)
+            yield from own[max(later - 1, 0) : later + 1]
 
 
 def without_other_messages(step: ServerStep) -> trace.TraceStep:
