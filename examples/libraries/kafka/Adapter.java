@@ -27,7 +27,7 @@ final class Adapter extends Server implements NetworkChannel {
     /** The duties that Kafka meets, and step-down-when-removed, which it neglects only through a bug. */
     private static final List<String> PROMISES = List.of(
             "campaign-at-timeout", "grant-a-free-vote",
-            "vote-for-an-unknown-server", "answer-an-old-candidate", 
+            "vote-for-an-unknown-server", "answer-an-old-candidate",
             "step-down-without-a-quorum", "step-down-when-removed", "announce-the-election", "begin-with-a-no-op",
             "commit-in-time");
 

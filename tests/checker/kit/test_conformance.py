@@ -130,6 +130,7 @@ def test_a_kit_declares_everything(stub: Stub, language: str) -> None:
     response = stub.begin(spares=["3"])
     assert (response.implementation, response.kit) == ("stub", f"{language} {__version__}")
     lacking = set() if language in ("go", "rust") else {"play"}
+    lacking.add("blocking_writes")  # the stubs have only pending writes
     assert set(response.can) == set(get_args(Capability)) - lacking - OF_THREADS - OF_EVENT_LOOPS - OF_TICK_ONLY_SERVERS
     assert response.options == {"limit": (2**40, 1), "offset": (7, 0, -1)}
     assert response.clock == DeclaredClock(1, 5, 9, 0.25)

@@ -75,7 +75,7 @@ class LivenessGoals:
             committed = cluster.logs[leader][: state.commit]
             if behind := [server for server in members if cluster.logs[server][: state.commit] != committed]:
                 return UnmetGoal("catch-up", behind[0])
-            is_pending = state.commit < state.last and cluster.logs[leader][-1].term == state.term
+            is_pending = state.commit < state.last and self._has_appended_in_office(leader)
             if is_pending and (unmet := self._find_straggler(leader, members, state.last)):
                 return unmet
         if unmet := self._request_write(leader, members):
@@ -83,6 +83,18 @@ class LivenessGoals:
         if configuration.outgoing and "change_voters" in cluster.can:
             return UnmetGoal("joint consensus", leader)
         return self._request_reads(leader, members) if self._tests_reads else None
+
+    def _has_appended_in_office(self, leader: str) -> bool:
+        """Return whether a leader has appended its last entry in its current term, and since its last restart.
+
+        Like a new leader without a no-op, a sole voter that resumes its term may commit only with the next write.
+        """
+        cluster = self._cluster
+        if cluster.logs[leader][-1].term != cluster.states[leader].term:
+            return False
+        own = (step for step in reversed(cluster.steps) if step.server == leader)
+        latest = next(step for step in own if step.log or step.event == "start")
+        return bool(latest.log and latest.log.entries)
 
     def _request_write(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
         """Propose the test's write unless this leader has it already, and return what the write is waiting for.

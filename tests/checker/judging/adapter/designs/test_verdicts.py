@@ -31,7 +31,7 @@ def test_a_random_run_follows_the_specification(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", sized(["retry"], DESIGNS))
+@pytest.mark.parametrize("name", sized(["retry", "term-1"], DESIGNS))
 def test_a_design_is_accepted(name):
     judgement = judge_adapter(DESIGNS[name].build(), effort=EFFORT, seed=SEED_OFFSET)
     assert judgement.verdict == "accept", str(judgement)

@@ -122,7 +122,7 @@ impl Server for Stub {
         self.heartbeat(host);
     }
     fn failed(&mut self, _: &mut Host<Self>, writes: Vec<Write>) {
-        assert!(writes.len() > 1, "the stub stops");
+        assert!(writes.len() != 1, "the stub stops");
         self.memory.log.truncate(self.memory.log.len() - writes.len());
     }
     fn disk(&self) -> Disk {
