@@ -160,12 +160,7 @@ def test_a_repeatable_reproduction_is_the_main_one() -> None:
     sized(
         [("compare-term-only",)],
         plus=[
-            pytest.param(
-                ("forget-log",),
-                marks=pytest.mark.xfail(
-                    reason="a crash within a step shows the lost log as a second cause", strict=True
-                ),
-            ),
+            ("forget-log",),
             ("compare-term-only", "read-locally-without-leader"),
         ],
     ),
@@ -182,15 +177,16 @@ def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
 
 
 @pytest.mark.slow
-def test_a_wrong_quorum_has_one_finding_for_elections_and_one_for_reads() -> None:
+def test_a_wrong_quorum_has_one_finding_each_for_elections_reads_and_commits() -> None:
     def find(seed: int) -> list[Any]:
         findings = sampled(with_bugs("half-rounded-down"), 20_000, seed=seed).findings
         return [finding for finding in findings if finding.kind != "deviation" or finding.is_unsafe]
 
-    election, read = discover(find, lambda findings: len(findings) >= 2)
+    election, read, commit = discover(find, lambda findings: len(findings) >= 3)
     assert (election.kind, read.kind, read.requirement) == ("safety", "safety", "Linearizable Reads")
     assert "lead-without-a-quorum" in election.main.guards
     assert "read-without-a-quorum" in read.main.guards
+    assert commit.requirement == "commit-without-a-quorum"  # an unsafe deviation never vanishes from the summary
 
 
 def test_the_title_of_a_liveness_violation_does_not_depend_on_its_reason() -> None:

@@ -191,7 +191,7 @@ STEPS: dict[str, tuple[list[Record], list[str]]] = {
     "a candidate restarts as leader": (
         [header(), *ELECTION[:4], step("a", "start", state(1, "a", "leader", 0, 0))], ["Restart.role"]),
     "a restart commits the log and leads on": (
-        [header(), *ELECTION, step("a", "start", LEADS)], ["know-more-after-restart", "lead-on-after-restart"]),
+        [header(), *ELECTION, step("a", "start", LEADS)], ["lead-on-after-restart", "commit-without-a-quorum"]),
     "a restart finds another entry": (
         [*COMMITTED, step("b", "start", state(1, "a", "follower", 1, 2), log=log(1, SECOND))],
         ["longer-log-after-restart"]),
