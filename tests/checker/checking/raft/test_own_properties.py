@@ -46,6 +46,18 @@ def is_received(input: object) -> bool:
     return False
 
 
+class NothingArrives:
+    def __call__(self, before: Any, input: Any, step: Any) -> bool:
+        return not self.arrives(input)
+
+    def arrives(self, input: object) -> bool:
+        return isinstance(input, core.Receive)
+
+
+def no_answers(before: Any, input: Any, step: Any) -> bool:
+    return not isinstance(input, core.RequestVote | core.AppendEntries) or not any(sent.message for sent in step.sends)
+
+
 @pytest.mark.parametrize(
     ("predicate", "expected"),
     [
@@ -55,6 +67,9 @@ def is_received(input: object) -> bool:
         (lambda _, __, step: not any(isinstance(out, raftproof.Send) for out in step.outputs), "raftimpl.core.Send"),
         (lambda _, __, step: not any(isinstance(sent, core.Send) for sent in step.sends), "raftproof.Send"),
         (lambda before, input, step: not isinstance(input, core.RequestVote), "a test of its attribute"),
+        (NothingArrives(), "raftproof.Deliver"),
+        (no_answers, "a test of its attribute"),
+        (lambda _, __, step: all(type(out) is not core.RequestVote or out.term + 1 for out in step.outputs), "a test"),
         (lambda _, __, step: not any(isinstance(sent, core.RequestVote) for sent in step.sends), "a test of its"),
         (lambda _, __, step: all(type(sent) is not testing.RequestVote for _, sent in step.sends), "a message of"),
     ],
@@ -69,6 +84,8 @@ def test_a_type_test_that_is_never_true_is_refused(predicate: Any, expected: str
     [
         lambda before, input, step: not (isinstance(input, Deliver) and isinstance(input.message, core.RequestVote)),
         lambda before, input, step: not any(isinstance(output, core.Send) for output in step.outputs),
+        lambda before, input, step: not isinstance(getattr(input, "message", input), core.RequestVote),
+        lambda before, input, step: not isinstance(input, Deliver) or type(input.message) is not core.RequestVote,
     ],
 )
 def test_the_right_type_test_finds_the_step(predicate: Any) -> None:

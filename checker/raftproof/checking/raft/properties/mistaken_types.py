@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from inspect import getattr_static, getclosurevars
+from itertools import pairwise, takewhile
 from types import CodeType, FunctionType, MethodType, UnionType
 from typing import Any
 
@@ -19,11 +20,26 @@ from raftproof.common.worker_process import PACKAGES
 from raftproof.model import Deliver, Property, Send
 from raftproof.oracle.trace_format import MessageBase
 
+INPUT = object()
+"""Stands for the second argument of a predicate."""
+
 
 def require_matching_types(checked: Property) -> None:
     """Raise UsageError if the predicate, or a function that it uses, names a wrong class and not the right one."""
-    if mistake := next(find_mistakes(mentioned_by(checked.function)), None):
-        raise UsageError(f"invalid property {checked.name!r}: {mistake}")
+    for mentioned in (mentioned_by(checked.function), *tests_of_input(checked.function)):
+        if mistake := next(find_mistakes(mentioned), None):
+            raise UsageError(f"invalid property {checked.name!r}: {mistake}")
+
+
+def tests_of_input(predicate: object) -> Iterator[set[type | str]]:
+    """Yield the classes of each `isinstance(input, ...)`. No other part of the predicate can make such a test right."""
+    if isinstance(predicate, FunctionType) and predicate.__code__.co_argcount > 1:
+        variables = predicate.__globals__ | {"isinstance": isinstance, predicate.__code__.co_varnames[1]: INPUT}
+        values = loaded_by(predicate.__code__, variables)
+        for function, argument in pairwise(values):
+            if function is isinstance and argument is INPUT:
+                operands = takewhile(lambda value: value is not None, values)  # `input.message` ends them at once
+                yield {cls for cls in mentioned_by(list(operands)) if isinstance(cls, type)}
 
 
 def find_mistakes(mentioned: set[type | str]) -> Iterator[str]:
@@ -38,7 +54,7 @@ def find_mistakes(mentioned: set[type | str]) -> Iterator[str]:
         if issubclass(cls, MessageBase):
             yield f"its class {cls.__name__} is for traces and raftproof.testing: expected a message of raftimpl.core"
         elif issubclass(cls, core.Message) and not reads_messages:
-            yield f"no input or output is itself a {cls.__name__}: expected a test of its attribute `message`"
+            yield f"no input or output has the class {cls.__name__}: expected a test of its attribute `message`"
 
 
 def mentioned_by(predicate: object) -> set[type | str]:
@@ -60,7 +76,7 @@ def references_of(value: object) -> list[object]:
             variables = {**value.__globals__, **getclosurevars(value).nonlocals}
             return [value.__defaults__, value.__kwdefaults__, *loaded_by(value.__code__, variables)]
         case MethodType():
-            return [value.__func__]
+            return [value.__func__, value.__self__]
         case partial():
             return [value.func, value.args, value.keywords]
         case UnionType():
@@ -69,7 +85,8 @@ def references_of(value: object) -> list[object]:
             return [*value, *value.values()]
         case tuple() | list() | set() | frozenset():
             return list(value)
-    return [getattr_static(value, "__wrapped__", None), getattr_static(type(value), "__call__", None)]
+    methods = [member for member in vars(type(value)).values() if isinstance(member, FunctionType)]
+    return [getattr_static(value, "__wrapped__", None), getattr_static(type(value), "__call__", None), *methods]
 
 
 def loaded_by(code: CodeType, variables: Mapping[str, Any]) -> Iterator[object]:
@@ -82,10 +99,14 @@ def loaded_by(code: CodeType, variables: Mapping[str, Any]) -> Iterator[object]:
         match instruction.opname:
             case "LOAD_GLOBAL" | "LOAD_DEREF":
                 value = variables.get(name)
+            case "LOAD_FAST" | "LOAD_FAST_BORROW" if variables.get(name) is INPUT:
+                value = INPUT
             case "LOAD_ATTR" | "LOAD_METHOD":
                 yield name
                 value = getattr(value, name, None)
-            case "UNPACK_SEQUENCE" | "BINARY_SUBSCR" | "BINARY_OP":  # an item of step.sends is also a pair
+            case "UNPACK_SEQUENCE" | "BINARY_SUBSCR":  # an item of step.sends is also a pair
+                value = "message"
+            case "BINARY_OP" if instruction.argrepr == "[]":  # the same since Python 3.14
                 value = "message"
             case "IMPORT_NAME":
                 module = sys.modules.get(name)
