@@ -64,7 +64,7 @@ class AcknowledgedWrites:
         logs = {name: self._disks.get(name, SpecLog()) if uses_disks else state.log for name, state in servers.items()}
         if any(is_committed(entry, server, servers, logs) for entry in entries):
             return None
-        why = "a leader without it can still be elected" if entries else "no log has an entry with that data"
+        why = "a leader without it can still be elected" if entries else "no entry's data contains that value"
         return StepViolation(
             ANSWER_WRITE, f"it tells a client that write {value} is committed, but {why}", UNCOMMITTED_WRITE
         )

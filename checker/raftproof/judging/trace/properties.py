@@ -99,6 +99,8 @@ class SafetyProperties:
         self._data = OrderedDict[EntryId, str]()
         self._highest_forgotten = 0
         """The highest index whose data was dropped from `_data`."""
+        self.copy_without_data: EntryId | None = None
+        """The first entry that has appeared with its data, and later without."""
 
     @property
     def committed(self) -> SpecLog:
@@ -397,6 +399,8 @@ class SafetyProperties:
                 self._check_members(entry_id, entry.configuration)
             if entry.data is not None and self._data.get(entry_id) != entry.data:
                 self._check_data(entry_id, entry.data)
+            elif entry.data is None and entry_id in self._data:
+                self.copy_without_data = self.copy_without_data or entry_id
 
     def _data_of(self, entry: EntryId) -> str | None:
         if entry not in self._data and entry.at <= self._highest_forgotten:

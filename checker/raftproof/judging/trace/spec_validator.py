@@ -124,6 +124,8 @@ class TraceValidator(SafetyValidator):
         caveats = list(self._properties.find_caveats(set(self._actions.servers) - self._servers.keys()))
         if self._properties.lacks_data:
             caveats.append('no entry has "data", so the commands were not compared')
+        if entry := self._properties.copy_without_data:
+            caveats.append(f'a copy of entry {entry.at} of term {entry.term} lacks its "data", and was not compared')
         if beyond := self.queue_steps[False]:
             caveats.append(f"the proof does not cover the pending writes of {counted(beyond, 'step')}")
         return tuple(caveats)

@@ -67,6 +67,13 @@ def test_entries_without_data_are_a_caveat() -> None:
     assert judge_trace([HEADER, *steps]).caveats == ('no entry has "data", so the commands were not compared',)
 
 
+def test_a_copy_without_data_is_a_caveat() -> None:
+    steps = one_write()
+    steps[6]["log"] = {"keep": 0, "entries": [{"term": 1}]}
+    (caveat,) = judge_trace([HEADER, *steps]).caveats
+    assert 'a copy of entry 1 of term 1 lacks its "data"' in caveat
+
+
 @pytest.mark.parametrize("strict", [False, True])
 @pytest.mark.parametrize("reverse", [False, True])
 @pytest.mark.parametrize("network", ["duplicating", "fifo"])
