@@ -18,6 +18,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from raftproof.common.errors import RaftproofError
 from raftproof.common.safe_imports import interpreter_command
@@ -57,8 +58,8 @@ def c_program(directory: Path, flags: tuple[str, ...] = ()) -> Path:
         compiler = ["c++", "-x", "c", *c_files, "-x", "c++", *cpp_files, *kit, "-x", "none"]
     else:
         compiler = ["cc", *c_files, *kit]
-    with locked(directory):
-        compile_in(directory, [*compiler, "-O1", "-I", str(C_KIT), "-o", str(program), *flags])
+    with locked(directory), staged(BUILD) as output:
+        compile_in(directory, [*compiler, "-O1", "-I", str(C_KIT), "-o", str(output / program.name), *flags])
     return program
 
 
@@ -94,7 +95,9 @@ def java_command(directory: Path, main_class: str, flags: tuple[str, ...] = ()) 
     with locked(directory):
         jars = packages_directory(pom)
         download_once(jars, [*maven, f"-DoutputDirectory={jars}"])
-        compile_in(directory, ["javac", "-cp", f"{jars}/*", "-d", str(jars), *flags, *files_in(directory, "*.java")])
+        sources = files_in(directory, "*.java")
+        with staged(jars) as output:
+            compile_in(directory, ["javac", "-cp", f"{jars}/*", "-d", str(output), *flags, *sources])
     return "java", *JVM_OPTIONS, "-cp", f"{jars}:{jars}/*", main_class
 
 
@@ -134,6 +137,20 @@ def locked(directory: Path) -> Iterator[None]:
     with (BUILD / f"{directory.name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield
+
+
+@contextmanager
+def staged(destination: Path) -> Iterator[Path]:
+    """Yield a directory for a compiler's output, and afterwards move its files into `destination`.
+
+    Another process may be running the previous build, and must never see a half-written file.
+    """
+    with TemporaryDirectory(dir=BUILD) as name:
+        yield Path(name)
+        for file in list(filter(Path.is_file, Path(name).rglob("*"))):
+            target = destination / file.relative_to(name)
+            target.parent.mkdir(parents=True, exist_ok=True)
+            file.replace(target)
 
 
 def files_in(directory: Path, pattern: str) -> list[str]:
