@@ -105,7 +105,8 @@ class Patches:
 
     def _places_in_module(self, namespace: dict[str, Any]) -> Iterator[Place]:
         module = namespace.get("__name__")
-        may_be_library = str(module).partition(".")[0] not in sys.stdlib_module_names
+        # Of the standard library, only `sched` keeps a clock in a default argument.
+        may_be_library = module == "sched" or str(module).partition(".")[0] not in sys.stdlib_module_names
         for name, value in list(namespace.items()):
             if pair := self._pairs.get(id(value)):
                 yield item_place(namespace, name, *pair)

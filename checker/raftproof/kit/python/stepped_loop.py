@@ -44,6 +44,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
 
     Attributes:
         now: The time in seconds.
+        callbacks_in_a_row: How many callbacks have run since the last input or timer.
     """
 
     _ready: deque[asyncio.Handle]
@@ -51,6 +52,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
     def __init__(self, now: float) -> None:
         super().__init__()
         self.now = now
+        self.callbacks_in_a_row = 0
         self._timers_set = 0
         self._errors: list[BaseException] = []
         self._timers: list[Timer] = []  # a heap
@@ -68,6 +70,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
 
         outer = asyncio._get_running_loop()
         asyncio._set_running_loop(self)
+        self.callbacks_in_a_row = 0
         try:
             with time_machine.travel(EPOCH_S + self.now, tick=False):  # for the other clocks, see `patches`
                 yield
@@ -79,6 +82,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
         for _ in range(MAX_CALLBACKS):
             if not self._ready:
                 break
+            self.callbacks_in_a_row += 1
             if not (handle := self._ready.popleft()).cancelled():
                 handle._run()
             # Since Python 3.12, the traceback of a failed task keeps this frame. Through the last callback, a forgotten

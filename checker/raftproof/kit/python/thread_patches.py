@@ -4,6 +4,7 @@ import _thread
 import _threading_local
 import queue
 import select
+import selectors
 import socket
 import threading
 import time
@@ -209,6 +210,7 @@ THREAD_PATCHES = Patches(
         *(method_place(ThreadPoolExecutor, method.__name__, method) for method in (submit, shutdown)),
         method_place(queue.Queue, "put", partial(put, queue.Queue.put)),
         method_place(queue.Queue, "get", partial(get, queue.Queue.get)),
+        method_place(selectors.DefaultSelector, "select", refusal("a selector")),
         *(method_place(socket.socket, name, refusal(f"socket.{name}")) for name in SOCKET_METHODS),
     ],
 )

@@ -24,6 +24,9 @@ from raftproof.kit.python.failures import user_frame, user_line
 
 MAX_BUSY_CPU_S = 2
 
+MAX_SWITCHES_IN_NO_TIME = 10_000
+"""Threads that have woken each other this often, without any input or timer, are in an endless loop."""
+
 SIGNAL_PATIENCE_S = 2
 """A thread may acquire a lock twice to wait for a signal. Without a signal in this time, it is in a deadlock."""
 
@@ -141,6 +144,8 @@ class SimulatedThread(greenlet):
         if is_idle and not self._is_handler:  # the library's own thread has finished with its message
             self.delivery = None
         loop = self.threads.loop
+        if loop.callbacks_in_a_row > MAX_SWITCHES_IN_NO_TIME:
+            self.abandon("is in a loop in which no time passes", "a sleep in it, or a wait for a timer or a message")
         timer = None if seconds is None else loop.set_timer(seconds, on_time or self.resume, self.place)
         assert self.parent is not None
         self.parent.switch()
@@ -159,6 +164,12 @@ class SimulatedThread(greenlet):
         while True:
             assert self.parent is not None
             self.parent.switch()
+
+    def abandon(self, action: str, expected: str) -> NoReturn:
+        """Refuse an endless loop, and never resume this thread, which might catch the exception that should end it."""
+        self.threads.alive = [thread for thread in self.threads.alive if thread is not self]
+        ABANDONED.append(self)
+        refuse(action, expected)
 
     def call(self, peer: str, request: Any, timeout: float | None) -> Any:
         """Run the server's coroutine for a remote call, and block whenever it awaits a future."""
@@ -305,7 +316,8 @@ def refusing_busy_loops() -> Iterator[None]:
         thread = getcurrent()
         if isinstance(thread, SimulatedThread):
             if seen == (thread, thread.switches):
-                refuse("is in a loop that never blocks", "a sleep or a wait in it, because threads switch only there")
+                expected = "a sleep or a wait in it, because threads switch only there"
+                thread.abandon("is in a loop that never blocks", expected)
             seen = thread, thread.switches
 
     handler = None

@@ -3,6 +3,7 @@
 import _thread
 import _threading_local
 import runpy
+import selectors
 import socket
 import threading
 import time
@@ -116,8 +117,19 @@ def test_a_deadlock_is_reported_with_its_line(program: Callable[[], Any]) -> Non
 
 def spins():
     while True:
-        with suppress(Exception):
+        with suppress(BaseException):
             time.time()
+
+
+def keeps_starting_threads():
+    while True:
+        (thread := threading.Thread(target=list)).start()
+        thread.join()
+
+
+def selects():
+    with selectors.DefaultSelector() as selector:
+        selector.select(0.01)
 
 
 def sleeps_with_a_global_lock():
@@ -138,6 +150,8 @@ def connects():
         ),
         (sleeps_with_a_global_lock, {}, "holds GLOBAL_LOCK, a real lock"),
         (connects, {}, "reaches socket.connect"),
+        (selects, {}, "reaches a selector"),
+        pytest.param(keeps_starting_threads, {}, "no time passes", marks=pytest.mark.slow),
         (lambda: _thread.start_new_thread(print, ()), {}, "reaches _thread.start_new_thread"),
         (list, {"timing": None, "start": lambda _: CAPTURED.clock()}, "calls the real time.monotonic"),
         (list, {"log": lambda _: threading.Thread().start()}, "starts a thread outside"),

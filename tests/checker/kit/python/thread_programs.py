@@ -1,6 +1,7 @@
 """Small programs whose results do not depend on the order of their threads, at least one for each primitive."""
 
 import queue
+import sched
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed, wait
@@ -136,7 +137,15 @@ def clocks():
     return time.monotonic() - before > 0.03, error_of(sleep, -1)
 
 
+def scheduler():
+    events, seen, before = sched.scheduler(), [], time.monotonic()
+    events.enter(0.05, 1, seen.append, ["late"])
+    events.enter(0, 1, seen.append, ["early"])
+    events.run()
+    return seen, time.monotonic() - before > 0.03
+
+
 PROGRAMS = (
     life_of_a_thread, timers, mutual_exclusion, lock_as_a_signal, reentrant_lock, conditions_and_events,
-    barriers_and_locals, queues, pools, clocks,
+    barriers_and_locals, queues, pools, clocks, scheduler,
 )  # fmt: skip
