@@ -17,6 +17,7 @@ from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import listed_briefly
 from raftproof.judging.adapter.api import judgement_of_replay
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, entries_for, is_accepted
+from raftproof.judging.adapter.duties.catalogue import DUTIES_THAT_THREADS_DELAY
 from raftproof.judging.adapter.liveness import NEEDED_REQUESTS
 from raftproof.judging.adapter.protocol import AdapterError
 from raftproof.judging.adapter.reference import ReferenceAdapter
@@ -80,7 +81,7 @@ def assert_follows_raft(
     that the server's `promises` returns, and the common ones in docs/reference/duties.md. After the faults of
     a random schedule, the cluster must recover. A failure shows the shrunk schedule step by step, names its cause, and
     ends with an `@example` that repeats it. A harmless deviation is only a `HarmlessDeviationWarning`, which
-    `pytest -W error` turns into a failure.
+    `pytest -W error` turns into a failure. So is the neglect of a common duty that a thread may merely have delayed.
 
     Args:
         server: Your subclass of `raftproof.kit.Server`, `EventLoopServer` or `ThreadedServer`, or a function that takes
@@ -139,7 +140,8 @@ def checked_run(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule) ->
     except AdapterError as error:  # the run could not begin
         raise mistake_of(adapter, str(error)) from None
     except InconclusiveError as error:
-        raise UsageError(f"{error}. If it loads the files of an earlier run, keep them in self.host.folder") from None
+        advice = "Leave a dummy entry 0 out of log(), and keep files in self.host.folder, which is new for each run"
+        raise UsageError(f"{error}. {advice}") from None
     symptom = violation_symptom(run)
     if symptom and symptom.kind == "adapter" and run.cluster.violation:
         mistake = mistake_of(adapter, run.cluster.violation.reason)
@@ -173,10 +175,12 @@ def report_of(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: Ra
 
 
 def failures_of(run: FinishedRun, allowed: Sequence[AcceptedDeviation]) -> Iterator[Symptom]:
-    """Yield the symptoms that fail a test: all but the harmless deviations."""
+    """Yield the symptoms that fail a test: all but the harmless deviations, and the duties that may only be late."""
+    cluster = run.cluster
+    may_be_late = set(DUTIES_THAT_THREADS_DELAY) - cluster.own_promises if "threads" in cluster.can else ()
     for symptom in symptoms_of(run, allowed):
-        deviation = run.cluster.deviations[symptom.requirement] if symptom.deviation else None
-        if deviation is None or deviation.is_unsafe or deviation.is_neglect:
+        deviation = cluster.deviations[symptom.requirement] if symptom.deviation else None
+        if deviation is None or deviation.is_unsafe or (deviation.is_neglect and deviation.guard not in may_be_late):
             yield symptom
 
 
@@ -186,7 +190,8 @@ def warn_of_deviations(
     """Warn of each kind of harmless deviation. The text is the same in every run, so pytest shows it once."""
     __tracebackhide__ = True
     for name, symptom in {symptom.requirement: symptom for symptom in symptoms_of(run, allowed)}.items():
-        text = f'harmless deviation {name}: run with -W error to see the steps, or pass allow=["{name}"]'
+        kind = "late or neglected duty" if name in DUTIES_THAT_THREADS_DELAY else "harmless deviation"
+        text = f'{kind} {name}: run with -W error to see the steps, or pass allow=["{name}"]'
         try:
             warnings.warn(text, HarmlessDeviationWarning, stacklevel=4)
         except HarmlessDeviationWarning as warning:

@@ -8,7 +8,7 @@ from concurrent.futures import Future
 import pytest
 
 from raftproof.kit import Cluster
-from raftproof.testing import RandomSchedule, assert_follows_raft, script
+from raftproof.testing import HarmlessDeviationWarning, RandomSchedule, assert_follows_raft, script
 from raftproof.testing.clusters import failures_of
 from raftproof.testing.integration import CAVEATS
 from tests.checker.testing.planted import template_server
@@ -78,6 +78,17 @@ def test_a_planted_bug_fails(bug: str) -> None:
     cluster = Cluster(bug, template_server("python_threads", (old, new)))
     runs = (schedule.run(cluster) for schedule in random_schedules(300))
     assert any(symptom.requirement == requirement for run in runs for symptom in failures_of(run, ()))
+
+
+@pytest.mark.slow
+def test_a_duty_that_a_thread_meets_late_is_a_warning_unless_it_is_promised() -> None:
+    call = "reply = self.call(peer, request)"
+    server = template_server("python_threads", (call, f"{call}; sleep(0.03)"))
+    events = script("timeout 3; timeout 3; timeout 2; RequestVote 2->3; RequestVoteResponse 3->2")
+    with pytest.warns(HarmlessDeviationWarning, match="late or neglected duty adopt-a-newer-term"):
+        assert_follows_raft(server, events)
+    with pytest.raises(AssertionError, match="neglected duty: adopt-a-newer-term"):
+        assert_follows_raft(type("Promises", (server,), {"promises": lambda _: ["adopt-a-newer-term"]}), events)
 
 
 @pytest.mark.slow

@@ -139,6 +139,7 @@ class AdapterCluster:
         request_counts: For each executed event, the number of requests before it.
         unsupported: The kinds of requests that the adapter has refused, with its reasons.
         made_of_ticks: The timers that the adapter cannot fire on request, so that we advance the clock instead.
+        own_promises: The duties that the adapter itself promises for this run.
         promises: The duties (such as sending heartbeats) that the adapter or the setup makes mandatory for this run.
         duties: Checks and counts what the servers must do. Neglecting a mandatory duty counts as a deviation.
         violation: The first violated property, failure of the implementation, or error of the adapter.
@@ -205,7 +206,8 @@ class AdapterCluster:
         self._record(self.start, response.steps or ())
         if sorted(self.states) != sorted(self.servers):
             raise AdapterError(f"{adapter.name}: invalid response to begin: expected one start of each server")
-        self.promises = frozenset((*response.promises, *setup.promises))
+        self.own_promises = frozenset(response.promises)
+        self.promises = self.own_promises.union(setup.promises)
         if unknown := sorted(self.promises - DUTIES.keys()):
             advice = "`raftproof docs reference/duties` lists them"
             raise AdapterError(f"{adapter.name} promises {unknown[0]!r}: expected the name of a duty; {advice}")

@@ -25,15 +25,7 @@ class Adapter(ThreadedServer):
     # LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
     # Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
     def promises(self) -> list[str]:
-        return [
-            "campaign-at-timeout",
-            "adopt-a-newer-term",
-            "acknowledge-all-entries",
-            "back-off",
-            "commit-in-time",
-            "append-writes",
-            "time-out",
-        ]
+        return ["campaign-at-timeout", "time-out", "acknowledge-all-entries"]
 
     # LIBRARY: its storage. Copy mutable data: the disk must not share memory with the server.
     # If it writes files, put them into `self.host.folder`, and remove "crash_after".
@@ -43,6 +35,7 @@ class Adapter(ThreadedServer):
 
     # LIBRARY: create a server from its disk alone, with a transport that uses `blocking_call`. If it sends one-way
     # messages instead, pass them to `self.host.send`, and define `receive(sender, message)` in place of `respond`.
+    # Give each call the timeout of the real transport, if it has one: a shorter timeout would hide late replies.
     def start(self) -> None:
         call = partial(blocking_call, timeout=1)
         self.raft = Raft(self.host.name, self.peers, self.disk, self.save, call, self.host.batch or 64)
