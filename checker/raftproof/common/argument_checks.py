@@ -257,7 +257,7 @@ def class_in_words(expected: Any) -> str:
 def shown(value: object) -> str:
     """Return a value as short text. The `repr` of a model or a result could fill the screen."""
     if isinstance(value, type):
-        return f"(the class {value.__name__})"
+        return f"(the class {value.__name__} of {value.__module__})"  # the user's class may have the name of ours
     if inspect.isroutine(value):
         return f"(the function {value.__name__})"
     if type(value).__module__ == "builtins":

@@ -65,13 +65,14 @@ def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -
         >>> print(unknown_name("mode", "quick", ["abstraction", "bfs"]))
         unknown mode 'quick': expected one of abstraction, bfs
     """
-    by_lower_case = {candidate.lower(): candidate for candidate in known}
+    names = list(dict.fromkeys(known))
+    by_lower_case = {candidate.lower(): candidate for candidate in names}
     wanted = str(name).lower()
     similar = get_close_matches(wanted, by_lower_case, n=1, cutoff=MIN_SIMILARITY)
     if similar:
         advice = f"did you mean {by_lower_case[similar[0]]!r}?"
     elif not advice:
-        advice = f"expected one of {', '.join(by_lower_case.values())}"
+        advice = f"expected one of {', '.join(names)}"
     return UsageError(f"unknown {kind} {name!r}: {advice}")
 
 

@@ -7,7 +7,7 @@ a server is paired with all messages that have been sent to that server so far.
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import suppress
-from functools import cache, partial
+from functools import cache
 from itertools import combinations
 from typing import cast, get_args
 
@@ -68,9 +68,14 @@ def deliveries(*types: type[Figure2Message]) -> st.SearchStrategy[Delivery]:
     def by_situation() -> st.SearchStrategy[Delivery]:
         groups = [group for group in reached_deliveries() if type(group[0].message) in (types or known)]
         largest = max(size_of(group[0]) for group in groups)
-        return st.builds(
-            partial(choose, groups), st.sampled_from(groups), st.integers(0, 2**16), st.integers(0, 20 * largest)
-        )
+
+        @st.composite  # with `builds`, Hypothesis would print the call with all groups, instead of the delivery
+        def delivery(draw: st.DrawFn) -> Delivery:
+            group = groups[draw(st.sampled_from(range(len(groups))))]
+            position = draw(st.integers(0, 2**16))
+            return choose(groups, group, position, max_size=draw(st.integers(0, 20 * largest)))
+
+        return delivery()
 
     # The runs take a few seconds, so they wait until a test needs them.
     return register_strategy(st.deferred(by_situation), is_worth_shrinking=True)

@@ -78,7 +78,7 @@ MISTAKES = {
     "check_raft(SMALL, properties='Log Matching')": "expected a list, in which each item is a string or a Property",
     "check_raft(SMALL, properties=['Log Matching', len])": r"invalid properties\[1\] .* such as always",
     "state_graph(Raft(3))": "expected a System object or a Bounds object; .* raft_system",
-    "state_graph(Raft)": r"invalid system \(the class Raft\)",
+    "state_graph(Raft)": r"invalid system \(the class Raft of raftimpl.core.raft\)",
     "Bounds(network='fifo')": "expected one of Network.DUPLICATING, Network.UNORDERED, Network.FIFO",
     "Bounds(cut=((0, 1, 2),))": r"invalid cut\[0\] .*: expected a tuple of 2 items",
     "System(SYSTEM.processes[0])": "invalid processes .*: expected a list",

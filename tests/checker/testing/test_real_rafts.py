@@ -7,9 +7,10 @@ from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import find, settings
+from hypothesis import find, given, settings
 
 from raftproof import Bounds, UsageError, check_adapter
+from raftproof.judging.adapter.self_check import LOST_WRITE_ADVICE
 from raftproof.testing import (
     HarmlessDeviationWarning,
     RandomSchedule,
@@ -60,6 +61,13 @@ def test_an_early_answer_is_unsafe_and_its_loss_is_a_violation() -> None:
         assert_follows_raft(AnswersAtOnce, script(WRITE))
     with pytest.raises(AssertionError, match=r"(?s)^Acknowledged Writes Are Never Lost.*cause +acknowledge-an-unc"):
         assert_follows_raft(AnswersAtOnce, script(f"{ELECT}; propose 1; recover without 1"))
+
+
+@pytest.mark.slow
+def test_the_self_check_does_not_blame_a_lost_write_on_the_reported_log() -> None:
+    result = check_adapter(AnswersAtOnce, Bounds(servers=2, terms=1, writes=1, crashes=0))
+    assert result.verdict == "inconclusive"
+    assert {question.advice for question in result.questions if question.answer == "no"} == {LOST_WRITE_ADVICE}
 
 
 def test_a_leader_may_answer_before_it_raises_its_commit_index() -> None:
@@ -164,6 +172,9 @@ def test_a_raft_with_only_elections_must_elect_a_leader() -> None:
         ("state", lambda state: state | {"commit": -1}, "commit -1: expected a whole number"),
         ("state", lambda state: state | {"vote": state["vote"] and "-1"}, "vote '-1': expected None or one of"),
         ("state", lambda state: state | {"leader": 1}, "the unknown key 'leader'"),
+        ("state", lambda state: state | {"votes": ["n1"]}, "votes .*n1.*: expected only the names"),
+        ("state", lambda state: state | {"match": {"n2": 0}}, "match .*n2.*: expected only the names"),
+        ("log", lambda log: [entry | {"data": b"w1"} for entry in log], "data b'w1': expected a string"),
         ("state", lambda _: None, "None: expected a dict"),
         ("log", lambda log: [entry | {"data": 7} for entry in log], "data 7: expected a string"),
         ("log", lambda log: [(1, "x") for _ in log], "expected a dict"),
@@ -177,6 +188,24 @@ def test_an_invalid_value_is_named_with_its_method(method: str, change: Any, tex
     with pytest.raises((UsageError, AssertionError), match=rf"^{method}\(\) .*{text}") as raised:
         assert_follows_raft(server, script(WRITE))
     assert "steps" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("members", "text"),
+    [
+        ({"can": ("batches",)}, "`can` contains 'batches'"),
+        ({"unsupported": ["crash"]}, "expected a dict"),
+        ({"unsupported": {"crashes": "no disk"}}, "did you mean 'crash'"),
+    ],
+)
+def test_an_invalid_declaration_is_named(members: dict[str, Any], text: str) -> None:
+    with pytest.raises(UsageError, match=text):
+        assert_follows_raft(changed(**members), script(WRITE))
+
+
+def test_an_unknown_event_lists_both_kinds_of_heartbeat() -> None:
+    with pytest.raises(UsageError, match=r" heartbeat, .* Heartbeat, "):
+        script("foo 1")
 
 
 def test_a_real_thread_is_no_liveness_violation() -> None:
@@ -207,3 +236,15 @@ def test_a_delivery_shrinks_to_a_small_state() -> None:
     options = settings(max_examples=1000, database=None, phases=["generate", "shrink"])
     for seed in range(sized(1, 20)):
         assert len(find(deliveries(RequestVote), is_wanted, settings=options, random=Random(seed)).state.log) <= 2
+
+
+@pytest.mark.slow
+def test_a_failing_delivery_is_printed_as_itself() -> None:
+    @settings(database=None, phases=["generate"])
+    @given(deliveries(RequestVote))
+    def fails(delivery):
+        raise AssertionError
+
+    with pytest.raises(AssertionError) as raised:
+        fails()
+    assert "delivery=Delivery(State(" in raised.value.__notes__[0]

@@ -32,6 +32,7 @@ from raftproof.judging.adapter.tapes.interpreter import CRASH_POINTS
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError, UnknownStateError
 from raftproof.oracle.trace_format import AppendEntries, Message, PreVote, RequestVote, TraceStep
+from raftspec import properties
 
 ELECTION_ATTEMPTS = 5
 HEARTBEAT_ROUNDS = 3
@@ -429,6 +430,14 @@ WITHOUT_DISK = (
     """If the library has no disk, set unsupported = {"crash": "the library has no disk"}, and omit "crash_after\""""
 )
 
+LOST_WRITE = properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name
+
+LOST_WRITE_ADVICE = (
+    "acknowledge a write only if its client is told that it is committed. If your adapter does so, then the library "
+    "has a bug, and the whole suite of `raftproof judge adapter` shows its cause"
+)
+"""A lost write can end the run of any question, whose own advice would then mislead."""
+
 QUESTIONS = (
     Question(
         QuestionScripts.begin_again,
@@ -561,7 +570,10 @@ def run_self_check(
             if schedule and is_known and is_known(schedule):
                 yield result("known", str(error))
             else:
-                yield result("no", str(error), advice, describe_run(scripts.latest) if scripts.latest else ())
+                cluster = scripts.latest
+                loses_write = cluster and cluster.violation and cluster.violation.requirement == LOST_WRITE
+                steps = describe_run(cluster) if cluster else ()
+                yield result("no", str(error), LOST_WRITE_ADVICE if loses_write else advice, steps)
         except InconclusiveError as error:
             yield result("not_asked", str(error))
         except NotApplicableError as error:

@@ -10,12 +10,12 @@ from typing import Any, NamedTuple
 import msgspec
 
 from raftproof.common.argument_checks import checks_arguments
-from raftproof.common.errors import UsageError
+from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.version import __version__
 from raftproof.kit.python.dump import Dumper, UnreadableError, hash_of
 from raftproof.kit.python.event_loop import EventLoopServer, LibraryTiming
 from raftproof.kit.python.failures import describe_failure
-from raftproof.kit.python.observed_server import FAILURES, Messages, ObservedServer
+from raftproof.kit.python.observed_server import FAILURES, REQUESTS, Messages, ObservedServer
 from raftproof.kit.python.patches import CLOCK_PATCHES, Patches
 from raftproof.kit.python.server import Host, Json, Server
 from raftproof.kit.python.threaded_server import ThreadedServer
@@ -167,7 +167,7 @@ class Cluster:
         if request.get("pending_writes") and not hasattr(server, "store"):
             return {"unsupported": "no pending writes"}
         declared = {
-            "promises": list(server.promises()),
+            "promises": list(server.promises() or ()),
             "options": dict(server.declared_options),
             "clock": dict(first.clock),
             "cannot": dict(first.lacking),
@@ -192,6 +192,7 @@ class Cluster:
             raise UsageError(f"the server factory returned {server!r}: expected an instance of raftproof.kit.Server")
         if not hasattr(server, "host"):
             raise UsageError(f"{type(server).__name__} has no host: expected it to call super().__init__(host)")
+        require_valid_refusals(server)
         return server
 
     def _observe(self, server: Server, messages: Messages) -> ObservedServer:
@@ -247,6 +248,16 @@ class Cluster:
     def _failure(self, error: BaseException) -> Json:
         self.error = error
         return describe_failure(error) | ({"usage": True} if isinstance(error, UsageError) else {})
+
+
+def require_valid_refusals(server: Server) -> None:
+    """Raise UsageError unless `unsupported` maps requests to reasons. A misspelt request would silently be sent."""
+    owner, refusals = type(server).__name__, server.unsupported
+    if not isinstance(refusals, Mapping):
+        raise UsageError(f'{owner}.unsupported is {refusals!r}: expected a dict such as {{"crash": "no disk"}}')
+    for request in refusals:
+        if request not in REQUESTS:
+            raise unknown_name(f"request in {owner}.unsupported", request, REQUESTS)
 
 
 def serve(cluster: Cluster) -> None:

@@ -1,7 +1,7 @@
 """Turn a request into calls to a `Server`, and report their effects as steps."""
 
 from asyncio import CancelledError
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import copy
 from inspect import iscoroutinefunction
@@ -11,7 +11,7 @@ import msgspec
 
 from raftproof.common.errors import UsageError
 from raftproof.kit.python.dump import Dumper
-from raftproof.kit.python.event_loop import EventLoopServer
+from raftproof.kit.python.event_loop import EventLoopServer, RemoteReply
 from raftproof.kit.python.server import Json, Sent, Server
 
 ARGUMENTS: Mapping[str, tuple[str, ...]] = {
@@ -50,6 +50,9 @@ CALLED_METHODS = (
 )
 
 WRITE_REQUESTS = ("sync", "complete", "fail")
+
+REQUESTS = sorted({*ARGUMENTS, *METHODS, *WRITE_REQUESTS, "deliver", "restart", "unreachable"} - {*METHODS.values()})
+"""The requests that a server can declare as unsupported."""
 
 EVENTS = {
     "restart": "start",
@@ -219,12 +222,21 @@ class ObservedServer:
         state = reported | {name: copy(reported[name]) for name in MUTABLE_KEYS if reported.get(name) is not None}
         if type(members := state.get("configuration")) is dict:
             state["configuration"] = {kind: copy(servers) for kind, servers in members.items()}
-        if state["vote"] is not None and state["vote"] not in host.first_members and state["vote"] not in host.spares:
-            expected = f"None or one of {[*host.first_members, *host.spares]}"
-            raise UsageError(f"state() of server {host.name} returned vote {state['vote']!r}: expected {expected}")
+        self._require_known_servers(state)
         if "last" not in state:
             state["last"] = len(self._read_entries("log"))
         return state
+
+    def _require_known_servers(self, state: Json) -> None:
+        """Raise UsageError if a state names a server that does not exist, which would look like a bug in Raft."""
+        host = self.server.host
+        servers = [*host.first_members, *host.spares]
+        subject = f"state() of server {host.name} returned"
+        if state["vote"] is not None and state["vote"] not in servers:
+            raise UsageError(f"{subject} vote {state['vote']!r}: expected None or one of {servers}")
+        for key in MUTABLE_KEYS:
+            if isinstance(names := state.get(key), Collection) and any(name not in servers for name in names):
+                raise UsageError(f"{subject} {key} {names!r}: expected only the names {servers}")
 
     def _read_entries(self, method: str) -> list[Json]:
         entries = getattr(self.server, method)()
@@ -296,6 +308,7 @@ class ObservedServer:
             "disk": self._has_pending_writes and self._disk_change(),
             "pending": self._has_pending_writes and len(host.writes),
         }
+        require_no_bytes(effects["log"], host.name)
         step = {"server": host.name, "event": event, "state": self._state}
         if event == "receive":
             step["message"] = dict(self._messages.described[request["message"]])
@@ -343,10 +356,18 @@ class ObservedServer:
             with suppress(TypeError):
                 description = msgspec.to_builtins(description)
         if not isinstance(description, dict):
-            raise UsageError(f'describe() returned {description!r}: expected a dict with a "type" and a "term"')
+            method = "describe_reply" if isinstance(message, RemoteReply) else "describe"
+            raise UsageError(f'{method}() returned {description!r}: expected a dict with a "type" and a "term"')
         if description.get("prev_index") == 0:  # Python's log[-1] gives this index a term, which means nothing
             return description | {"prev_term": 0}
         return description
+
+
+def require_no_bytes(log_change: Any, server: str) -> None:
+    """Raise UsageError if a new entry's data is bytes. JSON would hide the proposed value by encoding it in Base64."""
+    for entry in log_change["entries"] if log_change else ():
+        if isinstance(data := entry.get("data") if type(entry) is dict else None, bytes):
+            raise UsageError(f"log() of server {server} returned an entry with data {data!r}: expected a string")
 
 
 def change_of(before: Sequence[Json], after: Sequence[Json]) -> Json | None:

@@ -84,7 +84,8 @@ def formula_of(compute: Callable[[Any], Any], text: str) -> FunctionFormula:
     try:
         return trace_function(compute, n)
     except NoFormulaError as error:
-        raise UsageError(f"invalid rule {text}: {error}") from error
+        advice = "; if its decorator does that, as a cache does, remove it" if hasattr(compute, "__wrapped__") else ""
+        raise UsageError(f"invalid rule {text}: {error}{advice}") from error
     except Exception as error:
         reason = f"{type(error).__name__}: {error}"
         raise UsageError(f"invalid rule {text}: it fails for a symbolic n ({reason}); {SUPPORTED}") from error
