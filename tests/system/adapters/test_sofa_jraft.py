@@ -128,3 +128,22 @@ def test_a_new_voter_with_an_empty_log_refuses_all_pre_votes(reproduction: Repro
             cluster.settle("12")
         assert cluster.states["1"].configuration.voters == set("12")
         assert bool(cluster.leaders()) == gets_entries
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_sole_voter_that_steps_down_during_a_change_never_campaigns(
+    reproduction: Reproduction, restarts: bool
+) -> None:
+    """Server 1 steps down while it adds server 2. In ten election timeouts, it then asks for no vote."""
+    with reproduction("sofa_jraft", servers="1", spares="2", is_kept=not restarts) as cluster:
+        cluster.ask("change", "1", member="2", to="voter")
+        cluster.exchange("1", "2")
+        cluster.exchange("1", "2")
+        cluster.ask("timeout", "1")
+        assert (cluster.states["1"].role, cluster.states["1"].configuration.outgoing) == ("follower", {"1"})
+        if restarts:
+            cluster.reboot("1")
+        cluster.waiting.clear()
+        for _ in range(10):
+            cluster.ask("timeout", "1")
+        assert bool(cluster.link("1", "2")) == restarts
