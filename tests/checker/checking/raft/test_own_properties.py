@@ -79,9 +79,16 @@ def test_a_type_test_that_is_never_true_is_refused(predicate: Any, expected: str
         check_steps(predicate)
 
 
+def unwraps_its_input(before: Any, input: Any, step: Any) -> bool:
+    if isinstance(input, Deliver):
+        input = input.message
+    return not isinstance(input, core.RequestVote)
+
+
 @pytest.mark.parametrize(
     "predicate",
     [
+        unwraps_its_input,
         lambda before, input, step: not (isinstance(input, Deliver) and isinstance(input.message, core.RequestVote)),
         lambda before, input, step: not any(isinstance(output, core.Send) for output in step.outputs),
         lambda before, input, step: not isinstance(getattr(input, "message", input), core.RequestVote),

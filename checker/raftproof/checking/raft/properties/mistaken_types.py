@@ -34,12 +34,21 @@ def require_matching_types(checked: Property) -> None:
 def tests_of_input(predicate: object) -> Iterator[set[type | str]]:
     """Yield the classes of each `isinstance(input, ...)`. No other part of the predicate can make such a test right."""
     if isinstance(predicate, FunctionType) and predicate.__code__.co_argcount > 1:
-        variables = predicate.__globals__ | {"isinstance": isinstance, predicate.__code__.co_varnames[1]: INPUT}
-        values = loaded_by(predicate.__code__, variables)
+        code = predicate.__code__
+        name = code.co_varnames[1]
+        if is_assigned(name, code):  # as in `input = input.message`
+            return
+        values = loaded_by(code, predicate.__globals__ | {"isinstance": isinstance, name: INPUT})
         for function, argument in pairwise(values):
             if function is isinstance and argument is INPUT:
                 operands = takewhile(lambda value: value is not None, values)  # `input.message` ends them at once
                 yield {cls for cls in mentioned_by(list(operands)) if isinstance(cls, type)}
+
+
+def is_assigned(variable: str, code: CodeType) -> bool:
+    stores = (store for store in dis.get_instructions(code) if store.opname.startswith(("STORE_FAST", "STORE_DEREF")))
+    # Since Python 3.13, one instruction may name two variables.
+    return any(variable in (store.argval if type(store.argval) is tuple else [store.argval]) for store in stores)
 
 
 def find_mistakes(mentioned: set[type | str]) -> Iterator[str]:
