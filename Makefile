@@ -70,9 +70,10 @@ docs: $(VENV)/installed-docs
 
 # Without constraints.txt: users get the newest dependencies.
 RELEASE_INSTALL := $(BIN)/python -m pip --python build/release/bin/python install --quiet --disable-pip-version-check --no-compile
+RELEASE_TEST := SOAK=1 EXAMPLES_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet
 
 # `build` makes each wheel from its sdist. The library is tried first, while the tools' dependencies are still absent.
-# Last comes the tutorial on pytest, with nothing but the wheels, pytest and Hypothesis.
+# Then come the tools without extras, and last the tutorials, each with only the extras that it needs.
 release: $(VENV)/installed-dev
 	rm -rf dist build/release
 	for project in spec impl .; do $(BIN)/python -m build --no-isolation --outdir dist $$project || exit; done
@@ -82,9 +83,11 @@ release: $(VENV)/installed-dev
 	LIBRARY_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet tests/system/library -k "not web_servers"
 	$(RELEASE_INSTALL) dist/*.whl
 	build/release/bin/python -I tests/system/bare_wheel.py
-	$(RELEASE_INSTALL) pytest hypothesis
-	SOAK=1 EXAMPLES_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet \
-		'tests/structure/test_examples.py::test_examples_print_the_shown_output[pytest]'
+	$(RELEASE_INSTALL) "$$(echo dist/raftproof-*.whl)[testing]"
+	$(RELEASE_TEST) tests/structure/test_examples.py -k "tutorials and not run.md and not job-queue.md"
+	$(RELEASE_INSTALL) "$$(echo dist/raftproof-*.whl)[server,explorer]"
+	$(RELEASE_TEST) tests/structure/test_examples.py -k "run.md or job-queue.md"
+	$(RELEASE_TEST) tests/checker/checking/explorer/test_browser.py -k test_elect_commit
 
 lock: | $(VENV)/python-is-new-enough
 	$(PIP) uv

@@ -12,7 +12,6 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -29,6 +28,7 @@ from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
 from tests.support.screens import COLUMNS
 from tests.support.sizes import IS_SOAK
+from tests.support.systems import EXAMPLES_PYTHON
 from tests.support.toolchains import missing
 
 DOCUMENTS = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -44,13 +44,10 @@ INSTEAD = {
     "make test": "true",  # this is one of its tests
     "source .venv/bin/activate": "true",
 }
-MAIN_DOCUMENTS = ("README", "adapter", "behaviours", "check", "job-queue", "judge", "protocols", "run")
-"""These run in the small size. `make release` adds the tutorial on pytest."""
+MAIN_DOCUMENTS = ("README", "adapter", "behaviours", "protocols")
+"""These run in the small size. `make release` adds the tutorials."""
 CONTINUED = "<continued>"
 CLUSTER_STOP_SECONDS = 60
-
-PYTHON = os.environ.get("EXAMPLES_PYTHON", sys.executable)
-"""`make release` runs a tutorial in an environment that has only the wheels."""
 
 
 def examples(path: Path) -> list[re.Match[str]]:
@@ -68,22 +65,28 @@ def add_to_file(block: re.Match[str], directory: Path) -> bool:
     return named is not None
 
 
+def prepare_folder(document: Path, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    is_tutorial = document.parent.name == "tutorials"
+    if not is_tutorial:  # a tutorial must work without a clone
+        for directory in ("tests", "examples"):
+            (folder / directory).symlink_to(ROOT / directory)
+    if is_tutorial or document.stem == "README":  # a newcomer must not wait for a compiler
+        (folder / "no_compiler").mkdir()
+        (folder / "no_compiler/numba.py").write_text("raise SystemExit('this example imports numba')")
+        monkeypatch.setenv("PYTHONPATH", str(folder / "no_compiler"), prepend=os.pathsep)
+        monkeypatch.setenv("RAFTPROOF_CACHE", str(folder / "empty_cache"))
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "path",
     [path for path in DOCUMENTS if examples(path) and (IS_SOAK or path.stem in MAIN_DOCUMENTS)],
-    ids=lambda path: path.stem,
+    ids=lambda path: path.relative_to(ROOT).as_posix(),
 )
 def test_examples_print_the_shown_output(
     path: Path, tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for directory in ("tests", "examples"):
-        (tmp_path / directory).symlink_to(ROOT / directory)
-    if path.stem == "README" or path.parent.name == "tutorials":  # a newcomer must not wait for a compiler
-        (tmp_path / "no_compiler").mkdir()
-        (tmp_path / "no_compiler/numba.py").write_text("raise SystemExit('this example imports numba')")
-        monkeypatch.setenv("PYTHONPATH", str(tmp_path / "no_compiler"), prepend=os.pathsep)
-        monkeypatch.setenv("RAFTPROOF_CACHE", str(tmp_path / "empty_cache"))
+    prepare_folder(path, tmp_path, monkeypatch)
     renewed = text = path.read_text(encoding="utf-8")
     with contextlib.ExitStack() as cluster:
         ports: dict[str, str] = {}
@@ -149,8 +152,8 @@ def execute(kind: str, code: str, directory: Path) -> str:
     """Return what a program or some commands print."""
     for line, instead in INSTEAD.items():
         code = re.sub(rf"^{re.escape(line)}\b.*$", instead, code, flags=re.MULTILINE)
-    command = [PYTHON, "-c", code] if kind == "python" else ["bash", "-c", code]
-    path = f"{Path(PYTHON).parent}{os.pathsep}{os.environ['PATH']}"
+    command = [EXAMPLES_PYTHON, "-c", code] if kind == "python" else ["bash", "-c", code]
+    path = f"{Path(EXAMPLES_PYTHON).parent}{os.pathsep}{os.environ['PATH']}"
     environment = os.environ | {"PATH": path, "COLUMNS": str(COLUMNS)}
     done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True)
     assert done.returncode == 0 or (done.returncode in (1, 3, 5) and FAILED.search(done.stdout)), (
@@ -206,7 +209,7 @@ def running_cluster(directory: Path) -> Iterator[dict[str, str]]:
     client = free_ports(8)[0]  # one server can join
     arguments = ["--data-dir", "data", "--client-port", str(client), "--peer-port", str(client + 1)]
     arguments += ["--port-spacing", "2"]
-    command = [sys.executable, "-m", "raftproof", "cluster", *arguments]
+    command = [EXAMPLES_PYTHON, "-m", "raftproof", "cluster", *arguments]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=directory) as process:
         try:
             assert process.stdout is not None

@@ -16,3 +16,6 @@ LACKS_UNIX = re.compile(
 
 needs_unix = pytest.mark.skipif(not IS_UNIX, reason="needs Unix")
 needs_linux = pytest.mark.skipif(not IS_LINUX, reason="needs Linux and its /proc")
+
+EXAMPLES_PYTHON = os.environ.get("EXAMPLES_PYTHON", sys.executable)
+"""Runs the examples of the documents. `make release` sets it to an environment that has only the wheels."""

@@ -5,7 +5,6 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -27,6 +26,7 @@ from tests.checker.judging.adapter.test_liveness import IgnoresRejections, after
 from tests.checker.judging.adapter.test_root_causes import two_leaders
 from tests.checker.narration.counterexamples import BOUNDS, WRONG_VOTE, lost_entry
 from tests.conftest import ROOT
+from tests.support.systems import EXAMPLES_PYTHON
 
 HANG_MS = 240_000
 """Only ends a test that hangs."""
@@ -65,7 +65,7 @@ def page(browser: Browser) -> Iterator[Page]:
 @contextmanager
 def served(options: str = "", code: str = "") -> Iterator[str]:
     command = ["-c", code] if code else ["-m", "raftproof", "explorer", "--no-browser", *options.split()]
-    with subprocess.Popen([sys.executable, *command], stdout=subprocess.PIPE, text=True, cwd=ROOT) as process:
+    with subprocess.Popen([EXAMPLES_PYTHON, *command], stdout=subprocess.PIPE, text=True, cwd=ROOT) as process:
         try:
             yield re.findall(r"http://\S+", process.stdout.readline())[0]
         finally:
