@@ -137,9 +137,7 @@ class Sheet:
             self._y += LINE_HEIGHT // 2 if starts_section else 0
             for line in wrapped(paragraph, columns=columns):
                 x = INDENT_WIDTH * (1 + len(line) - len(line.lstrip()))
-                self._add_text(
-                    x, self._y, line.lstrip(), "bad" if "[changed" in paragraph else "ink", is_bold=is_heading
-                )
+                self._add_text(x, self._y, line.lstrip(), "ink", is_bold=is_heading)
                 self._y += LINE_HEIGHT
 
     def _add_diagram(self, row_ys: list[int]) -> None:

@@ -38,7 +38,7 @@ export function showSteps(page, linkTo) {
   byId("diagram").classList.toggle("violated", Boolean(page.violated));
   fill("stuck-run", page.stuck_run.map((line) => {
     const text = line.trimStart();
-    const classes = [text === line && "section", text.startsWith("- ") && "item", text.includes("[changed") && "differs"];
+    const classes = [text === line && "section", text.startsWith("- ") && "item"];
     const style = `margin-left: ${line.length - text.length}ch`;
     return el("p", { class: classes, style }, withLinks(page, linkTo, text.replace(/^- /, "")));
   }));
