@@ -76,7 +76,8 @@ class ReadValidator:
         pending = [*(self._before.pending_reads if self._has_led else ()), *self._started()]
         for read in self._after.pending_reads:
             if read not in pending:
-                raise StepViolation("ChooseReadIndex", f"the pending read {read.request_id} was never requested")
+                reason = f"the pending read {read.request_id} was never requested"
+                raise StepViolation("ChooseReadIndex", reason, "unrequested-read")
         confirmed = set(self._before.confirmed_reads)
         if isinstance(self._input, core.ReadIndexResponse):
             confirmed.add(core.ConfirmedRead(self._input.request_id, self._input.read_index))
@@ -95,14 +96,16 @@ class ReadValidator:
         after = self._after
         for server, answered in enumerate(after.acked_round):
             if server != after.id and answered > self._acked.get(server, 0):
-                raise StepViolation("AcknowledgeReads", f"s{server} has not answered round {answered} in this term")
+                reason = f"s{server} has not answered round {answered} in this term"
+                raise StepViolation("AcknowledgeReads", reason, "unanswered-round")
         last_round = max(after.read_round, self._before.read_round if self._has_led else 0)
         for message in self._sent():
             known = last_round
             if isinstance(message, core.AppendEntriesResponse):
                 known = round_of(self._input) if message.term == getattr(self._input, "term", None) else 0
             if round_of(message) > known:
-                raise StepViolation("AcknowledgeReads", f"it sends round {round_of(message)}, which it does not know")
+                reason = f"it sends round {round_of(message)}, which it does not know"
+                raise StepViolation("AcknowledgeReads", reason, "unknown-round")
 
     def _confirmations(self) -> Iterator[core.ConfirmedRead]:
         yield from self._after.confirmed_reads
@@ -124,7 +127,8 @@ class ReadValidator:
         index = indexes[-1] if indexes else self._after.commit_index
         read = new[0] if new else core.PendingRead(request.request_id, self._sender, self._after.read_round, index)
         if read.read_round <= self._before.read_round:
-            raise StepViolation("AcknowledgeReads", f"round {read.read_round} started before the read arrived")
+            reason = f"round {read.read_round} started before the read arrived"
+            raise StepViolation("AcknowledgeReads", reason, "earlier-round")
         requested = {(request.request_id,): True}
         self._take("ChooseReadIndex", {"requested": requested}, x=read.request_id, i=read.read_index)
         return [read]

@@ -332,13 +332,13 @@ def check_commands(
         # Without entries in the message, the actions have allowed a longer log only if the server has led in between.
         is_appended = index > len(known) and (leads or not given)
         if not (is_kept or is_appended or given.get(index) == entry):
-            raise StepViolation(
-                "HandleAppendEntries" if given else "ClientRequest", f"entry {index} has another command"
-            )
+            action = "HandleAppendEntries" if given else "ClientRequest"
+            raise StepViolation(action, f"entry {index} has another command", "command")
     for sent in sends:
         prev, entries = carried_by(sent.message)
         if log[prev : prev + len(entries)] != entries:
-            raise StepViolation("AppendEntries", "it sends entries whose commands differ from those in its log")
+            reason = "it sends entries whose commands differ from those in its log"
+            raise StepViolation("AppendEntries", reason, "command")
 
 
 def last_step(found: Counterexample) -> tuple[Any, Any, Any]:

@@ -6,7 +6,6 @@ bounds. They consist of macro steps within a partition: most violations require 
 servers, which single random steps rarely complete.
 """
 
-import re
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -33,7 +32,6 @@ from raftproof.common.errors import UsageError
 from raftproof.common.randomness import Rng
 from raftproof.common.resource_limits import Budget
 from raftproof.model import Property, PropertyKind
-from raftproof.oracle.actions import GuardViolation
 from raftproof.proving.flexible_quorums import flexible_quorums
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
 
@@ -87,11 +85,10 @@ def is_deviation(found: Counterexample | None) -> bool:
 
 
 def kind_of_deviation(step: Sequence[Any], bounds: Bounds, rules: type[Raft]) -> str:
-    """Return the name of a forbidden step's false guard, or else its wrong effect without numbers and lists."""
+    """Return the name of a forbidden step's false guard, or else of its action and its wrong effect."""
     violation = refinement(bounds.servers, bounds.spares, flexible_quorums(rules)).violation(*step)
-    if isinstance(violation, GuardViolation):
-        return violation.guard
-    return re.sub(r"\[.*\]|\{.*\}|\d+", "", str(violation))
+    assert violation is not None
+    return violation.guard if violation.precondition else f"{violation.action}.{violation.guard}"
 
 
 def known_deviation(found: Counterexample, bounds: Bounds, rules: type[Raft]) -> KnownDeviation:
