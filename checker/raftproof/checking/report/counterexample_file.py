@@ -141,7 +141,10 @@ def variant_of(read: Recorded, rules: str | None) -> str | None:
 
 
 def events_of(read: Recorded, rules: str | None = None) -> list[Event]:
-    """Return the events of a file. A message gets its custom fields back from the step of these rules that sent it."""
+    """Return the events of a file. A message gets its custom fields back from the step of these rules that sent it.
+
+    Raises UsageError if the file does not say which of several such messages arrives.
+    """
     bounds = Bounds.from_dict(read.bounds)
     run = MacroStepRun(Semantics(raft_system(bounds, variant_named(variant_of(read, rules)))), bounds)
     events = []
@@ -153,6 +156,11 @@ def events_of(read: Recorded, rules: str | None = None) -> list[Event]:
             if sent._replace(message=without_custom_fields(sent.message)) == event.envelope
         ]
         equal = [candidate for candidate in alike if _custom_fields(candidate) == saved.custom_fields]
+        if not equal and len(set(map(_custom_fields, alike))) > 1 and not saved.custom_fields:
+            raise UsageError(
+                f"event {len(events) + 1} lacks the custom fields that tell several messages apart; "
+                "if the file is from before 0.1.0 or for other rules, run its check again"
+            )
         events.append((*equal, *alike, event)[0])
         run.take(events[-1])
     return events

@@ -38,6 +38,16 @@ class CustomMessageAndNoLogCheck(VotesByPriority):
     def is_log_up_to_date(self, request, log):
         return True
 
+class YieldsToTheSecondRequest(Raft):
+    def request_votes(self, candidate, request):
+        first = super().request_votes(candidate, RankedRequest(**asdict(request), priority=0))
+        second = super().request_votes(candidate, RankedRequest(**asdict(request), priority=1))
+        return core.Step(first.state, (*(o for o in first.outputs if isinstance(o, core.Send)), *second.outputs))
+
+    def handle_request_vote(self, state, candidate, request):
+        voter = replace(state, voted_for=None) if request.priority else state
+        return super().handle_request_vote(voter, candidate, request)
+
 class AdoptsTheLeader(Raft):
     def recognize_leader(self, state, leader):
         follower = super().recognize_leader(state, leader)
@@ -86,6 +96,18 @@ def test_a_message_with_custom_fields_is_no_violation_and_replays(capsys: Captur
     _, out, _ = run([*wrong.split(), "--save", "found"], capsys)
     assert "Leader Completeness is violated" in out
     assert run(shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0]), capsys)[0] == 1
+
+
+@pytest.mark.slow
+def test_only_custom_fields_tell_some_messages_apart_so_a_file_without_them_is_refused(capsys: Capture) -> None:
+    rules = ["--rules", "different:YieldsToTheSecondRequest"]
+    run(["check", *SMALL.split(), *rules, "--property", "election-safety", "--save", "found"], capsys)
+    [file] = Path("found").glob("*-safety.json")
+    assert run(["replay", str(file), *rules], capsys)[0] == 1
+    file.write_text(file.read_text().replace('"custom_fields"', '"unknown"'))
+    code, _, error = run(["replay", str(file), *rules], capsys)
+    assert (code, error.count("\n")) == (2, 1)
+    assert "before 0.1.0" in error
 
 
 @pytest.mark.slow
