@@ -2,21 +2,28 @@
 
 import ast
 import inspect
+import re
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any, get_args
 
 import pytest
 
-from raftproof import replay_schedule
-from raftproof.checking.raft import mutant_named
+from raftproof import judge_history, judge_trace, replay_schedule
+from raftproof.checking.raft.mutants import MUTANTS, mutant_named
 from raftproof.cli.main import main
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.liveness import stall_causes
+from raftproof.judging.adapter.liveness.goals import Goal
 from raftproof.judging.adapter.protocol import MODES
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reproductions import failure_patterns, ingredients
+from raftproof.judging.adapter.tapes.corpus import read_corpus
 from raftproof.judging.findings.symptoms import DeviationKind
+from raftproof.judging.threads.diagnosis import applies, commits, elections
 from raftproof.judging.threads.reproductions import read_saved_run
 from raftproof.judging.trace.guards import GUARDS
+from raftproof.oracle.trace_format import Message
 from raftproof.proving.liveness import state_proofs
 from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE, certificate_text, load_certificate
 from raftspec.properties import CATALOGUE
@@ -32,6 +39,10 @@ def test_the_files_of_a_release_keep_their_meaning(folder: Path) -> None:
     adapter = ReferenceAdapter(mutant_named("half-rounded-down").variant)
     assert replay_schedule(adapter, folder / "adapter-schedule.json").verdict == "reject"
     assert replay_schedule(adapter, folder / "adapter-schedule.json", baseline=folder / "baseline.toml")
+    assert judge_trace(folder / "trace.jsonl").verdict == "accept"
+    assert judge_history(folder / "history.jsonl", model="etcd").verdict == "accept"
+    assert read_corpus(folder / "corpus.json").tapes
+    assert load_certificate(folder / "certificate.json")
 
 
 @pytest.mark.parametrize("judge", ["adapter", "threads"])
@@ -63,17 +74,26 @@ def test_a_counterexample_from_before_the_first_release_is_refused_with_advice(
     assert error.endswith("run its check again")
 
 
-def stable_names() -> set[str]:
-    """Return the names that baselines may contain, and the strings from which their `cause` and `needs` are built."""
-    names = {*GUARDS, *DUTIES, *CATALOGUE, *(mode.title for mode in MODES.values())}
-    for code in (stall_causes, ingredients, failure_patterns, DeviationKind):
-        nodes = list(ast.walk(ast.parse(inspect.getsource(code))))
+def strings_in(*sources: Any) -> Iterator[str]:
+    """Yield the string constants of modules or classes, without their docstrings."""
+    for source in sources:
+        nodes = list(ast.walk(ast.parse(inspect.getsource(source))))
         docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
-        constants = (str(node.value) for node in nodes if isinstance(node, ast.Constant) and node not in docstrings)
-        names.update(text.strip() for text in constants if " " in text)
+        yield from (str(node.value) for node in nodes if isinstance(node, ast.Constant) and node not in docstrings)
+
+
+def stable_names() -> set[str]:
+    """Return the names that saved files may contain, and the strings of a baseline's `cause` and `needs`."""
+    names = {*GUARDS, *DUTIES, *CATALOGUE, *MUTANTS, *get_args(Goal)}
+    names.update(mode.title for mode in MODES.values())
+    names.update(kind.__name__ for kind in get_args(Message))
+    phrases = strings_in(stall_causes, ingredients, failure_patterns, DeviationKind)
+    names.update(text.strip() for text in phrases if " " in text)
+    causes_in_threads = strings_in(applies, commits, elections)
+    names.update(text for text in causes_in_threads if re.fullmatch("[a-z]+(-[a-z]+)+", text))
     return names - {""}
 
 
-def test_the_names_in_the_baselines_of_a_release_still_exist() -> None:
+def test_the_names_in_the_files_of_a_release_still_exist() -> None:
     released = {name for file in RELEASES.glob("*/names.txt") for name in file.read_text().splitlines()}
-    assert released - stable_names() == set(), "the users' baselines contain these names, so they must not change"
+    assert released - stable_names() == set(), "the users' files contain these names, so they must not change"
