@@ -147,7 +147,7 @@ def events_of(read: Recorded, rules: str | None = None) -> list[Event]:
     """
     bounds = Bounds.from_dict(read.bounds)
     run = MacroStepRun(Semantics(raft_system(bounds, variant_named(variant_of(read, rules)))), bounds)
-    events = []
+    events: list[Event] = []
     for saved in read.events:
         event = _event(saved, bounds)
         alike = [
