@@ -53,6 +53,14 @@ class AdoptsTheLeader(Raft):
         follower = super().recognize_leader(state, leader)
         return replace(follower, voted_for=leader) if follower.voted_for is None else follower
 
+class ForgetsRemovedServers(Raft):
+    def append(self, state, entry):
+        if entry.configuration:
+            kept = 1 + max(state.id, *entry.configuration.voters)
+            per_server = ("next_index", "match_index", "flow", "acked_round")
+            state = replace(state, **{{name: getattr(state, name)[:kept] for name in per_server}})
+        return super().append(state, entry)
+
 class NeverReadyForAChange(Raft):
     def may_change(self, state):
         return False
@@ -200,6 +208,14 @@ def test_the_suite_follows_up_a_known_deviation_once_for_each_cluster_size(monke
     assert (first.verdict, second.deviation, second.warning) == ("deviates", None, "known deviations were ignored")
     assert third.verdict == "deviates"
     assert "Refines the Specification" not in [checked.name for checked in second.properties]
+
+
+@pytest.mark.slow
+def test_a_leader_that_drops_a_match_index_deviates_with_a_reason() -> None:
+    bounds = Bounds(servers=2, terms=1, writes=0, crashes=0, changes=1)
+    problem = new_check(bounds, "different:ForgetsRemovedServers", ["refines-the-specification"])
+    known = known_deviation(problem.check(()).counterexample, problem.bounds, problem.rules())
+    assert known.kind == "HandleAcknowledgement.match-index-goes-back"
 
 
 def test_a_deviation_of_another_kind_or_cluster_size_is_not_tolerated() -> None:

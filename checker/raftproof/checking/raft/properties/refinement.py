@@ -91,7 +91,7 @@ def observed(before: ModelNode, input: ModelInput | Deliver, step: Step) -> Obse
 
 
 @lru_cache(REMEMBERED)
-def visible(server: core.ServerState, servers: int = 0) -> core.ServerState:
+def visible(server: core.ServerState, servers: int) -> core.ServerState:
     """Return a server with only the fields that the specification has, and with its snapshot expanded into entries.
 
     A leader's match_index is padded to the length `servers`, so that it also covers servers that have not joined yet.
@@ -172,9 +172,13 @@ class Refinement:
             return []
 
     def _visible(self, step: Observed) -> Observed:
-        restarted = step.restarted and visible(step.restarted)
+        """Return the step as `holds` sees it, but with the servers' own names."""
+        servers = len(self._names)
         return step._replace(
-            before=visible(step.before), after=visible(step.after), restarted=restarted, voters=self._voters
+            before=visible(step.before, servers),
+            after=visible(step.after, servers),
+            restarted=step.restarted and visible(step.restarted, servers),
+            voters=self._voters,
         )
 
     def explanation(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> str | None:
