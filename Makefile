@@ -73,7 +73,7 @@ RELEASE_INSTALL := $(BIN)/python -m pip --python build/release/bin/python instal
 RELEASE_TEST := SOAK=1 EXAMPLES_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet
 
 # `build` makes each wheel from its sdist. The library is tried first, while the tools' dependencies are still absent.
-# Then come the tools without extras, and last the tutorials, each with only the extras that it needs.
+# Then come the tools without extras, and last the tutorials, as their extras are added.
 release: $(VENV)/installed-dev
 	rm -rf dist build/release
 	for project in spec impl .; do $(BIN)/python -m build --no-isolation --outdir dist $$project || exit; done
