@@ -27,7 +27,7 @@ def record_calls(log: Path) -> None:
             return
         code = frame.f_code
         spec = frame.f_globals.get("__spec__")
-        is_ours = spec and spec.name.startswith(("raftproof", "raftspec")) and code.co_filename == spec.origin
+        is_ours = spec and spec.name.partition(".")[0] in ("raftproof", "raftspec") and code.co_filename == spec.origin
         if is_ours and is_importing(frame):
             return
         seen[id(code)] = code
