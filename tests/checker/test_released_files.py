@@ -15,7 +15,7 @@ from raftproof.cli.main import main
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.liveness import stall_causes
 from raftproof.judging.adapter.liveness.goals import Goal
-from raftproof.judging.adapter.protocol import MODES
+from raftproof.judging.adapter.protocol import MODES, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reproductions import failure_patterns, ingredients
 from raftproof.judging.adapter.tapes.corpus import read_corpus
@@ -25,14 +25,18 @@ from raftproof.judging.threads.reproductions import read_saved_run
 from raftproof.judging.trace.guards import GUARDS
 from raftproof.oracle.trace_format import Message
 from raftproof.proving.liveness import state_proofs
-from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE, certificate_text, load_certificate
+from raftproof.proving.safety.obligations import obligations
+from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE, Portfolio, certificate_text, load_certificate
+from raftspec.proof import RAFT
 from raftspec.properties import CATALOGUE
 from tests.conftest import ROOT
 
 RELEASES = ROOT / "tests/data/releases"
 
+each_release = pytest.mark.parametrize("folder", sorted(RELEASES.iterdir()), ids=lambda folder: folder.name)
 
-@pytest.mark.parametrize("folder", sorted(RELEASES.iterdir()), ids=lambda folder: folder.name)
+
+@each_release
 def test_the_files_of_a_release_keep_their_meaning(folder: Path) -> None:
     assert main(["replay", str(folder / "counterexample.json")]) == 1
     assert read_saved_run(folder / "threads-schedule.json").requirement == "State Machine Safety"
@@ -41,8 +45,16 @@ def test_the_files_of_a_release_keep_their_meaning(folder: Path) -> None:
     assert replay_schedule(adapter, folder / "adapter-schedule.json", baseline=folder / "baseline.toml")
     assert judge_trace(folder / "trace.jsonl").verdict == "accept"
     assert judge_history(folder / "history.jsonl", model="etcd").verdict == "accept"
-    assert read_corpus(folder / "corpus.json").tapes
-    assert load_certificate(folder / "certificate.json")
+    assert read_corpus(folder / "corpus.json").restore(ClusterSetup(), lambda _: True).tapes
+
+
+@each_release
+def test_the_certificate_of_a_release_still_proves_its_obligations(folder: Path) -> None:
+    proofs = load_certificate(folder / "certificate.json")
+    by_key = {obligation.key: obligation for obligation in obligations(RAFT)}
+    assert proofs
+    for key, proof in proofs.items():
+        assert Portfolio(RAFT).replay(by_key[key], proof) is not None
 
 
 @pytest.mark.parametrize("judge", ["adapter", "threads"])
