@@ -32,6 +32,7 @@ from raftproof.common.errors import UsageError
 from raftproof.common.randomness import Rng
 from raftproof.common.resource_limits import Budget
 from raftproof.model import Property, PropertyKind
+from raftproof.oracle.actions import GuardViolation
 from raftproof.proving.flexible_quorums import flexible_quorums
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
 
@@ -88,7 +89,7 @@ def kind_of_deviation(step: Sequence[Any], bounds: Bounds, rules: type[Raft]) ->
     """Return the name of a forbidden step's false guard, or else of its action and its wrong effect."""
     violation = refinement(bounds.servers, bounds.spares, flexible_quorums(rules)).violation(*step)
     assert violation is not None
-    return violation.guard if violation.precondition else f"{violation.action}.{violation.guard}"
+    return violation.guard if isinstance(violation, GuardViolation) else f"{violation.action}.{violation.guard}"
 
 
 def known_deviation(found: Counterexample, bounds: Bounds, rules: type[Raft]) -> KnownDeviation:
