@@ -140,7 +140,9 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         if runs and self.start == other.start and self.has_runs(other.firsts[:runs], other.terms[:runs]):
             begin = other.firsts[runs - 1]
             index = max(index, min(self.end_of_run(begin), other.end_of_run(begin), last) + 1)
-        while index <= last and self.term_at(index) == other.term_at(index):
+        # A message may claim an entry of term 0, which must not be taken for the missing entry after a log's end.
+        last_of_both = min(last, self.last, other.last)
+        while index <= last_of_both and self.term_at(index) == other.term_at(index):
             index = min(self.end_of_run(index), other.end_of_run(index), last) + 1
         return index
 

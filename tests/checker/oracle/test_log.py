@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from raftproof.oracle.log import LogEntry, SpecLog
 
-TERMS = st.lists(st.integers(1, 4), max_size=12).map(sorted)
+TERMS = st.lists(st.integers(0, 4), max_size=12).map(sorted)
 
 
 def log_of(terms: list[int], start: int = 0) -> SpecLog:
@@ -64,3 +64,4 @@ def test_an_entry_of_term_0_is_an_entry() -> None:
     """No entry has that term, but a trace may claim one."""
     log = SpecLog().followed_by([LogEntry(0), LogEntry(1)])
     assert (log.last, log.entry(1), log.entry(2)) == (2, LogEntry(0), LogEntry(1))
+    assert SpecLog().first_difference(log) == 1

@@ -17,8 +17,10 @@ from raftproof.oracle.log import SpecLog
 from tests.checker.judging.adapter.adapters import Changed, sampled
 from tests.checker.judging.trace.sample_traces import (
     COMMITMENT,
+    ELECTION,
     FIRST,
     STARTED,
+    append,
     gets,
     header,
     log,
@@ -132,6 +134,14 @@ def test_an_entry_of_term_0_is_blamed_on_the_library(do):
     judgement = sampled(Changed(lead_unelected), 200, servers=1)
     assert (judgement.verdict, judgement.adapter_errors) == ("reject", ())
     assert judgement.violation.reason.startswith("entry 1 has term 0: its leader was never elected")
+
+
+def test_an_entry_that_loses_its_term_on_the_way_is_a_deviation(tmp_path):
+    damaged = append("ab", 1, (0, 0), [FIRST | {"term": 0}], 0)
+    received = gets(damaged, state(1, "a", "follower", 0, 1), success("ba", 1, 1), log=log(0, FIRST))
+    judgement = judged(tmp_path, [header(), *ELECTION, received])
+    assert judgement.verdict == "deviates"
+    assert judgement.deviations[0].guard == "receive-what-nobody-sent"
 
 
 class WinsWithTwoEntries(ReferenceServer):
