@@ -54,7 +54,8 @@ def test_traces(form: FormatName, tmp_path: Path) -> None:
 @pytest.mark.parametrize("form", sized(["etcd"], plus=["raftproof"]))
 def test_extreme_numbers_in_traces(form: FormatName, tmp_path: Path) -> None:
     """Each number in a trace is replaced by extreme ones, in the first line of each kind."""
-    lines = samples(form)[-1].splitlines()
+    trace = (CASES / "15-cancelled-change.ndjson").read_bytes() if form == "etcd" else raftproof_trace(3)
+    lines = trace.splitlines()
     seen = set()
     for position, line in enumerate(lines):
         value = msgspec.json.decode(line)
