@@ -1,6 +1,7 @@
 """Choices that etcd's raft leaves to the application are accepted, but only if all servers make the same ones."""
 
 import json
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -119,3 +120,43 @@ def test_the_first_line_says_that_nothing_happened_in_either_format(tmp_path: Pa
     file.write_text(json.dumps(json.loads(header) | {"servers": ["a", "2", "3"]}) + "\n" + start)
     for judgement in (judge_trace(file), judge_events(load(FROM_SNAPSHOT)[:3], tmp_path)):
         assert "but no leader was elected; nothing was recorded for servers 2, 3" in str(judgement).splitlines()[0]
+
+
+@pytest.mark.parametrize("members", [2**62, 2**64 - 1])
+def test_a_bootstrap_that_claims_countless_members_needs_no_memory_for_them(members: int, tmp_path: Path) -> None:
+    events = load(CANCELLED)
+    first = next(event for event in named(events, "ApplyConfChange") if event["log"])
+    first["log"] = first["state"]["commit"] = members
+    assert broken_rule(judge_events(events, tmp_path)) == "Applied Entries Stay"
+
+
+def elected_after_a_snapshot(index: int) -> list[Event]:
+    """Return the first election of a cluster that starts from a snapshot at `index`, up to the first MsgApp."""
+    events = load(FROM_SNAPSHOT)
+    del events[events.index(named(events, "SendAppendEntriesRequest")[0]) + 1 :]
+    for event in events:
+        for record, key in product((event, event["state"], event.get("msg", {})), ("log", "commit", "index")):
+            if record.get(key):
+                record[key] += index - 1
+    return events
+
+
+@pytest.mark.parametrize(("index", "verdict"), [(100, "accept"), (2**40, "inconclusive")])
+def test_a_new_server_receives_a_long_initial_snapshot_in_bounded_memory(
+    index: int, verdict: str, tmp_path: Path
+) -> None:
+    *events, sent = elected_after_a_snapshot(index)
+    snapshot = sent["msg"] | {"type": "MsgSnap", "to": "4", "entries": index, "index": 0, "logTerm": 0, "commit": 0}
+    events += [sent | {"msg": snapshot}, *(event | {"nid": "4"} for event in load(CANCELLED)[:3])]
+    assert judge_events(events, tmp_path).is_accepted
+    events.append(events[-1] | {"name": "ReceiveAppendEntriesRequest", "msg": snapshot})
+    follower = events[-2] | {"state": {"term": 2, "vote": "0", "commit": 0}}
+    restored = follower | {"state": follower["state"] | {"commit": index}, "log": index}
+    events += [follower, restored | {"name": "ApplyConfChange", "prop": {"cc": {"newconf": ["1", "2", "3"]}}}]
+    assert judge_events(events, tmp_path).verdict == verdict
+
+
+def test_a_leader_sends_the_entries_of_a_long_initial_snapshot_in_bounded_memory(tmp_path: Path) -> None:
+    events = elected_after_a_snapshot(2**40)
+    events[-1]["msg"] |= {"index": 1, "entries": 2**40}
+    assert "entries of the initial snapshot" in judge_events(events, tmp_path).inconclusive_reason

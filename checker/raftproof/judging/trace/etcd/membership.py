@@ -272,11 +272,11 @@ class Configurations:
             self._in_force[count] = members
 
         entries = [LogEntry(1, (SingleChange(name, "AddNewServer"),)) for name in node.bootstrapped]
-        entries += [LogEntry(1)] * (count - len(entries))  # later events show their members
+        log = replace(SpecLog().followed_by(entries), last=count)  # later events show the members in the other entries
         alternative = node.alternatives[0]
         server = replace(
             alternative.server,
-            log=SpecLog().followed_by(entries),
+            log=log,
             commit_index=count,
             configuration=members,
             # A server that restarts without a snapshot has no members until it has replayed the bootstrap.
