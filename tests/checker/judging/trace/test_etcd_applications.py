@@ -127,7 +127,20 @@ def test_a_bootstrap_that_claims_countless_members_needs_no_memory_for_them(memb
     events = load(CANCELLED)
     first = next(event for event in named(events, "ApplyConfChange") if event["log"])
     first["log"] = first["state"]["commit"] = members
-    assert broken_rule(judge_events(events, tmp_path)) == "Applied Entries Stay"
+    assert broken_rule(judge_events(events, tmp_path)) == "Bootstrap"
+
+
+@pytest.mark.parametrize("others", [CANCELLED, "00-base"])
+@pytest.mark.parametrize("is_first", [True, False])
+def test_an_unfinished_bootstrap_must_have_as_many_members_as_the_other_servers(
+    others: str, is_first: bool, tmp_path: Path
+) -> None:
+    unfinished = [event | {"nid": "8"} for event in load(CANCELLED)[:5]]
+    started = load(others)[:7]
+    events = unfinished + started if is_first else started + unfinished
+    assert judge_events(events, tmp_path).is_accepted
+    unfinished[-1]["log"] = unfinished[-1]["state"]["commit"] = 100
+    assert broken_rule(judge_events(events, tmp_path)) == "Bootstrap"
 
 
 def elected_after_a_snapshot(index: int) -> list[Event]:
@@ -157,6 +170,8 @@ def test_a_new_server_receives_a_long_initial_snapshot_in_bounded_memory(
 
 
 def test_a_leader_sends_the_entries_of_a_long_initial_snapshot_in_bounded_memory(tmp_path: Path) -> None:
-    events = elected_after_a_snapshot(2**40)
-    events[-1]["msg"] |= {"index": 1, "entries": 2**40}
-    assert "entries of the initial snapshot" in judge_events(events, tmp_path).inconclusive_reason
+    events = elected_after_a_snapshot(2**63)
+    events[-1]["msg"] |= {"index": 1, "entries": 2**63}
+    assert "at most 4,000,000" in judge_events(events, tmp_path).inconclusive_reason
+    events[-1]["msg"]["entries"] += 1
+    assert broken_rule(judge_events(events, tmp_path)) == "AppendEntries"

@@ -59,6 +59,8 @@ class Configurations:
     def __init__(self) -> None:
         self._first_members: list[str] = []
         """The members that the bootstrap adds, in order."""
+        self._first_count: int | None = None
+        """The number of initial members, which a bootstrap shows before it has added them all."""
         self._in_force: dict[int, TraceConfiguration] = {}
         """Maps the index of each membership change to the resulting members. Index 0 holds the initial members."""
         self.rejected: set[int] = set()
@@ -245,6 +247,14 @@ class Configurations:
         known = self._in_force.setdefault(0, members)
         if known != members:
             raise StepViolation("Bootstrap", f"its initial members are {members}, but others began with {known}")
+        self._require_first_count(len(members.voters))
+
+    def _require_first_count(self, count: int) -> None:
+        """Record the number of initial members. Raises StepViolation if an earlier event has shown another number."""
+        if self._first_count not in (None, count):
+            reason = f"the number of initial members is {count}, but was {self._first_count} in an earlier event"
+            raise StepViolation("Bootstrap", reason)
+        self._first_count = count
 
     def _bootstrap_member(self, event: EtcdEvent, node: EtcdServer) -> Alternative:
         """Handle a bootstrap event, which adds one initial member, and return the server's new state.
@@ -253,6 +263,7 @@ class Configurations:
         """
         added = bootstrapped_member(event, node)
         count = event.log
+        self._require_first_count(count)
         position = len(node.bootstrapped)
         if position == len(self._first_members):
             self._first_members.append(added)
@@ -264,10 +275,6 @@ class Configurations:
         members = TraceConfiguration(frozenset(node.bootstrapped))
         if position + 1 == count:
             node.phase = StartPhase.RUNNING
-            if len(self._first_members) != count:
-                raise StepViolation(
-                    "Bootstrap", f"there are {count} initial members, but others have {self._first_members}"
-                )
             self._require_first(members)
             self._in_force[count] = members
 

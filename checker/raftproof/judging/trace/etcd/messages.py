@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from raftproof.common.wording import counted
 from raftproof.judging.trace.etcd.events import NO_VOTE, EtcdMessage
-from raftproof.judging.trace.etcd.possible_states import PendingMessage
+from raftproof.judging.trace.etcd.possible_states import PendingMessage, require_bounded_copy
 from raftproof.oracle.action_sequence import ActionSequence
 from raftproof.oracle.actions import Append, Fact, StepViolation
 
@@ -30,10 +30,11 @@ def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | Non
         case "MsgSnap":
             return sequence.send_snapshot(term, message.entries)
     entries = log.part(index, index + message.entries)
-    if len(entries) != message.entries:
+    if entries.last != index + message.entries:
         raise StepViolation(
             "AppendEntries", f"the log {log} lacks the {counted(message.entries, 'entry', 'entries')} after {index}"
         )
+    require_bounded_copy(entries)
     return sequence.send(Append(term, sequence.n, message.log_term, entries, message.commit))
 
 

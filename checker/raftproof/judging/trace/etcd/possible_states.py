@@ -31,6 +31,19 @@ MAX_ALTERNATIVES = 64
 MAX_VERSIONS = 10_000
 """The maximum number of possible disk contents to track for a server. Beyond it, the older half is forgotten."""
 
+MAX_COPIED_ENTRIES = 4_000_000
+"""The maximum number of entries that one message may copy. The specification copies them one by one, in about 600 MB.
+
+The length of the trace is no bound, because the entries of an initial snapshot have no events.
+"""
+
+
+def require_bounded_copy(entries: SpecLog) -> None:
+    """Raise InconclusiveError if there are too many `entries` to copy them into a message or a log."""
+    count = entries.last - entries.start
+    if count > MAX_COPIED_ENTRIES:
+        raise InconclusiveError(f"a message copies {count:,} entries; at most {MAX_COPIED_ENTRIES:,} can be checked")
+
 
 class PendingMessage(NamedTuple):
     """A message that a server has received, but may not have handled yet. `append` holds its entries, if any."""
@@ -57,7 +70,9 @@ class PendingMessage(NamedTuple):
     def contents(self, log: SpecLog) -> Append:
         """Return the entries that this message carries. For a snapshot, omit the entries that `log` already has."""
         assert self.append is not None
-        return self.append.without_known_entries(log) if self.message.type == "MsgSnap" else self.append
+        append = self.append.without_known_entries(log) if self.message.type == "MsgSnap" else self.append
+        require_bounded_copy(append.entries)
+        return append
 
 
 class LostEvents(NamedTuple):

@@ -15,12 +15,6 @@ INITIAL_TERM = 1
 The real term affects no guard, because every non-empty log begins with this snapshot.
 """
 
-MAX_COPIED_ENTRIES = 4_000_000
-"""How many entries of the initial snapshot one message may copy, which takes about 600 MB.
-
-The specification copies entries one by one. Every other entry has an event, so the trace's length bounds their number.
-"""
-
 
 class ApplicationSnapshots:
     """Works out which log entries each snapshot covers. `initial` is the snapshot that the cluster started from."""
@@ -61,18 +55,6 @@ class ApplicationSnapshots:
             raise StepViolation("Bootstrap", reason)
         self._initial_term = message.log_term
         return replace(event, msg=replace(message, log_term=INITIAL_TERM))
-
-    def require_bounded_copy(self, event: EtcdEvent) -> None:
-        """Raise InconclusiveError if the message of `event` copies too many entries of the initial snapshot."""
-        if event.msg is None:
-            return
-        start = event.log if event.msg.type == "MsgSnap" else event.msg.index
-        copied = min(event.msg.entries, self.initial.last - start)
-        if copied > MAX_COPIED_ENTRIES:
-            raise InconclusiveError(
-                f"a {event.msg.type} to server {event.msg.to} copies {copied:,} entries of the initial snapshot, "
-                f"but at most {MAX_COPIED_ENTRIES:,} can be checked"
-            )
 
     def note_leader(self, event: EtcdEvent, leader: SpecServer) -> None:
         if leader.current_term in self._senders or (event.msg and event.msg.type == "MsgSnap"):

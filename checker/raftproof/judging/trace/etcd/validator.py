@@ -198,7 +198,6 @@ class EtcdTraceValidator:
             raise StepViolation(
                 "Restart", f"after its start, {' or '.join(EVENTS_WHILE_STARTING[node.phase])} must come first"
             )
-        self._snapshots.require_bounded_copy(event)
         self._note_role(event, node)
         if node.phase is StartPhase.FRESH and event.name != BECOME_FOLLOWER:
             node.phase = StartPhase.RUNNING
