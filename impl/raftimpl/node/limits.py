@@ -2,6 +2,8 @@
 
 from typing import NamedTuple
 
+from raftimpl import defaults
+
 
 class Timing(NamedTuple):
     """A node's intervals and timeouts, in seconds.
@@ -17,7 +19,7 @@ class Timing(NamedTuple):
     """
 
     heartbeat_interval: float = 0.1
-    election_timeout: float = 1.0
+    election_timeout: float = defaults.ELECTION_TIMEOUT_S
     request_timeout: float = 7.0
     work_slice: float = 0.003
     work_pause: float = 0.0006  # uvloop rounds to milliseconds, and 0.0005 to no pause
@@ -58,7 +60,7 @@ class Limits(NamedTuple):
     batch_requests: int = 512
     batch_bytes: int = 1 << 20
     proposed_batches: int = 32
-    append_entries: int = 128
+    append_entries: int = defaults.APPEND_ENTRIES
     waiting_requests: int = 20_000
     waiting_bytes: int = 128 << 20
     inputs: int = 256

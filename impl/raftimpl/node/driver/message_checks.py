@@ -1,82 +1,36 @@
-"""Filter out messages that no correct server could send at this point. The core itself rejects malformed messages.
+"""The driver's checks of incoming messages and other inputs, before they reach the core.
 
-`raftproof prove liveness` interprets `MessageFilter.admit`, and proves that it admits the messages of correct servers.
+`MessageFilter` applies the proved filter, `raftimpl.message_filter`. Only for forwarded requests does it add checks of
+its own, because it must decode their commands.
 """
 
 import time
 
 from raftimpl.core import types as core
-from raftimpl.core.checks import number_faults
-from raftimpl.node.driver.pending_requests import PendingReads
+from raftimpl.message_filter import ReadIds, admit_message
 from raftimpl.node.errors import DiskError
 from raftimpl.node.records import ReplicaReport, decode_member_change, decode_voters_change
 from raftimpl.node.replica import NO_BATCH, BatchNumber, Replica
-
-MAX_PENDING_READS = 100
-"""Pending ReadIndex requests of one server at the leader. A server repeats a request only if the response is late."""
-
-
-MAX_NUMBER_IN_1970 = 2**50
-NANOSECONDS_PER_NUMBER = 1_000
-
-MAX_NUMBER_AHEAD = 1_000
-"""A number may exceed this server's own by this much, even if the clock is wrong."""
-
-
-def max_number(state: core.ServerState, nanoseconds_since_1970: int) -> int:
-    """Return the greatest term or index that a correct server can have reached by now.
-
-    Each election uses one term, each entry one index, so the limit grows faster than any cluster needs. A faulty server
-    can neither exhaust the 64 bits, nor raise the numbers so far that servers which were offline refuse them. A limit
-    relative to this server's term would allow both. Clocks matter only after a server has sent a false number.
-    """
-    by_now = MAX_NUMBER_IN_1970 + max(0, nanoseconds_since_1970) // NANOSECONDS_PER_NUMBER
-    return max(by_now, state.current_term + MAX_NUMBER_AHEAD, state.log.last_index + MAX_NUMBER_AHEAD)
-
-
-def require_plausible(state: core.ServerState, input: core.Receive, clock: int) -> None:
-    """Raise MalformedInputError if no correct server can have sent the message; `clock` is its sender's."""
-    message = input.message
-    greatest = max_number(state, time.time_ns())
-    for fault in number_faults(message, greatest):
-        raise core.MalformedInputError(f"{type(message).__name__}: {fault}")
-    if not 0 <= clock <= greatest:
-        raise core.MalformedInputError(f"the logical clock {clock} is not from 0 to {greatest}")
-    if isinstance(message, core.AppendEntriesResponse):
-        is_counted = state.role is core.Role.LEADER and message.term == state.current_term
-        if is_counted and message.read_round > state.read_round:
-            raise core.MalformedInputError(
-                f"a response to round {message.read_round}; the latest is {state.read_round}"
-            )
 
 
 class MessageFilter:
     """Drops redundant messages before they reach the core. `reads` holds this server's own pending reads."""
 
-    def __init__(self, reads: PendingReads) -> None:
+    def __init__(self, reads: ReadIds) -> None:
         self._reads = reads
         self._term = 0
         self._appended: dict[int, BatchNumber] = {}  # by sender, the last batch appended as the leader of `_term`
 
     def admit(self, state: core.ServerState, input: core.Receive, clock: int, replica: Replica) -> bool:
-        """Return whether the caller must pass a message to the core now. Raises MalformedInputError if it is invalid.
-
-        Messages about reads may be superfluous: a server could fill another one's memory by repeating them.
-        """
-        require_plausible(state, input, clock)
-        match input.message:
-            case core.ForwardedRequest(change=None, command=content):
-                return self._admit_batch(state, input.sender, content or b"", replica)
-            case core.ForwardedRequest(change=change, command=content) if change is not None:
-                require_valid_change(change, content or b"")
-                return True
-            case core.ReadIndexRequest():
-                return sum(read.origin == input.sender for read in state.pending_reads) < MAX_PENDING_READS
-            case core.ReadIndexResponse(request_id=request_id):
-                is_known = any(read.request_id == request_id for read in state.confirmed_reads)
-                return self._reads.has_sent(request_id) and not is_known
-            case _:
-                return True
+        """Return whether a message must reach the core now. Raises MalformedInputError if it is invalid."""
+        is_admitted = admit_message(state, input, clock, time.time_ns(), self._reads)
+        message = input.message
+        if not (is_admitted and isinstance(message, core.ForwardedRequest)):
+            return is_admitted
+        if message.change is None:
+            return self._admit_batch(state, input.sender, message.command or b"", replica)
+        require_valid_change(message.change, message.command or b"")
+        return True
 
     def _admit_batch(self, state: core.ServerState, sender: int, content: bytes, replica: Replica) -> bool:
         """Return whether a forwarded batch can have an effect.

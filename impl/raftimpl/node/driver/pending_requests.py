@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from raftimpl.common.codec import ENCODER
+from raftimpl.message_filter import ReadIds
 from raftimpl.node.errors import AlreadyAppliedError, OutcomeUnknownError, Reason, RequestRefusedError
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.records import BatchWithIds
@@ -271,7 +272,7 @@ READS_PER_ITERATION = 50
 """Reads that continue in one iteration of the event loop: some milliseconds of work."""
 
 
-class PendingReads:
+class PendingReads(ReadIds):
     """The pending linearizable reads of this server's clients.
 
     One ReadIndex request confirms all reads that began before it. If its answer is late, another request is sent, and
@@ -280,11 +281,10 @@ class PendingReads:
     """
 
     def __init__(self, loop: AbstractEventLoop, first_id: int, timing: Timing, limits: Limits) -> None:
+        super().__init__(first_id)
         self._loop = loop
         self._timing = timing
         self._limits = limits
-        self._first_id = first_id  # responses to earlier runs may still arrive, and must confirm nothing
-        self._next_id = first_id  # a new read gets this id, so no request that was already sent confirms it
         self._waiting: list[ClientRead] = []
         self._health_check: Future[None] | None = None  # the node's own read, which must not displace a client's
         self._requested_at = -math.inf
@@ -310,9 +310,6 @@ class PendingReads:
         self._requested_at = now
         self._next_id += 1
         return self._next_id - 1
-
-    def has_sent(self, request_id: int) -> bool:
-        return self._first_id <= request_id < self._next_id
 
     def on_confirmed(self, request_id: int) -> None:
         """Release the reads that began before the ReadIndex request with this id."""

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from raftimpl import message_filter
 from raftimpl.core import flow, raft
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries
-from raftimpl.node.driver import message_checks
 from raftimpl.timers import Expiry, Timers, TimerState
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.common.capacity import default_workers
@@ -117,7 +117,7 @@ def test_the_driver_admits_the_messages_of_proved_rules() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(("limit", "value"), [("MAX_NUMBER_IN_1970", 2**50 - 1), ("MAX_PENDING_READS", 99)])
 def test_a_stricter_filter_is_not_proved(limit: str, value: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(message_checks, limit, value)
+    monkeypatch.setattr(message_filter, limit, value)
     outcome = prove_theorem(Raft, CodeOptions(), "The driver admits valid messages").outcome
     assert (outcome.verdict, outcome.detail.startswith("no proof")) == ("inconclusive", True)
 

@@ -13,10 +13,10 @@ from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
 
+from raftimpl import defaults
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
-from raftimpl.node.limits import Limits
 from raftimpl.timers import TimerState
 from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, RecoveryChains
@@ -249,7 +249,7 @@ class Forecaster:
         self, rules: type[Raft], servers: int, pre_vote: bool, poll: Callable[[], None] = lambda: None
     ) -> None:
         def create(variant: type[Raft]) -> Raft:
-            return variant(servers, Limits().append_entries, MAX_APPEND_BYTES, spares=0, pre_vote=pre_vote)
+            return variant(servers, defaults.APPEND_ENTRIES, MAX_APPEND_BYTES, spares=0, pre_vote=pre_vote)
 
         self._raft = create(rules)
         self._driver = ForecastDriver(self._raft, poll)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
-from raftimpl.node.limits import Timing
+from raftimpl.defaults import ELECTION_TIMEOUT_S
 from raftimpl.timers import Timers, timers_of
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.fault_tolerance import NO_EFFECT
@@ -34,8 +34,6 @@ from raftproof.common.report.tables import plain_table, table_text
 from raftproof.common.report.wrapping import keep_verdict_on_screen
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.common.wording import counted, listed, sentence
-
-TIMEOUT_S = Timing().election_timeout
 
 SETTING_NAMES = {True: "with PreVote", False: "without PreVote"}
 
@@ -258,7 +256,7 @@ def forecast_cells(forecast: Forecast) -> dict[str, str]:
         if timeouts is None or forecast.outcome != "resumes":
             return ""
         spread = f" ± {max(margin, 0.1):.1f}" if margin else ""
-        return f"{timeouts:.1f}{spread} timeouts ({timeouts * TIMEOUT_S:.1f} s)"
+        return f"{timeouts:.1f}{spread} timeouts ({timeouts * ELECTION_TIMEOUT_S:.1f} s)"
 
     leaders_by_group = defaultdict(list)
     for leader, group in forecast.serving.items():
@@ -378,7 +376,7 @@ def method_lines(answer: FaultAnswer) -> Iterator[str]:
         yield f"Each run waits at most {HORIZON_TIMEOUTS} election timeouts."
     if scenario.leader in scenario.live:
         yield f"A client writes to s{scenario.leader} just after the fault begins."
-    yield f"Times in seconds assume the default election timeout of {TIMEOUT_S:g} s."
+    yield f"Times in seconds assume the default election timeout of {ELECTION_TIMEOUT_S:g} s."
     yield "The runs are checked for two leaders in a term and for conflicting commits, which does not prove safety."
     yield "Messages and disk writes take no time in the model, and all servers are voters."
 
@@ -414,7 +412,7 @@ def answer_document(answer: FaultAnswer) -> dict[str, Any]:
         "pause": {"servers": sorted(fault.pausing), **fault.pause._asdict()} if fault.pausing else None,
         "connected_quorum": answer.connected_quorum,
         "possible_leaders": answer.possible_leaders,
-        "election_timeout_seconds": TIMEOUT_S,
+        "election_timeout_seconds": ELECTION_TIMEOUT_S,
         "horizon_timeouts": HORIZON_TIMEOUTS,
         "forecasts": [setting_document(setting) for setting in answer.settings],
     }
