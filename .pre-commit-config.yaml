@@ -17,11 +17,11 @@ repos:
         name: mypy
         entry: .venv/bin/mypy
         language: system
-        files: ^(spec|impl|checker|examples/libraries)/
+        files: ^(spec|impl|checker|server|examples/libraries)/
         pass_filenames: false
       - id: imports
         name: import-linter
         entry: .venv/bin/lint-imports
         language: system
-        files: ^(spec|impl|checker)/|^\.importlinter$
+        files: ^(spec|impl|checker|server)/|^\.importlinter$
         pass_filenames: false

@@ -32,7 +32,7 @@ run: install
 	@$(BIN)/raftproof demo
 
 install: $(VENV)/installed
-	@$(call compile,spec/raftspec impl/raftimpl checker/raftproof)
+	@$(call compile,spec/raftspec impl/raftimpl checker/raftproof server/raftserver)
 
 test: $(VENV)/installed-dev
 	$(PYTEST) -m "not slow and not external" $(TESTS)
@@ -48,13 +48,14 @@ coverage: $(VENV)/installed-dev
 	$(PYTEST) -m "not slow and not external" --cov --cov-report=term --cov-report=html
 
 kubernetes: $(VENV)/installed-dev
-	$(BIN)/python -m tests.system.kubernetes
+	$(BIN)/python -m tests.server.system.kubernetes
 
 lint: $(VENV)/installed-dev
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
-	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin --package raftimpl
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin --package raftimpl \
+		--package raftserver.common --package raftserver.node --package raftserver.etcd
 	$(BIN)/lint-imports
 
 lint-pages:
@@ -69,55 +70,57 @@ docs: $(VENV)/installed-docs
 	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build
 
 # Without constraints.txt: users get the newest dependencies.
-RELEASE_INSTALL := $(BIN)/python -m pip --python build/release/bin/python install --quiet --disable-pip-version-check --no-compile
+RELEASE_PIP := $(BIN)/python -m pip --python build/release/bin/python --disable-pip-version-check
+RELEASE_INSTALL := $(RELEASE_PIP) install --quiet --no-compile
 RELEASE_TEST := SOAK=1 EXAMPLES_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet
 
 # `build` makes each wheel from its sdist. The library is tried first, while the tools' dependencies are still absent.
-# Then come the tools without extras, and last the tutorials, as their extras are added.
+# Then come the tools and their tutorials, without raftserver, and last the server with its own.
 release: $(VENV)/installed-dev
 	rm -rf dist build/release
-	for project in spec impl .; do $(BIN)/python -m build --no-isolation --outdir dist $$project || exit; done
+	for project in spec impl . server; do $(BIN)/python -m build --no-isolation --outdir dist $$project || exit; done
 	$(BIN)/python tests/system/release_files.py
 	$(BIN)/python -m venv --without-pip build/release
-	$(RELEASE_INSTALL) dist/raftspec-*.whl dist/raftimpl-*.whl
-	LIBRARY_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet tests/system/library -k "not web_servers"
-	$(RELEASE_INSTALL) dist/*.whl
+	$(RELEASE_INSTALL) dist/raftspec-*.whl dist/raftimpl-*.whl dist/raftserver-*.whl
+	LIBRARY_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet tests/server/system/library -k "not web_servers"
+	$(RELEASE_PIP) uninstall --quiet --yes raftserver prometheus-client structlog
+	$(RELEASE_INSTALL) dist/raftproof-*.whl
 	build/release/bin/python -I tests/system/bare_wheel.py
 	$(RELEASE_INSTALL) "$$(echo dist/raftproof-*.whl)[testing]"
 	$(RELEASE_TEST) tests/structure/test_examples.py -k "tutorials and not run.md and not job-queue.md"
-	$(RELEASE_INSTALL) "$$(echo dist/raftproof-*.whl)[server,explorer]"
+	$(RELEASE_INSTALL) "$$(echo dist/raftproof-*.whl)[explorer]" "$$(echo dist/raftserver-*.whl)[all]"
 	$(RELEASE_TEST) tests/structure/test_examples.py -k "run.md or job-queue.md"
 	$(RELEASE_TEST) tests/checker/checking/explorer/test_browser.py -k test_elect_commit
 
 lock: | $(VENV)/python-is-new-enough
 	$(PIP) uv
 	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --all-extras --no-annotate \
-		--no-emit-package raftimpl --no-emit-package raftspec \
-		--custom-compile-command "make lock" --output-file constraints.txt pyproject.toml
+		--no-emit-package raftimpl --no-emit-package raftspec --no-emit-package raftproof \
+		--custom-compile-command "make lock" --output-file constraints.txt pyproject.toml server/pyproject.toml
 
 proto: $(VENV)/installed-dev
-	$(BIN)/python -m pytest -q tests/impl/etcd/proto/test_generated.py --rewrite
+	$(BIN)/python -m pytest -q tests/server/etcd/proto/test_generated.py --rewrite
 
 $(VENV)/python-is-new-enough:
 	@"$(PYTHON)" -c 'import sys; sys.version_info >= (3, 11) or sys.exit("raftproof needs Python 3.11 or newer; this is " + sys.version.split()[0] + ": run make PYTHON=python3.11")'
 	"$(PYTHON)" -m venv $(VENV)
 	@touch $@
 
-$(VENV)/installed: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
-	$(PIP) --no-compile --editable '.[server,explorer,testing]'
+$(VENV)/installed: pyproject.toml server/pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
+	$(PIP) --no-compile --editable '.[explorer,testing]' --editable './server[all]'
 	@$(call compile,$(VENV)/lib)
 	@touch $@
 
-$(VENV)/installed-dev: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
-	$(PIP) --editable '.[test,dev]'
+$(VENV)/installed-dev: pyproject.toml server/pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
+	$(PIP) --editable '.[test,dev]' --editable './server[all]'
 	@touch $(VENV)/installed $@
 
 $(VENV)/installed-all: $(VENV)/installed-dev
 	$(PIP) --editable '.[distributed,docs]'
 	@touch $(VENV)/installed-docs $@
 
-$(VENV)/installed-docs: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
-	$(PIP) --editable '.[server,explorer,testing,docs]'
+$(VENV)/installed-docs: pyproject.toml server/pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
+	$(PIP) --editable '.[explorer,testing,docs]' --editable './server[all]'
 	@touch $(VENV)/installed $@
 
 clean:

@@ -1,7 +1,8 @@
 """A build hook that decides how our distributions refer to each other, and bundles the documentation.
 
-raftproof needs raftimpl, and both need raftspec. In a clone, pyproject.toml names these *siblings* by path, so that an
-installer never fetches them from a registry, where the names may belong to a stranger. A path is wrong in three cases:
+Each of raftspec, raftimpl, raftproof and raftserver needs those before it; raftserver needs raftproof only in an extra.
+In a clone, pyproject.toml names these *siblings* by path, so that an installer never fetches them from a registry,
+where the names may belong to a stranger. A path is wrong in three cases:
 
 - An sdist leaves this machine, so it pins the siblings to its own version. Wheels built from it inherit the pins.
 - An editable install uses the siblings' sources in place. Installed copies would hide later edits from the checker.
@@ -10,6 +11,8 @@ installer never fetches them from a registry, where the names may belong to a st
 
 import re
 import subprocess
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -18,7 +21,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 CLONE = Path(__file__).resolve().parent
 
-SIBLING = re.compile(r'(?P<name>raft(?P<directory>spec|impl)) ?@ [^"]+')
+SIBLING = re.compile(r'(?P<name>raft(?:(?P<directory>spec|impl)|proof)) ?@ [^"]+')
 
 CLONE_ONLY = "\n# The rest of this file applies only to a clone"
 
@@ -37,21 +40,26 @@ class SiblingsHook(BuildHookInterface):
         self.scratch = TemporaryDirectory()
         if self.metadata.name == "raftproof" and version != "editable":
             self.bundle_documents(build_data["force_include"])
-        # Hatchling has an interface for adding requirements but not for replacing them, so we edit its list in place.
-        requirements = self.metadata.core.dependencies
         if self.target_name == "sdist":
             pin = rf"\g<name>=={self.metadata.version}"
-            requirements[:] = [SIBLING.sub(pin, requirement) for requirement in requirements]
+            self.replace_siblings(pin)
             self.replace_pyproject(pin, build_data["force_include"])
         elif version == "editable":
-            requirements[:] = [requirement for requirement in requirements if not SIBLING.match(requirement)]
+            self.replace_siblings("")
             # uv resolves requirements without running this hook, so it installs the copies anyway.
             directories = [str(Path(self.root, name).resolve()) for name in self.build_config.dev_mode_dirs]
             content = PREFER_SOURCES.format(directories=directories)
             self.add_file(f"{self.metadata.name}_sources.pth", content, build_data["force_include_editable"])
         elif url := temporary_checkout_url():
-            reference = rf"\g<name> @ {url}#subdirectory=\g<directory>"
-            requirements[:] = [SIBLING.sub(reference, requirement) for requirement in requirements]
+            self.replace_siblings(partial(git_requirement, url))
+
+    def replace_siblings(self, replacement: str | Callable[[re.Match[str]], str]) -> None:
+        """Rewrite each requirement on a sibling, also in extras. An empty replacement removes the requirement."""
+        # Hatchling has an interface for adding requirements but not for replacing them, so we edit its lists in place.
+        core = self.metadata.core
+        for requirements in (core.dependencies, *core.optional_dependencies.values()):
+            replaced = [SIBLING.sub(replacement, requirement) for requirement in requirements]
+            requirements[:] = filter(None, replaced)
 
     def bundle_documents(self, included: dict[str, str]) -> None:
         """Put the pages of `raftproof docs` inside the package, where a wheel built from the sdist finds them."""
@@ -74,6 +82,12 @@ class SiblingsHook(BuildHookInterface):
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         self.scratch.cleanup()
+
+
+def git_requirement(url: str, sibling: re.Match[str]) -> str:
+    """Return the requirement on a sibling in a Git repository. raftproof is the project at its root."""
+    fragment = f"#subdirectory={sibling['directory']}" if sibling["directory"] else ""
+    return f"{sibling['name']} @ {url}{fragment}"
 
 
 def temporary_checkout_url() -> str | None:

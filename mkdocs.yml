@@ -33,7 +33,7 @@ plugins:
   - mkdocstrings:
       handlers:
         python:
-          paths: [checker, impl, spec]
+          paths: [checker, impl, server, spec]
           options:
             preload_modules: [raftimpl, raftspec]  # raftproof exports some of their names
             heading_level: 3

@@ -25,7 +25,7 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from tests.system.differential.systems import SYSTEMS, Member, cluster, post
+from tests.server.system.differential.systems import SYSTEMS, Member, cluster, post
 
 from examples.libraries.toolchains import go_program
 

@@ -15,13 +15,13 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from benchmarks.counters.with_raftimpl import Counter
+from benchmarks.counters.with_raftserver import Counter
 
 from raftimpl.core.types import Entry, Persist
-from raftimpl.node import Limits, Node
-from raftimpl.node.bootstrap import configuration_for
-from raftimpl.node.storage.data_dir import DataDir
-from raftproof.serving.torture.processes.ports import free_ports
+from raftserver.node import Limits, Node
+from raftserver.node.bootstrap import configuration_for
+from raftserver.node.storage.data_dir import DataDir
+from raftserver.torture.processes.ports import free_ports
 
 TURNS = 40
 COMMITS_PER_TURN = 10

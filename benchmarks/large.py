@@ -17,9 +17,9 @@ from pathlib import Path
 
 import grpc
 from benchmarks.cluster import resident
-from tests.system.differential.systems import SYSTEMS, Member, cluster, post
+from tests.server.system.differential.systems import SYSTEMS, Member, cluster, post
 
-from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftserver.etcd.proto import rpc_pb2 as rpc
 
 PUTS_PER_TRANSACTION = 125
 

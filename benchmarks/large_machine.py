@@ -16,8 +16,8 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from examples.replicated_sqlite import Database
-from raftimpl.node import BlockingNode, Limits
-from raftproof.serving.torture.processes.ports import free_ports
+from raftserver.node import BlockingNode, Limits
+from raftserver.torture.processes.ports import free_ports
 
 nodes: list[BlockingNode[Database]] = []
 """The one node of a worker process."""

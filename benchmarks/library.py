@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from examples.libraries.toolchains import python_command
-from raftproof.serving.torture.processes.ports import free_ports
+from raftserver.torture.processes.ports import free_ports
 
 COUNTERS = Path(__file__).with_name("counters")
 CLIENTS = (1, 64, 1_000)
@@ -45,7 +45,7 @@ def main() -> None:
     """Print a table of both libraries."""
     pysyncobj = python_command(COUNTERS / "with_pysyncobj.py")
     commands = {
-        "raftimpl, with fsync": [sys.executable, str(COUNTERS / "with_raftimpl.py")],
+        "raftserver, with fsync": [sys.executable, str(COUNTERS / "with_raftserver.py")],
         "PySyncObj, no fsync": [*pysyncobj, "batched"],
         "the same, without batches": [*pysyncobj, "eager"],
     }

@@ -19,8 +19,8 @@ from threading import Thread
 from typing import NamedTuple
 
 from benchmarks.cluster import load
-from tests.system.differential import systems
-from tests.system.differential.systems import SYSTEMS, Member, Server, post
+from tests.server.system.differential import systems
+from tests.server.system.differential.systems import SYSTEMS, Member, Server, post
 
 DELAY_S = 0.02
 THIN_BYTES_PER_S = 2.5e6

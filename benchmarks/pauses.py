@@ -18,19 +18,19 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import CheckQuorum
-from raftimpl.etcd.server.process import Build
-from raftimpl.etcd.store.requests import Put
-from raftimpl.node.limits import Timing
 from raftimpl.timers import Timers, TimerState
 from raftproof.checking.raft.mutants.timing import TimersForgettingSilences, TimersRestartedByPause
 from raftproof.cli.options import parse_directed_cut
-from raftproof.serving.torture.simulated import etcd_host as simulated
-from raftproof.serving.torture.simulated.etcd_host import NAMES, VirtualServer, initial_member_options
-from raftproof.serving.torture.simulated.faults import pause_for
-from raftproof.serving.torture.simulated.network import VirtualListener, VirtualNetwork
-from raftproof.serving.torture.simulated.slow_failing_disk import SimulatedDataDir
-from raftproof.serving.torture.simulated.virtual_time import run
-from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
+from raftserver.etcd.server.process import Build
+from raftserver.etcd.store.requests import Put
+from raftserver.node.limits import Timing
+from raftserver.torture.simulated import etcd_host as simulated
+from raftserver.torture.simulated.etcd_host import NAMES, VirtualServer, initial_member_options
+from raftserver.torture.simulated.faults import pause_for
+from raftserver.torture.simulated.network import VirtualListener, VirtualNetwork
+from raftserver.torture.simulated.slow_failing_disk import SimulatedDataDir
+from raftserver.torture.simulated.virtual_time import run
+from raftserver.torture.workload import RefusedError, UnknownOutcomeError
 
 MAX_OUTAGE_S = 50
 OBSERVED_S = 10

@@ -1,4 +1,4 @@
-"""Measure which statements of `raftimpl.node` the runs of `raftproof torture --simulated` execute.
+"""Measure which statements of `raftserver.node` the runs of `raftserver torture --simulated` execute.
 
     python benchmarks/simulation_coverage.py [--seed 1] [--runs 40]
 
@@ -23,12 +23,12 @@ def main() -> int:
     options = parser.parse_args()
 
     # Simulated threads are greenlets.
-    coverage = Coverage(data_file=None, config_file=False, include="*/raftimpl/node/*", concurrency="greenlet")
+    coverage = Coverage(data_file=None, config_file=False, include="*/raftserver/node/*", concurrency="greenlet")
     has_problems = False
     with coverage.collect():
         # Imported only now, so that the definitions in the node's modules count as executed.
-        from raftproof.serving.torture.runs import TorturePlan
-        from raftproof.serving.torture.series import run_without_files
+        from raftserver.torture.runs import TorturePlan
+        from raftserver.torture.series import run_without_files
 
         for seed in range(options.seed, options.seed + options.runs):
             run = run_without_files(TorturePlan(seed))

@@ -17,9 +17,9 @@ from dataclasses import dataclass
 from rich.console import Console
 from rich.table import Table
 
-from raftimpl.etcd.store.requests import Compaction, DeleteRange, Put, Range
-from raftimpl.etcd.store.snapshots import decode_frames, from_records
-from raftimpl.etcd.store.store import Store
+from raftserver.etcd.store.requests import Compaction, DeleteRange, Put, Range
+from raftserver.etcd.store.snapshots import decode_frames, from_records
+from raftserver.etcd.store.store import Store
 
 SIZES = [1_000, 10_000, 100_000, 1_000_000]
 RUNS = 5

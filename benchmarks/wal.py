@@ -18,8 +18,8 @@ from rich.console import Console
 from rich.table import Table
 
 from raftimpl.core.types import Entry, Persist
-from raftimpl.node.records import Member
-from raftimpl.node.storage.data_dir import DataDir, Members
+from raftserver.node.records import Member
+from raftserver.node.storage.data_dir import DataDir, Members
 
 COMMAND = b"x" * 200
 """What an entry holds: about a small put."""

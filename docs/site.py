@@ -14,11 +14,13 @@ from unittest.mock import patch
 
 from mkdocs.structure.files import File
 
-from raftproof.cli.catalogue import COMMANDS
+from raftproof.cli.catalogue import RAFTPROOF
 from raftproof.cli.exit_codes import VIOLATED
 from raftproof.cli.help import program_help
 from raftproof.cli.main import main, parser_of
+from raftproof.cli.program import Program
 from raftproof.common.report.wrapping import DEFAULT_COLUMNS
+from raftserver.cli.catalogue import RAFTSERVER
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
 BEHAVIOUR = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
@@ -112,7 +114,7 @@ def on_page_markdown(markdown: str, page: Any, config: Any, **_: Any) -> str:
     markdown = SOURCE_FILE.sub(r"](../\1.txt)", markdown)
     match page.file.src_uri:
         case "reference/commands.md":
-            return markdown + commands()
+            return markdown + commands(RAFTPROOF) + commands(RAFTSERVER)
         case "design/behaviours.md":
             page.meta["hide"] = ["navigation", "toc"]
             return BEHAVIOUR.sub(embed_behaviour, markdown)
@@ -147,10 +149,10 @@ def short(reference: str) -> str:
     return f"`{reference}`"
 
 
-def commands() -> str:
+def commands(program: Program) -> str:
     """Return the help of each command, as the program prints it."""
     with patch.dict(os.environ, COLUMNS=str(DEFAULT_COLUMNS)):  # the site must not depend on the builder's terminal
-        helps = {"raftproof": program_help()}
-        for name, command in COMMANDS.items():
-            helps[f"raftproof {name}"] = parser_of(command).help_text()
+        helps = {program.name: program_help(program)}
+        for name, command in program.commands.items():
+            helps[f"{program.name} {name}"] = parser_of(program, command).help_text()
     return "".join(f"\n## {title}\n\n```text\n{text}\n```\n" for title, text in helps.items())

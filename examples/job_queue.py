@@ -4,7 +4,7 @@ import asyncio
 import json
 import sys
 
-from raftimpl.node import Node, RequestFailedError
+from raftserver.node import Node, RequestFailedError
 
 PEERS = {"a": "http://127.0.0.1:7101", "b": "http://127.0.0.1:7102", "c": "http://127.0.0.1:7103"}
 

@@ -25,7 +25,7 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.msgpack import encode
 
-from raftimpl.node import BlockingNode, RequestFailedError
+from raftserver.node import BlockingNode, RequestFailedError
 
 PEERS = {"a": "http://127.0.0.1:7111", "b": "http://127.0.0.1:7112", "c": "http://127.0.0.1:7113"}
 

@@ -12,8 +12,8 @@ from fastapi import FastAPI, Request, Response
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
 
 from examples.job_queue import JobQueue
-from raftimpl.node import Node, RequestFailedError
-from raftimpl.node.metrics import NodeCollector
+from raftserver.node import Node, RequestFailedError
+from raftserver.node.metrics import NodeCollector
 
 
 @asynccontextmanager

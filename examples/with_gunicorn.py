@@ -10,7 +10,7 @@ import os
 from flask import Flask
 
 from examples.job_queue import JobQueue
-from raftimpl.node import BlockingNode, RequestFailedError
+from raftserver.node import BlockingNode, RequestFailedError
 
 name = os.environ["NODE"]
 node = BlockingNode.start(JobQueue, name, json.loads(os.environ["PEERS"]), f"{name}.data")

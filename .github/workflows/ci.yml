@@ -61,8 +61,8 @@ jobs:
         with:
           python-version: "3.11"
       - run: make .venv/installed-dev
-      - run: python -m venv --without-pip build/library && pip --python build/library/bin/python install ./impl
-      - run: LIBRARY_PYTHON="$PWD/build/library/bin/python" .venv/bin/python -m pytest tests/system/library -k "not web_servers"
+      - run: python -m venv --without-pip build/library && pip --python build/library/bin/python install ./server
+      - run: LIBRARY_PYTHON="$PWD/build/library/bin/python" .venv/bin/python -m pytest tests/server/system/library -k "not web_servers"
       - run: >-
-          .venv/bin/python -m pytest tests/checker/serving/torture/state_machine
-          tests/impl/node/test_{api,blocking,disk_machine,operations}.py
+          .venv/bin/python -m pytest tests/server/torture/state_machine
+          tests/server/node/test_{api,blocking,disk_machine,operations}.py

@@ -1,4 +1,4 @@
-"""Like with_raftimpl.py, with PySyncObj and its journal. The first argument is "batched", its default, or "eager"."""
+"""Like with_raftserver.py, with PySyncObj and its journal. The first argument is "batched", its default, or "eager"."""
 
 import sys
 import time

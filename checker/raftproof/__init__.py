@@ -22,8 +22,7 @@ Each use has its own folder. Read the docstring of the one that you need first, 
     checking/     explores every behaviour of small clusters, of Raft or of your own model
     proving/      proves safety, liveness and quorum rules with Z3
     judging/      finds the bugs of other implementations, from adapters, traces and histories
-    serving/      runs our own servers, and tests them under faults
-    cli/          the command line of all four
+    cli/          the command line of all three
 
 Users build on these:
 
@@ -37,7 +36,8 @@ The uses share these:
     narration/    describes a behaviour as text, as a diagram or as a web page
     common/       verdicts, errors, limits, files, worker processes and the layout of reports
 
-The specification is in the package `raftspec`, and our implementation is in `raftimpl`.
+The specification is in the package `raftspec`, and our implementation is in `raftimpl`. The library and the server
+that run it are in `raftserver`, which this package never imports.
 """
 
 import lazy_loader

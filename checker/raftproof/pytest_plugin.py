@@ -7,8 +7,6 @@
         judge.threads("simulation", runs=100)
         judge.lab("src/raft1", part="B")
 
-The fixture `torture_machine` runs a state machine of your own in a simulated cluster.
-
 Every run of pytest imports this module, so it imports the judges only when a test needs them.
 """
 
@@ -29,7 +27,6 @@ if TYPE_CHECKING:
     from raftproof.judging.adapter.startup import AdapterOrCommand
     from raftproof.judging.history import ClientEvent
     from raftproof.judging.judgement import Judgement
-    from raftproof.serving.torture.state_machine import MachineResult
 
 J = TypeVar("J", bound="Judgement")
 
@@ -210,24 +207,3 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
 def judge_fixture() -> Judge:
     """Run a judge: `judge.history`, `judge.trace`, `judge.adapter`, `judge.threads`, `judge.lab` or `judge.course`."""
     return Judge()
-
-
-@pytest.fixture(name="torture_machine", scope="session")
-def torture_machine_fixture() -> Callable[..., MachineResult]:
-    """Test a state machine under faults: `torture_machine(JobQueue, commands)`. A violation lets the test fail.
-
-    The arguments are those of `raftproof.serving.torture.state_machine.torture_machine`.
-    """
-
-    def torture(*arguments: Any, **options: Any) -> MachineResult:
-        __tracebackhide__ = True
-        from raftproof.serving.torture.state_machine import torture_machine
-
-        result = torture_machine(*arguments, **options)
-        if not result.conclusion.is_positive:
-            pytest.fail(str(result), pytrace=False)
-        if result.caveats:
-            unreported_caveats.append(str(result))
-        return result
-
-    return torture

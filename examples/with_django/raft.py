@@ -5,7 +5,7 @@ import atexit
 from django.conf import settings
 
 from examples.replicated_sqlite import Database
-from raftimpl.node import BlockingNode
+from raftserver.node import BlockingNode
 
 node: BlockingNode[Database]
 """Set by `start`. Write `raft.node` inside a view, rather than importing this name."""

@@ -6,7 +6,7 @@ from django.views.decorators.http import require_POST
 
 from examples.replicated_sqlite import Database, Statement
 from examples.with_django import raft
-from raftimpl.node import Reason, RequestFailedError
+from raftserver.node import Reason, RequestFailedError
 
 # The schema changes through commands too. Creating it at startup would make each server wait for a majority.
 SCHEMA = "create table if not exists account (name text primary key, cents integer check (typeof(cents) = 'integer'))"

@@ -1,12 +1,13 @@
-"""The implementation of Raft: a pure core (`Raft.step`), a library, and a key-value server.
+"""The implementation of Raft that we check and prove. All of it is pure: it has no clock, randomness or I/O.
 
 Read `core` first, and continue in this order:
 
-- `core` implements the protocol, and `timers` decides when its timeouts occur. Both are pure.
-- `node` is the library, which connects the core to a disk, a network, a clock and any state machine.
-- `etcd` is the server, which uses the library to replicate a key-value store with etcd's API.
+- `core` implements the protocol, as the function `Raft.step`.
+- `timers` decides when its timeouts occur, and `defaults` has the settings of a real server.
+- `message_filter` refuses messages that no correct server sends.
+- `trace_encoding` records the core's steps for the trace judge, and `escapes` makes foreign text safe to display.
 
-`common` contains the encodings, logging and network code that `node` and `etcd` share.
+The package `raftserver` connects this code to a disk, a network and a clock.
 """
 
 from typing import TYPE_CHECKING, Any

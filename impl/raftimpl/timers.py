@@ -1,7 +1,7 @@
 """The timers of one server, as pure functions: elections, heartbeats, stickiness and CheckQuorum.
 
-Like the core, the timers read no clock and draw no random numbers. The driver (`raftimpl.node`, or the checker) keeps a
-`TimerState`, reports how much time has passed, and supplies each `draw`: a uniformly random number from 0 to 1.
+Like the core, the timers read no clock and draw no random numbers. The driver (`raftserver.node`, or the checker) keeps
+a `TimerState`, reports how much time has passed, and supplies each `draw`: a uniformly random number from 0 to 1.
 Durations have the same unit as `election_timeout`, which is seconds in a real server.
 
 To try another rule, override its method in a subclass, and name the subclass in your rules:

@@ -45,7 +45,7 @@ def global_state() -> dict[str, object]:
 
 
 def import_everything() -> None:
-    for name in ("raftproof", "raftproof.kit", "raftproof.testing", "raftimpl.node"):
+    for name in ("raftproof", "raftproof.kit", "raftproof.testing", "raftserver.node"):
         package = import_module(name)
         for export in package.__all__:
             getattr(package, export)
@@ -120,7 +120,7 @@ class Counter:
 
 
 def run_a_node() -> None:
-    from raftimpl.node import BlockingNode
+    from raftserver.node import BlockingNode
 
     with socket.create_server(("127.0.0.1", 0)) as free:
         peers = {"a": f"http://127.0.0.1:{free.getsockname()[1]}"}
@@ -129,7 +129,7 @@ def run_a_node() -> None:
 
 
 def torture() -> None:
-    from raftproof.serving.torture.state_machine import torture_machine
+    from raftserver.torture.state_machine import torture_machine
 
     str(torture_machine(Counter, [1], servers=1, other_process=False))
 

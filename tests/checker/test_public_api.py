@@ -13,7 +13,7 @@ import raftimpl
 import raftproof
 import raftspec
 from raftproof.checking.raft.rules_loader import variant_named
-from raftproof.cli.catalogue import commands_in
+from raftproof.cli.catalogue import RAFTPROOF
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.pytest_plugin import Judge
 from tests.checker.judging.threads.lab.bugs import LAB
@@ -21,7 +21,7 @@ from tests.conftest import ROOT
 from tests.support.toolchains import supported_go
 
 
-@pytest.mark.parametrize("name", [command.name.split()[1] for command in commands_in("judge")])
+@pytest.mark.parametrize("name", [command.name.split()[1] for command in RAFTPROOF.commands_in("judge")])
 def test_every_judge_command_is_a_function_and_a_fixture_method(name: str, judge: Judge, tmp_path: Path) -> None:
     missing = str(tmp_path / "missing")
     with pytest.raises(raftproof.RaftproofError) as error:

@@ -89,14 +89,17 @@ def test_commands_give_their_verdicts_or_recommend_wsl(tmp_path: Path) -> None:
 from contextlib import redirect_stderr, redirect_stdout
 from io import StringIO
 from raftproof.cli import main
+from raftserver.cli.main import main as server_main
 
 for command in ("prove quorum-overlap", "judge history --workers 2" + 2 * " tests/data/histories/stale-read.log"):
     with redirect_stdout(sys.stderr):
         code = main(command.split())
     print(code)
-for command in ("cluster", "serve", "torture", "data inspect x", "judge adapter x", "check --adapter x", "judge lab x"):
+commands = dict.fromkeys(("judge adapter x", "check --adapter x", "judge lab x"), main)
+commands |= dict.fromkeys(("cluster", "serve", "torture", "data inspect x"), server_main)
+for command, program in commands.items():
     with redirect_stderr(StringIO()) as errors:
-        assert main(command.split()) == 2, command
+        assert program(command.split()) == 2, command
     [line] = errors.getvalue().splitlines()
     assert line.endswith("use WSL"), line
 """

@@ -12,13 +12,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import structlog
 import typer
 
-from raftimpl.common import json_logging
-from raftimpl.node.configuration import Url, initial_members
-from raftimpl.node.storage.data_dir import DataDir
-from raftimpl.node.storage.files import Files
 from raftproof.cli import main
 from raftproof.cli.control_characters import escaping_output
 from raftproof.cli.exit_codes import INTERNAL_ERROR
@@ -28,6 +23,7 @@ from raftproof.judging.adapter import replay_schedule
 from tests.conftest import ROOT
 from tests.fuzz.test_adapters import Recorder
 from tests.fuzz.test_traces import raftproof_trace
+from tests.support.programs import run_in_its_program
 from tests.support.sizes import sized
 
 DATA = ROOT / "tests" / "data"
@@ -44,7 +40,7 @@ def run(capsys: pytest.CaptureFixture[str]) -> Run:
 
     def run_and_check(*arguments: object) -> str:
         capsys.readouterr()
-        code = main([str(argument) for argument in arguments])
+        code = run_in_its_program([str(argument) for argument in arguments])
         output = "".join(capsys.readouterr())
         assert code != INTERNAL_ERROR, output
         assert output.replace("\n", "").isprintable(), output
@@ -179,39 +175,6 @@ def test_the_output_of_adapters(run: Run, tmp_path: Path) -> None:
         run("judge", "adapter", command, "--replay", schedule, "--verbose")
 
 
-@pytest.mark.parametrize("content", [{HOSTILE: "x"}, {"name": HOSTILE, "log-level": HOSTILE}])
-def test_configuration_files(content: dict[str, str], run: Run, tmp_path: Path) -> None:
-    (tmp_path / "config").write_text(json.dumps(content))
-    assert "FORGED" in run("serve", "--config-file", tmp_path / "config")
-
-
-def test_data_directories(run: Run, tmp_path: Path) -> None:
-    directory = tmp_path / HOSTILE.replace("/", "")
-    members = initial_members("peers", {"s0": [Url("http", "a", 1)]}, "s0", "")
-    DataDir.create_or_open(directory, members).close()
-    (directory / "wal" / f"{directory.name}.wal").touch()
-    identity = json.dumps(Files().read_json(directory / "identity", dict))
-    for copy in hostile_copies(identity):
-        Files().replace_json(directory / "identity", json.loads(copy))
-        assert "FORGED" in run("data", "inspect", directory)
-        run("data", "inspect", *[directory] * 4)
-        run("data", "salvage", directory, f"{directory}.copy")
-
-
-@pytest.mark.parametrize("is_configured", [True, False])
-def test_logs(is_configured: bool, capsys: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture) -> None:
-    try:
-        if is_configured:
-            json_logging.configure("info")
-        json_logging.logger.warning("refused", name=f"é{HOSTILE}")
-    finally:
-        structlog.reset_defaults()
-    line = capsys.readouterr().err.removesuffix("\n") if is_configured else caplog.messages[-1]
-    assert line.isprintable()
-    assert "é" in line
-    assert not is_configured or json.loads(line)["name"] == f"é{HOSTILE}"
-
-
 def test_a_terminal_gets_the_status_line_but_no_quoted_controls(monkeypatch: pytest.MonkeyPatch) -> None:
     terminal = io.StringIO()
     monkeypatch.setattr(terminal, "isatty", lambda: True)
@@ -228,12 +191,6 @@ def test_tables_do_not_interpret_markup() -> None:
     table = plain_table("[red]zone")
     table.add_row("[/bold] :smile:")
     assert table_text(table).split() == ["[red]zone", "[/bold]", ":smile:"]
-
-
-def test_backups(run: Run, tmp_path: Path) -> None:
-    file = tmp_path / HOSTILE.replace("/", "")
-    file.write_text(HOSTILE)
-    assert "FORGED" in run("snapshot", "status", file)
 
 
 def test_json_keeps_its_value(run: Run, tmp_path: Path) -> None:

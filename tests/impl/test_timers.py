@@ -1,16 +1,11 @@
 """The pure timers, with a heartbeat interval of 1 and an election timeout of 10."""
 
-import asyncio
-
 import pytest
 from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftimpl.node.limits import Limits
 from raftimpl.timers import Timers, TimerState
-from raftproof.serving.torture.simulated.virtual_time import run
-from tests.impl.node.driver.cluster import Nodes
 
 RAFT = Raft(3)
 RULES = Timers(RAFT, heartbeat_interval=1, election_timeout=10)
@@ -129,22 +124,3 @@ def test_a_pause_does_not_make_a_server_leaderless() -> None:
 def test_the_timers_of_an_isolated_server_repeat(state: core.ServerState) -> None:
     timers = after_ticks(checked(state), state, 50)
     assert after_ticks(timers, state, 10) == timers
-
-
-def test_a_driver_runs_the_timers_that_its_rules_name() -> None:
-    class HastyTimers(Timers):
-        def start(self, draw: float) -> TimerState:
-            return replace(super().start(draw), election_in=0)
-
-    class HastyRaft(Raft):
-        timers = HastyTimers
-
-    async def main() -> None:
-        world = Nodes(3, Limits(), 0, pre_vote=False)
-        world.cluster = HastyRaft(3)
-        driver = world.start(0)
-        await asyncio.sleep(0.1)
-        assert driver.state.role is core.Role.CANDIDATE
-        await world.crash(0)
-
-    run(main())

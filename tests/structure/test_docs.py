@@ -9,7 +9,6 @@ import pytest
 
 from raftproof.checking.raft import SAFETY
 from raftproof.checking.raft.suite import SUITE
-from raftproof.cli import catalogue
 from raftproof.cli.main import parser_of
 from raftproof.proving.code.theorems import THEOREMS as CODE_THEOREMS
 from raftproof.proving.liveness.theorems import THEOREMS as LIVENESS_THEOREMS
@@ -17,6 +16,7 @@ from raftproof.proving.quorum.theorems import THEOREMS as QUORUM_THEOREMS
 from raftproof.proving.safety.induction import theorems as safety_theorems
 from raftspec.proof import RAFT
 from tests.conftest import ROOT
+from tests.support import programs
 
 CLAIMS = (ROOT / "docs/design/claims.md").read_text(encoding="utf-8")
 ROWS = [line.split("|")[1:-1] for line in CLAIMS.splitlines() if line.startswith("| ") and "---" not in line][1:]
@@ -57,8 +57,8 @@ def test_every_checked_property_has_a_claim() -> None:
 
 @pytest.mark.slow  # it imports every command
 def test_every_option_has_help_text() -> None:
-    for name, command in catalogue.COMMANDS.items():
-        for option in parser_of(command).params:
+    for name, command in programs.COMMANDS.items():
+        for option in parser_of(programs.program_of(name), command).params:
             if option.param_type_name == "option" and not getattr(option, "hidden", False):
                 assert getattr(option, "help", None), f"{name} {option.opts[0]}"
 

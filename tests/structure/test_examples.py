@@ -23,7 +23,7 @@ from raftproof.judging.adapter.reproductions.saved_schedules import read_schedul
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.narration.records import Narration
 from raftproof.narration.svg import svg
-from raftproof.serving.torture.processes.ports import free_ports
+from raftserver.torture.processes.ports import free_ports
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
 from tests.support.screens import COLUMNS
@@ -205,11 +205,11 @@ def test_dots_within_a_line_stand_for_a_number() -> None:
 
 @contextlib.contextmanager
 def running_cluster(directory: Path) -> Iterator[dict[str, str]]:
-    """Run `raftproof cluster` on free ports; return by which text to replace the default ports."""
+    """Run `raftserver cluster` on free ports; return by which text to replace the default ports."""
     client = free_ports(8)[0]  # one server can join
     arguments = ["--data-dir", "data", "--client-port", str(client), "--peer-port", str(client + 1)]
     arguments += ["--port-spacing", "2"]
-    command = [EXAMPLES_PYTHON, "-m", "raftproof", "cluster", *arguments]
+    command = [EXAMPLES_PYTHON, "-m", "raftserver", "cluster", *arguments]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=directory) as process:
         try:
             assert process.stdout is not None

@@ -20,7 +20,7 @@ from tests.support import toolchains
 pytestmark = pytest.mark.slow
 
 NOTE = "tested in tests/structure/test_recipes.py"
-SOURCE_FOLDERS = ("spec", "impl", "checker")
+SOURCE_FOLDERS = ("spec", "impl", "checker", "server")
 COPIED_FOLDERS = (*SOURCE_FOLDERS, "docs", "examples", "tests")
 
 

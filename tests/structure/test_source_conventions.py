@@ -19,7 +19,12 @@ from raftimpl.core.types import ServerState
 from raftproof.kit.projects import TEMPLATES
 from tests.conftest import ROOT
 
-PACKAGES = {"raftspec": ROOT / "spec", "raftimpl": ROOT / "impl", "raftproof": ROOT / "checker"}
+PACKAGES = {
+    "raftspec": ROOT / "spec",
+    "raftimpl": ROOT / "impl",
+    "raftproof": ROOT / "checker",
+    "raftserver": ROOT / "server",
+}
 
 STANDARD_LIBRARY_OF_THE_SPECIFICATION = {
     "collections",
@@ -35,10 +40,7 @@ STANDARD_LIBRARY_OF_THE_SPECIFICATION = {
 PURE = ["raftspec", "raftimpl"]
 """Packages without clock, randomness, I/O, logging and globals."""
 
-AROUND_THE_CORE = [f"raftimpl.{name}" for name in ("node", "etcd", "common.net", "common.json_logging")]
-"""What makes a server of the core; the core knows nothing of them."""
-
-DETERMINISTIC = "raftimpl.etcd.store"
+DETERMINISTIC = "raftserver.etcd.store"
 """Changes in place, but by what it is asked alone."""
 
 FORMULAS = {"raftspec.logic.language"}
@@ -71,12 +73,7 @@ def sources(*packages: str) -> Iterator[tuple[str, Path, ast.Module]]:
     return ((module, path, parsed(path)) for package in packages for module, path in paths(package))
 
 
-PURE_MODULES = {
-    module: path
-    for package in PURE
-    for module, path in paths(package)
-    if not any(is_within(module, around) for around in AROUND_THE_CORE)
-}
+PURE_MODULES = {module: path for package in PURE for module, path in paths(package)}
 
 
 def imported_modules(tree: ast.Module) -> Iterator[str]:
@@ -90,13 +87,14 @@ def imported_modules(tree: ast.Module) -> Iterator[str]:
 
 def test_the_store_depends_on_its_requests_alone() -> None:
     """No clock, no randomness, no I/O: every server that applies the same requests has the same store."""
-    for module, _, tree in sources("raftimpl"):
-        if is_within(module, DETERMINISTIC):
-            assert not {name.split(".")[0] for name in imported_modules(tree)} & FORBIDDEN_MODULES, module
-            for node in ast.walk(tree):
-                assert not isinstance(node, ast.Global | ast.Nonlocal | ast.AsyncFunctionDef | ast.Await), module
-                if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
-                    assert node.func.id not in FORBIDDEN_CALLS - {"hash"}, f"{module}:{node.lineno}"
+    modules = {module: tree for module, _, tree in sources("raftserver") if is_within(module, DETERMINISTIC)}
+    assert modules
+    for module, tree in modules.items():
+        assert not {name.split(".")[0] for name in imported_modules(tree)} & FORBIDDEN_MODULES, module
+        for node in ast.walk(tree):
+            assert not isinstance(node, ast.Global | ast.Nonlocal | ast.AsyncFunctionDef | ast.Await), module
+            if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
+                assert node.func.id not in FORBIDDEN_CALLS - {"hash"}, f"{module}:{node.lineno}"
 
 
 def test_the_specification_depends_on_nothing() -> None:
@@ -184,7 +182,7 @@ def test_only_one_module_starts_python_or_changes_the_import_path() -> None:
 def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
     """It would cost every server of a cluster memory, and the time that others wait for it when it comes back."""
     code = (
-        "import sys; import raftproof.cli.serve.command, raftimpl.etcd.server.process;"
+        "import sys; import raftserver.cli.serve, raftserver.etcd.server.process;"
         "print(*sorted({'llvmlite', 'networkx', 'numba', 'numpy', 'z3'} & sys.modules.keys()))"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
@@ -221,7 +219,7 @@ def test_exported_functions_and_classes_are_described() -> None:
         "judging.adapter",
         "judging.history",
     )
-    for package in ("raftproof", "raftimpl.node", *(f"raftproof.{name}" for name in tools)):
+    for package in ("raftproof", "raftserver.node", *(f"raftproof.{name}" for name in tools)):
         module = importlib.import_module(package)
         for name in module.__all__:
             exported = getattr(module, name)
@@ -260,7 +258,7 @@ def test_the_index_of_the_core_leads_to_the_handlers_of_figure_2() -> None:
 
 
 def test_all_distributions_have_one_version() -> None:
-    modules = ("raftspec", "raftimpl", "raftproof.common.version")
+    modules = ("raftspec", "raftimpl", "raftproof.common.version", "raftserver")
     assert len({importlib.import_module(module).__version__ for module in modules}) == 1
 
 

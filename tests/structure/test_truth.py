@@ -41,7 +41,7 @@ def test_no_source_file_takes_the_truth_of_a_result(tmp_path: Path, monkeypatch:
     planted = tmp_path / "planted.py"
     planted.write_text(HEADER + "".join(f"    print({expression})\n" for expression in [*MISTAKES, *HARMLESS]))
     monkeypatch.chdir(ROOT)
-    folders = ["spec/raftspec", "impl/raftimpl", "checker/raftproof", "benchmarks", "examples"]
+    folders = ["spec/raftspec", "impl/raftimpl", "checker/raftproof", "server/raftserver", "benchmarks", "examples"]
     found = find_truth_tests([*folders, "docs/site.py", str(planted)])
     assert [place for place in found if place.path != planted] == [], ADVICE
     first_line = len(HEADER.splitlines()) + 1

@@ -11,20 +11,20 @@ from unittest.mock import patch
 
 from structlog.testing import capture_logs
 
-from raftimpl.etcd.server.process import Build
-from raftimpl.etcd.store.requests import Put
-from raftimpl.node.limits import Timing
 from raftproof.checking.raft.liveness.forecast import HORIZON_TIMEOUTS, FaultScenario
 from raftproof.checking.raft.liveness.lasting_faults import RegularPause
 from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS
 from raftproof.cli.check.fault_tolerance.scenario import parse_scenario
-from raftproof.serving.torture.simulated import etcd_host as simulated
-from raftproof.serving.torture.simulated.etcd_host import VirtualServer, initial_member_options
-from raftproof.serving.torture.simulated.faults import pause_for
-from raftproof.serving.torture.simulated.network import BROKEN_AFTER_S, VirtualListener, VirtualNetwork
-from raftproof.serving.torture.simulated.slow_failing_disk import SimulatedDataDir
-from raftproof.serving.torture.simulated.virtual_time import run
-from raftproof.serving.torture.workload import RefusedError, UnknownOutcomeError
+from raftserver.etcd.server.process import Build
+from raftserver.etcd.store.requests import Put
+from raftserver.node.limits import Timing
+from raftserver.torture.simulated import etcd_host as simulated
+from raftserver.torture.simulated.etcd_host import VirtualServer, initial_member_options
+from raftserver.torture.simulated.faults import pause_for
+from raftserver.torture.simulated.network import BROKEN_AFTER_S, VirtualListener, VirtualNetwork
+from raftserver.torture.simulated.slow_failing_disk import SimulatedDataDir
+from raftserver.torture.simulated.virtual_time import run
+from raftserver.torture.workload import RefusedError, UnknownOutcomeError
 
 TOPOLOGIES = {
     "chained": parse_scenario(3, links="0-1,1-2"),

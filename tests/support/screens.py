@@ -4,7 +4,9 @@ import shlex
 
 import pytest
 
-from raftproof.cli.main import main
+from raftproof.cli.main import run_program
+from raftproof.cli.program import Program
+from tests.support.programs import program_of
 
 COLUMNS = 80
 
@@ -12,19 +14,21 @@ LINES = 23
 """The last of the 24 lines holds the next prompt."""
 
 
-def run_on_screen(command: str, capsys: pytest.CaptureFixture[str], columns: int = COLUMNS) -> tuple[int, str]:
-    """Run a command, given without the word raftproof, in a terminal of this width. Return its exit code and stdout."""
+def run_on_screen(
+    command: str, capsys: pytest.CaptureFixture[str], columns: int = COLUMNS, program: Program | None = None
+) -> tuple[int, str]:
+    """Run a command, without its program's name, in a terminal of this width. Return its exit code and stdout."""
     capsys.readouterr()
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("COLUMNS", str(columns))
-        code = main(shlex.split(command))
+        code = run_program(program or program_of(command), shlex.split(command))
     return code, capsys.readouterr().out
 
 
 def too_wide(text: str, columns: int = COLUMNS) -> list[str]:
     """Return the lines that the terminal would break. Commands and paths are exempt, because users copy them."""
     lines = [line for line in text.splitlines() if len(line) > columns]
-    return [line for line in lines if "raftproof " not in line and " /" not in line]
+    return [line for line in lines if not any(part in line for part in ("raftproof ", "raftserver ", " /"))]
 
 
 def last_screen(text: str, columns: int = COLUMNS) -> str:

@@ -17,7 +17,7 @@ from examples.libraries import catalogue, toolchains
 from raftproof.judging.threads.goruntime.toolchain import Toolchain, ToolchainError, find_toolchain
 from tests.conftest import ROOT
 
-ETCD_MODULE = ROOT / "tests/system/differential/etcd"
+ETCD_MODULE = ROOT / "tests/server/system/differential/etcd"
 
 
 def missing(reason: str) -> NoReturn:

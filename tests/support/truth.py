@@ -22,7 +22,9 @@ from raftproof.common.verdict import HasVerdict
 
 ROOT = Path(__file__).parent.parent.parent
 
-PRODUCT_FOLDERS = tuple(ROOT / name for name in ("spec", "impl", "checker", "examples/libraries", "benchmarks"))
+PRODUCT_FOLDERS = tuple(
+    ROOT / name for name in ("spec", "impl", "checker", "server", "examples/libraries", "benchmarks")
+)
 
 ADVICE = "takes the truth of a result: write `is not None`, or read its verdict"
 

@@ -1,4 +1,4 @@
-"""Try the installed wheel, without extras and without the sources: `make release` runs this script.
+"""Try the installed wheel, without extras, raftserver and the sources: `make release` runs this script.
 
 It finds data files that the wheel lacks, and dependencies that only the tests install.
 """
@@ -7,6 +7,7 @@ import shlex
 import subprocess
 import sys
 import tempfile
+from importlib.util import find_spec
 from pathlib import Path
 
 import raftproof
@@ -18,6 +19,7 @@ PROGRAM = Path(sys.executable).with_name("raftproof")
 COMMANDS = [
     # arguments, exit code, a part of the output
     ("-h", 0, "check"),
+    ("demo", 0, "REJECT"),
     ("check --servers 2 --terms 1", 0, "HOLDS"),
     ("check --servers 2 --terms 1 --mutant half-rounded-down --save found", 1, "VIOLATED"),
     ("prove raft", 0, "PROVED"),
@@ -30,13 +32,14 @@ COMMANDS = [
     ("docs guides/adapter", 0, "# Find the bugs"),
     *((f"new adapter --language {language} {language}", 0, "Wrote") for language in LANGUAGES),
     ("judge adapter '{python} python/adapter.py' --only scripts", 0, "ACCEPT"),
-    ("serve", 2, "[server]"),
+    ("serve", 2, "`raftserver serve`"),
     ("explorer --no-browser", 2, "[explorer]"),
 ]
 
 
 def main() -> None:
     assert "site-packages" in Path(raftproof.__file__).parts, raftproof.__file__
+    assert not find_spec("raftserver")
     for name in raftproof.__all__:
         getattr(raftproof, name)
     with tempfile.TemporaryDirectory() as directory:

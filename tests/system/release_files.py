@@ -14,8 +14,13 @@ from raftproof.kit.projects import KITS, TEMPLATES, find_sources
 
 ROOT = Path(__file__).resolve().parents[2]
 
-PROJECTS = {"raftspec": ROOT / "spec", "raftimpl": ROOT / "impl", "raftproof": ROOT}
-SIBLINGS = {"raftspec": [], "raftimpl": ["raftspec"], "raftproof": ["raftimpl", "raftspec"]}
+PROJECTS = {"raftspec": ROOT / "spec", "raftimpl": ROOT / "impl", "raftproof": ROOT, "raftserver": ROOT / "server"}
+SIBLINGS = {
+    "raftspec": [],
+    "raftimpl": ["raftspec"],
+    "raftproof": ["raftimpl", "raftspec"],
+    "raftserver": ["raftimpl", "raftspec", "raftproof"],
+}
 
 
 def read_wheel(directory: Path, name: str) -> tuple[list[str], str]:
@@ -25,7 +30,8 @@ def read_wheel(directory: Path, name: str) -> tuple[list[str], str]:
 
 
 def required_siblings(metadata: str) -> list[str]:
-    return re.findall(r"^Requires-Dist:(raft.*)$", metadata.replace(" ", ""), re.MULTILINE)
+    """Return the requirements on our own distributions, without the marker of an extra."""
+    return re.findall(r"^Requires-Dist:(raft[^;\n]*)", metadata.replace(" ", ""), re.MULTILINE)
 
 
 def check_release_files(name: str) -> None:

@@ -1,33 +1,10 @@
-"""The list of commands.
+"""The commands of `raftproof`.
 
-The list names modules instead of importing them. Some commands need numba or Z3, which a server must not load, and
-which would delay every other command and the help.
+The list names modules instead of importing them. Some commands need numba or Z3, which would delay every other command
+and the help.
 """
 
-from collections.abc import Callable
-from importlib import import_module
-from typing import NamedTuple
-
-
-class Command(NamedTuple):
-    """A command of the program."""
-
-    name: str
-    """One word, or the name of a group and a word."""
-    function: str
-    """MODULE.FUNCTION in `raftproof.cli`."""
-    summary: str
-
-    @property
-    def needs_unix(self) -> bool:
-        """Whether the command uses the server or the runtime for Go, neither of which works on Windows."""
-        return self.function.startswith(("serve.", "judge.threads."))
-
-    def load(self) -> Callable[..., int]:
-        module, _, name = self.function.rpartition(".")
-        function: Callable[..., int] = getattr(import_module(f"raftproof.cli.{module}"), name)
-        return function
-
+from raftproof.cli.program import Command, Program
 
 USES = {
     "Start here": (
@@ -58,22 +35,17 @@ USES = {
         Command("judge trace", "judge.trace.trace", "Check a log of servers' steps against the specification"),
         Command("judge adapter", "judge.adapter.adapter", "Drive a Raft library through faults, and list its bugs"),
         Command("new adapter", "judge.new_adapter.adapter", "Create an adapter project for your Raft library"),
-        Command("judge lab", "judge.threads.lab", "Find bugs in a solution to the MIT 6.824 / 6.5840 lab"),
-        Command("judge threads", "judge.threads.threads", "Find races in a Go Raft that uses goroutines and locks"),
-    ),
-    "Run a key-value store with etcd's API": (
-        Command("cluster", "serve.cluster.cluster", "Run an etcd-compatible cluster on this machine"),
-        Command("serve", "serve.command.serve", "Run one server of a cluster"),
-        Command("snapshot status", "serve.snapshot.status", "Verify a backup"),
-        Command("snapshot restore", "serve.snapshot.restore", "Create a new cluster's data directory from a backup"),
-        Command("data inspect", "serve.data.inspect", "Find damage in data directories, and show what is lost"),
-        Command("data salvage", "serve.data.salvage", "Copy the usable data out of a damaged data directory"),
-        Command("torture", "serve.torture.torture", "Run our servers under faults, and check their behaviour"),
+        Command(
+            "judge lab", "judge.threads.lab", "Find bugs in a solution to the MIT 6.824 / 6.5840 lab", needs_unix=True
+        ),
+        Command(
+            "judge threads",
+            "judge.threads.threads",
+            "Find races in a Go Raft that uses goroutines and locks",
+            needs_unix=True,
+        ),
     ),
 }
-"""The commands, under the headings of the help."""
-
-COMMANDS = {command.name: command for commands in USES.values() for command in commands}
 
 EVERYDAY_COMMANDS = (
     "demo",
@@ -84,10 +56,8 @@ EVERYDAY_COMMANDS = (
     "judge history",
     "judge adapter",
     "judge lab",
-    "cluster",
     "docs",
 )
-"""The commands that `raftproof -h` describes. It only names the others."""
 
 EVERYDAY_OPTIONS = {
     "check": "--servers --terms --writes --crashes --mutant --property --save --verbose",
@@ -102,11 +72,7 @@ EVERYDAY_OPTIONS = {
     "judge adapter": "--fail-fast --effort --servers --seed --save",
     "judge lab": "--part --fail-fast --effort --seed --save",
     "judge threads": "--fail-fast --effort --servers --seed --save",
-    "serve": "--name --data-dir --listen-client-urls --listen-peer-urls --initial-cluster",
-    "snapshot restore": "--name --data-dir --initial-cluster",
-    "torture": "--servers --simulated --seconds --seed --runs",
 }
-"""The options that `raftproof COMMAND -h` shows. A command that is missing here has so few that it shows them all."""
 
 GROUPS = {
     "judge": """Find out whether another implementation behaves like Raft.
@@ -123,17 +89,7 @@ GROUPS = {
       5  deviates: the specification forbids some steps, but no property is violated
     """,
     "new": "Create a new project from a template.",
-    "snapshot": """Verify a backup, or start a new cluster from it.
-
-    To take a backup of a running cluster, use `etcdctl snapshot save FILE`.
-    """,
-    "data": """Inspect the data directories of stopped servers, or salvage a damaged one.
-
-    A directory can come from `raftproof serve` or from your own program that uses `raftimpl.node`. These commands never
-    change the directory that they read.
-    """,
 }
-"""The help of each group of commands, in the form of a command's docstring."""
 
 OTHER_WORDS = {
     "explore": "explorer",
@@ -143,18 +99,36 @@ OTHER_WORDS = {
     "adapter": "judge adapter",
     "lab": "judge lab",
     "threads": "judge threads",
-    "restore": "snapshot restore",
-    "inspect": "data inspect",
-    "salvage": "data salvage",
-    "repair": "data salvage",
     "init": "new adapter",
-    "run": "cluster",
+    "run": "raftserver cluster",
     "verify": "check",
     "version": "--version",
     "quorum": "prove quorum",
 }
-"""Words that users may try as commands, and the command to suggest for each."""
 
+SERVER_COMMANDS = (
+    "cluster",
+    "serve",
+    "snapshot",
+    "snapshot status",
+    "snapshot restore",
+    "data",
+    "data inspect",
+    "data salvage",
+    "torture",
+)
+"""The commands and groups that have moved to the program `raftserver` since version 0.1.0."""
 
-def commands_in(group: str) -> list[Command]:
-    return [command for name, command in COMMANDS.items() if name.startswith(f"{group} ")]
+RAFTPROOF = Program(
+    name="raftproof",
+    description="A model-checked and proved Raft, with tools that find the bugs in yours.",
+    uses=USES,
+    everyday_commands=EVERYDAY_COMMANDS,
+    everyday_options=EVERYDAY_OPTIONS,
+    groups=GROUPS,
+    other_words=OTHER_WORDS,
+    moved_commands={
+        name: f"this command is now `raftserver {name}`: in your clone of raftproof, run pip install './server[all]'"
+        for name in SERVER_COMMANDS
+    },
+)

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
 from typing import Any, TextIO
 
-from raftimpl.common.escapes import escape_unprintable
+from raftimpl.escapes import escape_unprintable
 
 ASCII_SIGNS = {
     "✓": "+",

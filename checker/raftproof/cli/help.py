@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 from typer.core import TyperArgument, TyperOption
 
-from raftproof.cli.catalogue import COMMANDS, EVERYDAY_COMMANDS, EVERYDAY_OPTIONS, GROUPS, USES, Command, commands_in
 from raftproof.cli.exit_codes import MEANINGS
+from raftproof.cli.program import Command, Program
 from raftproof.common.report.wrapping import SCREEN_LINES, text_columns, wrapped, wrapped_list
 
 MAX_TERM_SHARE = 0.3
@@ -26,10 +26,6 @@ EXAMPLES = "Examples"
 
 BREAKING_SPACE = r""" (?=--\w|".{40})(?=(?:[^"']|"[^"]*"|'[^']*')*$)"""
 """A space before an option or a long quoted argument. All quotes after it are paired, so it is not inside quotes."""
-
-PROGRAM_USAGE = "Usage: raftproof COMMAND [OPTIONS]"
-
-PROGRAM_DESCRIPTION = "A model-checked and proved Raft, with tools that find the bugs in yours."
 
 
 class HelpRow(NamedTuple):
@@ -48,33 +44,38 @@ class Docstring(NamedTuple):
     """The entries of each titled paragraph, such as "Examples:", by its title."""
 
 
-def program_help() -> str:
-    tables = {use: command_rows(commands) for use, commands in USES.items()}
+def program_help(program: Program) -> str:
+    tables = {use: command_rows(commands) for use, commands in program.uses.items()}
     tables["Options"] = [
         HelpRow("-h", "Print short help for the program, or for a command"),
         HelpRow("--help", "Print full help for the program, or for a command"),
         HelpRow("--version", "Print the version"),
     ]
     exit_codes = {"Exit codes": [HelpRow(str(code), meaning) for code, meaning in MEANINGS.items()]}
-    return paragraphs(PROGRAM_USAGE, wrap(PROGRAM_DESCRIPTION), *layout(tables), *layout(exit_codes))
+    return paragraphs(introduction(program), *layout(tables), *layout(exit_codes))
 
 
-def short_program_help() -> str:
-    everyday = layout({"Everyday commands": command_rows(COMMANDS[name] for name in EVERYDAY_COMMANDS)})
-    others = wrapped_list((name for name in COMMANDS if name not in EVERYDAY_COMMANDS), ",", "Other commands: ")
-    more = "`raftproof --help` describes all commands, and `raftproof COMMAND -h` shows how to use one."
-    return paragraphs(PROGRAM_USAGE, wrap(PROGRAM_DESCRIPTION), *everyday, "\n".join(others), wrap(more))
+def short_program_help(program: Program) -> str:
+    commands = program.commands
+    everyday = layout({"Everyday commands": command_rows(commands[name] for name in program.everyday_commands)})
+    others = wrapped_list((name for name in commands if name not in program.everyday_commands), ",", "Other commands: ")
+    more = f"`{program.name} --help` describes all commands, and `{program.name} COMMAND -h` shows how to use one."
+    return paragraphs(introduction(program), *everyday, "\n".join(others), wrap(more))
 
 
-def group_help(group: str, is_short: bool) -> str:
-    docstring = parse_docstring(GROUPS[group])
-    commands = layout({"Commands": command_rows(commands_in(group))})
+def introduction(program: Program) -> str:
+    return paragraphs(f"Usage: {program.name} COMMAND [OPTIONS]", wrap(program.description))
+
+
+def group_help(program: Program, group: str, is_short: bool) -> str:
+    docstring = parse_docstring(program.groups[group])
+    commands = layout({"Commands": command_rows(program.commands_in(group))})
     sections = [] if is_short else section_texts(docstring.sections)
-    more = wrap(f"`raftproof {group} COMMAND -h` shows how to use a command.")
-    return paragraphs(f"Usage: raftproof {group} COMMAND [OPTIONS]", *docstring.prose, *commands, *sections, more)
+    more = wrap(f"`{program.name} {group} COMMAND -h` shows how to use a command.")
+    return paragraphs(f"Usage: {program.name} {group} COMMAND [OPTIONS]", *docstring.prose, *commands, *sections, more)
 
 
-def command_help(name: str, text: str, parameters: Sequence[Any]) -> str:
+def command_help(program: Program, name: str, text: str, parameters: Sequence[Any]) -> str:
     """Return the full help of a command, from its docstring and the parameters that typer found in its signature."""
     docstring = parse_docstring(text)
     options = visible_options(parameters)
@@ -82,17 +83,19 @@ def command_help(name: str, text: str, parameters: Sequence[Any]) -> str:
     for option in options:
         title = str(option.rich_help_panel) if len(options) > MAX_UNGROUPED_OPTIONS else "Options"
         tables.setdefault(title, []).append(option_row(option))
-    return paragraphs(usage(name, parameters), *docstring.prose, *layout(tables), *section_texts(docstring.sections))
+    return paragraphs(
+        usage(program, name, parameters), *docstring.prose, *layout(tables), *section_texts(docstring.sections)
+    )
 
 
-def short_command_help(name: str, text: str, parameters: Sequence[Any]) -> str:
+def short_command_help(program: Program, name: str, text: str, parameters: Sequence[Any]) -> str:
     """Return a command's summary, its everyday options and as many of its first examples as fit on the screen."""
     docstring = parse_docstring(text)
     options = visible_options(parameters)
     everyday = options
-    if name in EVERYDAY_OPTIONS:
+    if name in program.everyday_options:
         by_name = {spelling: option for option in options for spelling in option.opts}
-        everyday = [by_name[spelling] for spelling in EVERYDAY_OPTIONS[name].split()]
+        everyday = [by_name[spelling] for spelling in program.everyday_options[name].split()]
     rows = [*argument_rows(parameters), *map(option_row, everyday)]
     title = "Options" if everyday == options else "Everyday options"
     tables = layout({title if everyday else "Arguments": rows}) if rows else []
@@ -103,15 +106,15 @@ def short_command_help(name: str, text: str, parameters: Sequence[Any]) -> str:
     )
     for count in range(MAX_SHORT_EXAMPLES, 0, -1):
         examples = section_texts({EXAMPLES: docstring.sections[EXAMPLES][:count]})
-        short = paragraphs(usage(name, parameters), docstring.prose[0], *tables, *examples, more)
+        short = paragraphs(usage(program, name, parameters), docstring.prose[0], *tables, *examples, more)
         if len(short.splitlines()) < SCREEN_LINES:
             break
     return short
 
 
-def usage(name: str, parameters: Sequence[Any]) -> str:
+def usage(program: Program, name: str, parameters: Sequence[Any]) -> str:
     arguments = [row.term for row in argument_rows(parameters)]
-    return wrap(" ".join(["Usage: raftproof", name, "[OPTIONS]", *arguments]), indent="  ")
+    return wrap(" ".join(["Usage:", program.name, name, "[OPTIONS]", *arguments]), indent="  ")
 
 
 def visible_options(parameters: Sequence[Any]) -> list[TyperOption]:

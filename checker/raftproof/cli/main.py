@@ -2,8 +2,6 @@
 
 import atexit
 import gc
-import os
-import signal
 import sys
 import traceback
 from collections.abc import Callable, Sequence
@@ -13,11 +11,12 @@ from typing import Any
 import typer
 from typer.core import TyperCommand
 
-from raftproof.cli.catalogue import COMMANDS, GROUPS, OTHER_WORDS, Command, commands_in
+from raftproof.cli.catalogue import RAFTPROOF
 from raftproof.cli.control_characters import escaping_output
 from raftproof.cli.exit_codes import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
 from raftproof.cli.help import command_help, group_help, program_help, short_command_help, short_program_help
 from raftproof.cli.option_records import expand_record
+from raftproof.cli.program import Command, Program
 from raftproof.common.errors import RaftproofError, UsageError, require_unix, unexpected_exit, unknown_name
 from raftproof.common.version import __version__
 
@@ -50,89 +49,97 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if arguments is None:
         arguments = sys.argv[1:]
         prepare_own_process(arguments)
+    return run_program(RAFTPROOF, arguments)
+
+
+def run_program(program: Program, arguments: Sequence[str]) -> int:
+    """Run a command of `raftproof` or `raftserver`, and return its exit code. Errors are printed on stderr."""
     with escaping_output():
-        return run_and_report_errors(list(arguments))
+        return run_and_report_errors(program, list(arguments))
 
 
-def run_and_report_errors(arguments: list[str]) -> int:
+def run_and_report_errors(program: Program, arguments: list[str]) -> int:
     try:
-        return dispatch(arguments)
+        return dispatch(program, arguments)
     except RaftproofError as error:
-        print_error(str(error))
+        print_error(program, str(error))
         return USAGE_ERROR
     except ChildProcessError as error:  # a task has lost its workers
-        print_error(str(error))
+        print_error(program, str(error))
         return INCONCLUSIVE
     except KeyboardInterrupt:
-        print_error("interrupted")
+        print_error(program, "interrupted")
         return INCONCLUSIVE
     except BrokenPipeError:
         sys.stderr.close()  # otherwise Python reports the error again when it flushes stdout
         return INCONCLUSIVE
     except OSError as error:
         subject = "cannot write the output" if error.filename is None else error.filename
-        print_error(f"{subject}: {error.strerror}")
+        print_error(program, f"{subject}: {error.strerror}")
         return USAGE_ERROR
     except Exception:
         traceback.print_exc()
         print_error(
+            program,
             f"internal error in version {__version__}, so do not rely on this run: send your command and the lines "
-            "above to whoever provided your copy of raftproof"
+            "above to whoever provided your copy of raftproof",
         )
         return INTERNAL_ERROR
 
 
-def dispatch(arguments: list[str]) -> int:
+def dispatch(program: Program, arguments: list[str]) -> int:
     """Run the command that the arguments name, or print the version or a list of commands."""
     if any("\0" in argument for argument in arguments):
         raise UsageError("invalid argument: expected text without NUL")
     if arguments[:1] == ["--version"]:
-        typer.echo(f"raftproof {__version__}")
+        typer.echo(f"{program.name} {__version__}")
         return SUCCESS
     if arguments[:1] == ["help"]:
         arguments = [*arguments[1:], "--help"]
-    group = arguments.pop(0) if arguments and arguments[0] in GROUPS else None
+    for words in (arguments[:2], arguments[:1]):
+        if moved := program.moved_commands.get(" ".join(words)):
+            raise UsageError(moved)
+    group = arguments.pop(0) if arguments and arguments[0] in program.groups else None
     if not arguments or arguments[0] in HELP_OPTIONS:
         is_short = arguments[:1] != ["--help"]
         if group:
-            typer.echo(group_help(group, is_short))
+            typer.echo(group_help(program, group, is_short))
         else:
-            typer.echo(short_program_help() if is_short else program_help())
+            typer.echo(short_program_help(program) if is_short else program_help(program))
         # A script with an empty variable in place of the command must not read "holds".
         return SUCCESS if arguments else USAGE_ERROR
-    if group is None and (subcommand := COMMANDS.get(" ".join(arguments[:2]))) and len(arguments) > 1:
-        return run_command(subcommand, arguments[2:])
-    return run_command(find_command(group, arguments[0]), arguments[1:])
+    if group is None and (subcommand := program.commands.get(" ".join(arguments[:2]))) and len(arguments) > 1:
+        return run_command(program, subcommand, arguments[2:])
+    return run_command(program, find_command(program, group, arguments[0]), arguments[1:])
 
 
-def find_command(group: str | None, word: str) -> Command:
+def find_command(program: Program, group: str | None, word: str) -> Command:
     """Return the command that a word names, within a group such as "judge" if one is given. Raises UsageError."""
     if group:
-        known = {command.name.removeprefix(f"{group} "): command for command in commands_in(group)}
-        if word not in known and OTHER_WORDS.get(word, "").startswith(f"{group} "):
-            raise UsageError(f"unknown {group} command {word!r}: did you mean {OTHER_WORDS[word]!r}?")
+        known = {command.name.removeprefix(f"{group} "): command for command in program.commands_in(group)}
+        if word not in known and program.other_words.get(word, "").startswith(f"{group} "):
+            raise UsageError(f"unknown {group} command {word!r}: did you mean {program.other_words[word]!r}?")
         if word not in known:
             raise unknown_name(f"{group} command", word, known)
         return known[word]
-    if word in COMMANDS:
-        return COMMANDS[word]
+    if word in program.commands:
+        return program.commands[word]
     if word.startswith("-"):
-        raise unknown_name("option", word, ["--help", "--version"], "expected a command first; raftproof -h lists them")
-    if word in OTHER_WORDS:
-        raise UsageError(f"unknown command {word!r}: did you mean {OTHER_WORDS[word]!r}?")
-    raise unknown_name("command", word, [*COMMANDS, *GROUPS], "raftproof -h lists all commands")
+        advice = f"expected a command first; {program.name} -h lists them"
+        raise unknown_name("option", word, ["--help", "--version"], advice)
+    if word in program.other_words:
+        raise UsageError(f"unknown command {word!r}: did you mean {program.other_words[word]!r}?")
+    raise unknown_name("command", word, [*program.commands, *program.groups], f"{program.name} -h lists all commands")
 
 
-def run_command(command: Command, arguments: list[str]) -> int:
+def run_command(program: Program, command: Command, arguments: list[str]) -> int:
     if command.needs_unix:
-        require_unix(f"`raftproof {command.name}`")
-    parser = parser_of(command)
-    if command.name == "serve":
-        from raftproof.cli.serve.command import translate_arguments
-
-        arguments = translate_arguments(arguments)
+        require_unix(f"`{program.name} {command.name}`")
+    parser = parser_of(program, command)
+    if command.translator:
+        arguments = program.load(command.translator)(arguments)
     try:
-        code = parser.main(arguments, prog_name=f"raftproof {command.name}", standalone_mode=False)
+        code = parser.main(arguments, prog_name=f"{program.name} {command.name}", standalone_mode=False)
     except ClickException as error:
         raise usage_error_of(error, parser) from error
     except SystemExit as error:
@@ -147,8 +154,10 @@ def run_command(command: Command, arguments: list[str]) -> int:
 class CommandParser(TyperCommand):
     """Typer's parser of a command's arguments, with our help."""
 
+    program: Program
+
     def help_text(self) -> str:
-        return command_help(str(self.name), self.callback.__doc__ or "", self.params)
+        return command_help(self.program, str(self.name), self.callback.__doc__ or "", self.params)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         ctx.meta["wants_full_help"] = "--help" in args  # typer treats -h as another name for the same option
@@ -163,20 +172,21 @@ class CommandParser(TyperCommand):
     def get_help(self, ctx: Any) -> str:
         if ctx.meta["wants_full_help"]:
             return self.help_text()
-        return short_command_help(str(self.name), self.callback.__doc__ or "", self.params)
+        return short_command_help(self.program, str(self.name), self.callback.__doc__ or "", self.params)
 
 
-def parser_of(command: Command) -> CommandParser:
+def parser_of(program: Program, command: Command) -> CommandParser:
     """Import a command, and return the parser for its options."""
-    return build_parser(command.name, command.load())
+    return build_parser(program, command.name, program.load(command.function))
 
 
 @cache  # building a parser takes longer than many commands, and a program may call `main` repeatedly
-def build_parser(name: str, function: Callable[..., int]) -> CommandParser:
+def build_parser(program: Program, name: str, function: Callable[..., int]) -> CommandParser:
     app = typer.Typer(add_completion=False, rich_markup_mode=None)
     app.command(name, cls=CommandParser, context_settings={"help_option_names": HELP_OPTIONS})(expand_record(function))
     parser = typer.main.get_command(app)
     assert isinstance(parser, CommandParser)
+    parser.program = program
     return parser
 
 
@@ -189,7 +199,7 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
     if type(error).__name__ == "NoSuchOption":
         known = [name for parameter in parser.params for name in (*parameter.opts, *parameter.secondary_opts)]
         options = [name for name in known if name.startswith("-")]
-        advice = f"raftproof {parser.name} --help lists all options"
+        advice = f"{parser.program.name} {parser.name} --help lists all options"
         if (meant := OTHER_OPTIONS.get(error.option_name)) in options:
             return UsageError(f"unknown option {error.option_name!r}: did you mean {meant!r}?")
         if parser.name == "judge adapter" and is_exploration_option(option := error.option_name):
@@ -209,21 +219,16 @@ def is_exploration_option(option: str) -> bool:
 
 
 def prepare_own_process(arguments: Sequence[str]) -> None:
-    """Adjust signal handling and garbage collection. This is safe only if the process exits after the command."""
-    command = arguments[0] if arguments else None
-    if command == "serve":
-        # A server that is still loading has nothing to save. Once it runs, it installs its own handlers.
-        for number in (signal.SIGTERM, signal.SIGINT):
-            signal.signal(number, lambda *_: os._exit(SUCCESS))
-    if command == "check":
+    """Adjust garbage collection. This is safe only if the process exits after the command."""
+    if arguments and arguments[0] == "check":
         # The process ends with its search. Collecting gigabytes of small objects first would take a minute.
         gc.disable()
         atexit.register(gc.freeze)
 
 
-def print_error(message: str) -> None:
+def print_error(program: Program, message: str) -> None:
     line = " ".join(message.split())
     if len(line) > MAX_ERROR_LENGTH:
         half = MAX_ERROR_LENGTH // 2
         line = f"{line[:half]} ... {line[-half:]}"  # the end names the expected value
-    print(f"raftproof: {line}", file=sys.stderr)
+    print(f"{program.name}: {line}", file=sys.stderr)

@@ -1,14 +1,13 @@
 """The options that several commands share, and functions that parse and validate the values of options."""
 
 import re
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from random import SystemRandom
 from typing import Any, NamedTuple
 
 import typer
 
-from raftproof.common.errors import UsageError, missing_extra
+from raftproof.common.errors import UsageError
 
 
 class OptionGroup(NamedTuple):
@@ -155,27 +154,3 @@ def parse_list(option: str, text: str, pattern: str, example: str) -> list[tuple
             raise UsageError(f"invalid {option} {text!r}: expected a list such as {example}")
         items.append(match.groups())
     return items
-
-
-@contextmanager
-def importing_server() -> Iterator[None]:
-    """Raise UsageError if an import in the block needs the extra `server`, and that is not installed.
-
-    Commands import the server only when they run, so that their help needs no extra.
-    """
-    try:
-        yield
-    except ModuleNotFoundError as error:
-        if str(error.name).startswith("raft"):  # a module of our own is missing: a bug
-            raise
-        raise missing_extra("a running server", "server") from error
-
-
-@contextmanager
-def server_errors_as_usage_errors() -> Iterator[None]:
-    from raftimpl.core.types import RaftError  # all commands import this module, and most need no Raft
-
-    try:
-        yield
-    except RaftError as error:
-        raise UsageError(str(error)) from error

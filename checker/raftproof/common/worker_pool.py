@@ -23,6 +23,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack, chdir, closing, contextmanager, redirect_stdout, suppress
+from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
 from itertools import chain, islice
@@ -46,6 +47,7 @@ from raftproof.common.worker_process import (
     read_message,
     serve_forks,
     source_digest,
+    with_package,
     work,
     write_message,
 )
@@ -184,10 +186,11 @@ class RemoteTasks(Tasks):
 
 
 class LocalTasks(RemoteTasks):
-    """Tasks in `width` child processes."""
+    """Tasks in `width` child processes. `code` returns a hash of the sources, which a worker must share."""
 
-    def __init__(self, width: int) -> None:
+    def __init__(self, width: int, code: Callable[[], str] = source_digest) -> None:
         self._width = width
+        self._code = code
         self._pool: WorkerPool | None = None
 
     @property
@@ -204,7 +207,7 @@ class LocalTasks(RemoteTasks):
         return super().map(function, chain(first, remaining))
 
     def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
-        task = (source_digest, source_digest(), function, item)
+        task = (self._code, self._code(), function, item)
         pickled = pickle_with_modules(task) if in_new_process else pickle.dumps(task)
         try:
             self._pool = self._pool or WorkerPool(self.width)
@@ -384,16 +387,20 @@ class RayTasks(RemoteTasks):
 
 @contextmanager
 def tasks_on(
-    workers: int | None = None, address: str | None = None, code: Callable[[], str] = source_digest
+    workers: int | None = None,
+    address: str | None = None,
+    code: Callable[[], str] = source_digest,
+    package: str | None = None,
 ) -> Iterator[Tasks]:
     """Yield the tasks for the options --workers and --ray. By default, `default_workers` chooses their number.
 
     The address of Ray is HOST:PORT, "auto", or "local[:WORKERS]" for a new cluster. `code` must return the same hash on
-    all its machines. Raises UsageError for invalid options, or if Ray is not installed or does not answer.
+    all its machines. If the tasks belong to another `package` than raftproof, every worker must also have the same
+    version of that package. Raises UsageError for invalid options, or if Ray is not installed or does not answer.
     """
     require_valid_workers(workers)
     if address is None:
-        with closing(LocalTasks(workers or default_workers())) as tasks:
+        with closing(LocalTasks(workers or default_workers(), partial(with_package, source_digest, package))) as tasks:
             yield tasks
         return
     if workers:
@@ -408,7 +415,7 @@ def tasks_on(
     if not find_spec("ray"):
         raise missing_extra("--ray", "distributed")
     with running_ray(address, options) as ray:
-        yield RayTasks(ray, code, shares_memory=bool(local))
+        yield RayTasks(ray, partial(with_package, code, package), shares_memory=bool(local))
 
 
 @contextmanager

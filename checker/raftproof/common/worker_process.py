@@ -135,13 +135,18 @@ def call(code: Callable[[], str], expected: str, function: Callable[[T], R], ite
 
 
 @cache
-def source_digest() -> str:
-    """Return a hash of the code of raftproof."""
-    packages: list[Any] = [find_spec(name) for name in PACKAGES]
+def source_digest(names: tuple[str, ...] = PACKAGES) -> str:
+    """Return a hash of the code of some packages, by default those that raftproof consists of."""
+    packages: list[Any] = [find_spec(name) for name in names]
     files: list[Path] = []
     for package in packages:
         files += sorted(Path(package.origin).parent.rglob("[!.]*.py"))
     return digest_of(files)
+
+
+def with_package(code: Callable[[], str], package: str | None) -> str:
+    """Return the hash from `code`, extended by the hash of a further package if one is named."""
+    return code() + (source_digest((package,)) if package else "")
 
 
 def digest_of(files: Iterable[Path]) -> str:

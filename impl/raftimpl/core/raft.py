@@ -1,6 +1,6 @@
 """The Raft protocol for one server, as a pure function from a state and an input to the next state and outputs.
 
-The entry point is `Raft.step`. The core has no clock, randomness or I/O: a *driver* (`raftimpl.node`, or the model
+The entry point is `Raft.step`. The core has no clock, randomness or I/O: a *driver* (`raftserver.node`, or the model
 checker) stores the state, supplies inputs such as messages and timeouts, and executes the outputs.
 
 Each decision of the protocol is a method. To try a different rule, override its method in a subclass, which the model

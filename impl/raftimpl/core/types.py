@@ -24,7 +24,7 @@ class Value(Struct, frozen=True, cache_hash=True, forbid_unknown_fields=True):
 
 
 class RaftError(Exception):
-    """Base class of the errors that the core and the `raftimpl` library raise to their callers."""
+    """Base class of the errors that the core and the library `raftserver.node` raise to their callers."""
 
 
 class MalformedInputError(RaftError):

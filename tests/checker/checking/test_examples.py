@@ -126,7 +126,7 @@ def test_every_example_is_short_and_in_the_guide() -> None:
     guide = (ROOT / "docs/guides/protocols.md").read_text(encoding="utf-8")
     for path in (ROOT / "examples").glob("*.py"):
         source = path.read_text(encoding="utf-8")
-        if "raftimpl" in source:
+        if "raftimpl" in source or "raftserver" in source:
             continue  # an example of the library or of changed rules, which other guides describe
         has_clock = path.stem == "paxos_ballots"  # it also declares a symmetry, a key and its voting
         assert len(source.splitlines()) <= (130 if has_clock else 100)

@@ -23,6 +23,7 @@ from raftproof.checking.raft import Bounds
 from raftproof.cli.main import main
 from raftproof.common.report.markdown_text import reflow_markdown
 from raftproof.common.version import __version__
+from tests.support.programs import run_in_its_program
 from tests.support.sizes import sized
 from tests.support.systems import needs_linux
 
@@ -32,7 +33,7 @@ BROKEN = ["check", "--mutant", "half-rounded-down", "--terms", "1", "--writes", 
 
 
 def run(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[int, str, str]:
-    code = main(arguments)
+    code = run_in_its_program(arguments)
     captured = capsys.readouterr()
     return code, captured.out, captured.err
 

@@ -12,17 +12,29 @@ import pytest
 
 from raftproof.checking.raft.rules_loader import import_rules
 from raftproof.model.model_loader import load_model
-from raftproof.serving.launcher import launch
 from tests.conftest import ROOT
+from tests.support.programs import PROGRAMS, program_of
 from tests.support.sizes import sized
 
 WriteModule = Callable[[str, str], None]
 
-PROGRAM = str(Path(sysconfig.get_path("scripts"), "raftproof"))
+SCRIPTS = Path(sysconfig.get_path("scripts"))
 
 TRAP = "open(__file__ + '.executed', 'w').close()\n"
 
-DEPENDENCIES = ("raftproof", "raftimpl", "msgspec", "yaml", "typer", "rich", "numpy", "numba", "z3", "ray")
+DEPENDENCIES = (
+    "raftproof",
+    "raftimpl",
+    "raftserver",
+    "msgspec",
+    "yaml",
+    "typer",
+    "rich",
+    "numpy",
+    "numba",
+    "z3",
+    "ray",
+)
 
 OPTIONAL_MODULES = ("sitecustomize", "usercustomize", "scipy", "cffi", "colorama", "org", "_winapi", "msvcrt")
 """Python and our dependencies try to import these, so even the end of `sys.path` would run them."""
@@ -51,12 +63,6 @@ def trapped_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[
     assert [path.name for path in tmp_path.glob("*.executed")] == []
 
 
-def test_the_servers_of_a_cluster(trapped_folder: Path) -> None:
-    server = launch("s0", "", trapped_folder / "s0.log", ("--no-such-option",))
-    server.process.wait()
-    assert "unknown option" in server.exit_text()
-
-
 RAY = pytest.mark.skipif(not find_spec("ray"), reason="the extra distributed is not installed")
 SMALL = "--servers 2 --terms 1 --writes 0 --crashes 0"
 
@@ -75,13 +81,16 @@ SMALL = "--servers 2 --terms 1 --writes 0 --crashes 0"
 )
 @pytest.mark.usefixtures("trapped_folder")
 def test_commands_that_start_processes(command: str) -> None:
-    done = subprocess.run([PROGRAM, *command.split()], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [SCRIPTS / program_of(command).name, *command.split()], capture_output=True, text=True, check=False
+    )
     assert done.returncode in (0, 3, 4), done.stdout + done.stderr
 
 
-def test_python_m_imports_no_dependency_from_the_folder(tmp_path: Path) -> None:
+@pytest.mark.parametrize("program", [program.name for program in PROGRAMS])
+def test_python_m_imports_no_dependency_from_the_folder(program: str, tmp_path: Path) -> None:
     (tmp_path / "typer.py").write_text("raise SystemExit(1)")
-    subprocess.run([sys.executable, "-m", "raftproof", "--version"], cwd=tmp_path, capture_output=True, check=True)
+    subprocess.run([sys.executable, "-m", program, "--version"], cwd=tmp_path, capture_output=True, check=True)
 
 
 def test_only_the_rules_can_import_their_neighbours(write_module: WriteModule) -> None:

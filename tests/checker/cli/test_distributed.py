@@ -14,6 +14,7 @@ import pytest
 
 from raftproof.cli import main
 from tests.conftest import ROOT
+from tests.support.programs import program_of
 from tests.support.sizes import sized
 
 PROGRAM = [sys.executable, "-m", "raftproof"]
@@ -39,7 +40,10 @@ def result(*arguments: str, directory: Path | None = None) -> Any:
         return {name: value for name, value in fields.items() if not re.search("second|memory|not_measured", name)}
 
     output = subprocess.run(
-        [*PROGRAM, *arguments, "--json=-"], cwd=directory, stdout=subprocess.PIPE, check=False
+        [sys.executable, "-m", program_of(arguments[0]).name, *arguments, "--json=-"],
+        cwd=directory,
+        stdout=subprocess.PIPE,
+        check=False,
     ).stdout
     return json.loads(output, object_hook=without_measurements)
 

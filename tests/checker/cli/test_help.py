@@ -1,16 +1,25 @@
-"""The help of the program, and its suggestions for typos."""
+"""The help of both programs, and their suggestions for typos."""
 
 import re
 import shlex
 
 import pytest
 
-from raftproof.cli.catalogue import COMMANDS, EVERYDAY_OPTIONS, GROUPS
-from raftproof.cli.main import main, parser_of
+from raftproof.cli.catalogue import EVERYDAY_OPTIONS, RAFTPROOF
+from raftproof.cli.main import main, parser_of, run_program
+from raftproof.cli.program import Program
 from tests.checker.cli.test_cli import BROKEN, run
+from tests.support.programs import COMMANDS, PROGRAMS, program_of
 from tests.support.screens import COLUMNS, assert_fits_the_screen, run_on_screen
 
 Capture = pytest.CaptureFixture[str]
+
+GROUPS = [group for program in PROGRAMS for group in program.groups]
+
+GROUP_PAGES = [
+    pytest.param(program, name, id=f"{program.name} {name}") for program in PROGRAMS for name in ("", *program.groups)
+]
+PAGES = [*GROUP_PAGES, *(pytest.param(program_of(name), name, id=name) for name in COMMANDS)]
 
 
 def headings(text: str) -> list[str]:
@@ -18,22 +27,24 @@ def headings(text: str) -> list[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["", *GROUPS, *COMMANDS])
+@pytest.mark.parametrize(("program", "name"), PAGES)
 @pytest.mark.parametrize("columns", [60, 80, 100])
-def test_every_help_follows_the_width_of_the_terminal(name: str, columns: int, capsys: Capture) -> None:
+def test_every_help_follows_the_width_of_the_terminal(
+    program: Program, name: str, columns: int, capsys: Capture
+) -> None:
     for option in ("-h", "--help"):
-        code, out = run_on_screen(f"{name} {option}", capsys, columns)
+        code, out = run_on_screen(f"{name} {option}", capsys, columns, program)
         assert code == 0
-        assert out.startswith(f"Usage: raftproof {name}")
+        assert out.startswith(f"Usage: {program.name} {name}")
         examples = out.partition("\nExamples:\n")[2].splitlines() if columns < COLUMNS else []
         assert [line for line in out.splitlines() if len(line) > columns and line not in examples] == []
         assert "None" not in out
-    assert run_on_screen(f"help {name}", capsys, columns) == (0, out)
+    assert run_on_screen(f"help {name}", capsys, columns, program) == (0, out)
 
 
-@pytest.mark.parametrize("name", ["", *GROUPS, *COMMANDS])
-def test_every_short_help_fits_the_screen(name: str, capsys: Capture) -> None:
-    assert_fits_the_screen(run_on_screen(f"{name} -h", capsys)[1])
+@pytest.mark.parametrize(("program", "name"), PAGES)
+def test_every_short_help_fits_the_screen(program: Program, name: str, capsys: Capture) -> None:
+    assert_fits_the_screen(run_on_screen(f"{name} -h", capsys, program=program)[1])
 
 
 def test_the_short_help_has_only_the_everyday_options(capsys: Capture) -> None:
@@ -51,12 +62,12 @@ def test_a_wrapped_example_is_the_same_command(name: str, capsys: Capture) -> No
     assert examples(40) == examples(100)
 
 
-@pytest.mark.parametrize("group", ["", *GROUPS])
-def test_a_missing_command_prints_the_help_and_fails(group: str, capsys: Capture) -> None:
-    _, help_text, _ = run([*group.split(), "-h"], capsys)
-    assert run(group.split(), capsys) == (2, help_text, "")
-    _, full_help, _ = run([*group.split(), "--help"], capsys)
-    for name in COMMANDS:
+@pytest.mark.parametrize(("program", "group"), GROUP_PAGES)
+def test_a_missing_command_prints_the_help_and_fails(program: Program, group: str, capsys: Capture) -> None:
+    _, help_text = run_on_screen(f"{group} -h", capsys, 160, program)
+    assert (run_program(program, group.split()), *capsys.readouterr()) == (2, help_text, "")
+    _, full_help = run_on_screen(f"{group} --help", capsys, 160, program)
+    for name in program.commands:
         assert (f"\n  {name}  " in full_help) == name.startswith(group)
         assert name in help_text or not name.startswith(group)
 
@@ -73,14 +84,14 @@ def test_the_help_refers_only_to_what_is_installed(name: str, capsys: Capture) -
 def test_commands_are_grouped_by_use(capsys: Capture) -> None:
     _, out, _ = run(["--help"], capsys)
     uses = [heading.split()[0] for heading in headings(out)]
-    assert uses == ["Start", "Check", "Prove", "Judge", "Run", "Options:", "Exit"]
+    assert uses == ["Start", "Check", "Prove", "Judge", "Options:", "Exit"]
     assert "\n  70  internal error" in out
 
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_the_help_has_every_option_in_small_groups(name: str, capsys: Capture) -> None:
     _, out, _ = run([*name.split(), "--help"], capsys)
-    for parameter in parser_of(COMMANDS[name]).params:
+    for parameter in parser_of(program_of(name), COMMANDS[name]).params:
         if parameter.param_type_name == "option" and not parameter.hidden:
             assert f"\n  {parameter.opts[0]}" in out.replace("[no-]", "")
     assert max(paragraph.count("\n  --") for paragraph in out.split("\n\n")) <= 8
@@ -90,8 +101,8 @@ def test_the_help_has_every_option_in_small_groups(name: str, capsys: Capture) -
 def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None:
     _, out, _ = run([*name.split(), "--help"], capsys)
     examples = out.partition("\nExamples:\n")[2]
-    assert f"raftproof {name}" in examples
-    known = {option for parameter in parser_of(COMMANDS[name]).params for option in parameter.opts}
+    assert f"{program_of(name).name} {name}" in examples
+    known = {option for parameter in parser_of(program_of(name), COMMANDS[name]).params for option in parameter.opts}
     assert {word for word in shlex.split(examples.replace("\\\n", "")) if word.startswith("--")} <= known
 
 
@@ -129,7 +140,7 @@ def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None
     ],
 )
 def test_a_typo_gets_a_suggestion(command: str, error: str, capsys: Capture) -> None:
-    assert run(shlex.split(command), capsys) == (2, "", f"raftproof: {error}\n")
+    assert run(shlex.split(command), capsys) == (2, "", f"{program_of(command).name}: {error}\n")
 
 
 @pytest.mark.slow
@@ -138,3 +149,12 @@ def test_a_property_may_have_any_case_and_hyphens(name: str, capsys: Capture) ->
     assert main([*BROKEN, "--mode", "reference", "--property", name]) == 1
     assert "VIOLATED: Election Safety" in capsys.readouterr().out
     assert run(["check", "--list", "--property", name], capsys) == run(["check", "--list"], capsys)
+
+
+@pytest.mark.parametrize("name", [name for name in (*GROUPS, *COMMANDS) if program_of(name) is not RAFTPROOF])
+@pytest.mark.parametrize("form", ["{}", "{} --help", "help {}", "{} --name s0 file"])
+def test_a_command_that_has_moved_names_its_new_program(name: str, form: str, capsys: Capture) -> None:
+    assert main(form.format(name).split()) == 2
+    out, error = capsys.readouterr()
+    assert (out, error.count("\n")) == ("", 1)
+    assert f"`raftserver {name}`" in error

@@ -1,64 +1,11 @@
-"""`raftproof torture` and `raftproof mutants`: their reports fit the screen, and Ctrl-C keeps the results."""
-
-import json
-from collections import Counter
-from collections.abc import Sequence
-from pathlib import Path
+"""`raftproof mutants`: its reports fit the screen."""
 
 import pytest
 
 from raftproof.checking.raft.mutants import MUTANTS
-from raftproof.cli.main import main
-from raftproof.serving.torture.checks import TortureViolation
-from raftproof.serving.torture.runs import TorturePlan, TortureRun
 from tests.support.screens import assert_fits_the_screen, run_on_screen, too_wide
 
 Capture = pytest.CaptureFixture[str]
-
-TORTURE = "torture --simulated --seed 1 --workers 1"
-
-PASSES: list[TortureViolation] = []
-LOSES_A_WRITE = [TortureViolation("history", "a write was lost")]
-
-
-def fake_runs(monkeypatch: pytest.MonkeyPatch, results: Sequence[list[TortureViolation]]) -> None:
-    """Replace the simulation by runs with these violations. The next run is interrupted by Ctrl-C."""
-    remaining = list(results)
-
-    def torture(plan: TorturePlan, directory: Path, max_violations: int | None) -> TortureRun:
-        if not remaining:
-            raise KeyboardInterrupt
-        puts, faults = Counter(put=5), Counter(crash=2)
-        return TortureRun(plan.seed, plan.command, directory, remaining.pop(0), puts, faults=faults, successes=puts)
-
-    monkeypatch.setattr("raftproof.serving.torture.series.torture", torture)
-
-
-def test_the_torture_report_fits_the_screen(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    fake_runs(monkeypatch, [PASSES] * 30)
-    code, out = run_on_screen(f"{TORTURE} --runs 30 --cut 0-1", capsys)
-    assert code == 0
-    assert_fits_the_screen(out)
-    assert "Not covered: " in out
-
-
-def test_ctrl_c_keeps_the_finished_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    fake_runs(monkeypatch, [PASSES, PASSES])
-    assert main([*TORTURE.split(), "--json", str(tmp_path / "report.json")]) == 3
-    out, err = capsys.readouterr()
-    assert out.startswith("INCONCLUSIVE: interrupted after 2 runs without a violation")
-    assert "seed 2: not violated" in err
-    document = json.loads((tmp_path / "report.json").read_text())
-    assert (document["verdict"], [run["seed"] for run in document["runs"]]) == ("inconclusive", [1, 2])
-
-
-def test_ctrl_c_while_shrinking_keeps_the_violation(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    fake_runs(monkeypatch, [PASSES, LOSES_A_WRITE])
-    code, out = run_on_screen(TORTURE, capsys)
-    assert code == 1
-    assert out.startswith("VIOLATED: seed 2 fails the 'history' check")
-    assert "raftproof torture --simulated" in out
-    assert "Logs and recordings" not in out
 
 
 def test_the_list_of_mutants_follows_the_width(capsys: Capture) -> None:

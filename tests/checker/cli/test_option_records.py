@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from raftproof.cli import options as o
+from raftproof.cli.catalogue import RAFTPROOF
 from raftproof.cli.judge import adapter, threads
 from raftproof.cli.main import build_parser
 from raftproof.cli.option_records import OptionsRecord
@@ -30,7 +31,7 @@ def parse(record: Any, arguments: str) -> Any:
     def command(options: record) -> Any:
         return options
 
-    return build_parser("search", command).main(arguments.split(), standalone_mode=False)
+    return build_parser(RAFTPROOF, "search", command).main(arguments.split(), standalone_mode=False)
 
 
 def test_an_option_is_given_even_with_its_default_value() -> None:

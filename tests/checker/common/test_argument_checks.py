@@ -8,11 +8,9 @@ import numpy as np
 import pytest
 
 import raftproof
-from raftimpl.node.machine import takes
 from raftproof import AdapterJudgement, Bounds, Deployment, UsageError, always, check, raft_system
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.kit import Cluster
-from raftproof.serving.torture.state_machine import torture_machine
 
 SMALL = Bounds(servers=1, terms=1, writes=0)
 SYSTEM = raft_system(SMALL)
@@ -100,9 +98,6 @@ MISTAKES = {
     "simulate(SYSTEM, [], seed=1, measure=lambda state: {'a': 'b'})": "invalid value in result of measure 'b'",
     "assert_holds(Conclusion('a claim', 'holds'), 'my message')": "invalid labels 'my message': expected a Labels",
     "describe(Conclusion('a claim', 'holds'), True)": "invalid labels True: expected a Labels",
-    "torture_machine(3, ['a'])": "invalid machine 3: expected a function",
-    "torture_machine(dict, 5)": "invalid commands 5: expected a list, a function or a Hypothesis strategy",
-    "torture_machine(dict, ['a'], runs='2')": "invalid runs '2': expected an integer",
     "prove_code(Bounds)": "expected the class Raft or a subclass",
 }
 
@@ -113,7 +108,7 @@ def test_a_mistake_is_explained(call: str) -> None:
     names: dict[str, Any] = {name: getattr(raftproof, name) for name in raftproof.__all__}
     names |= {"SMALL": SMALL, "SYSTEM": SYSTEM, "FIRST_TERM": FIRST_TERM, "ReferenceAdapter": ReferenceAdapter}
     with pytest.raises(UsageError, match=MISTAKES[call]):
-        eval(call, names | {"torture_machine": torture_machine})
+        eval(call, names)
 
 
 def test_a_value_with_only_one_meaning_is_converted() -> None:
@@ -131,5 +126,3 @@ def test_an_annotation_may_name_a_type_that_only_a_type_checker_imports() -> Non
     names: dict[str, Any] = {}
     exec(f"def factory(host: {annotation}): ...", names)
     assert Cluster("library", names["factory"]).name == "library"
-    assert takes(names["factory"], 1)
-    assert not takes(names["factory"], 2)

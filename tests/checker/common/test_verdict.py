@@ -21,7 +21,6 @@ from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.report import result_document
 from raftproof.checking.report.fault_tolerance.failure_table import document_of as table_document
 from raftproof.checking.report.fault_tolerance.lasting_fault import FaultAnswer, answer_document
-from raftproof.cli.catalogue import COMMANDS
 from raftproof.cli.exit_codes import exit_code
 from raftproof.common.report.junit import junit_outcome
 from raftproof.common.resource_limits import INTERRUPTED
@@ -59,13 +58,14 @@ from raftproof.proving.report.stages import Reporter
 from raftproof.proving.results import ClusterCondition
 from raftproof.proving.safety.induction import SafetyProof
 from raftproof.proving.stages import ProofRun, ProofStage
-from raftproof.serving.report.data import DirectoryReport, InspectionResult, inspection_document
-from raftproof.serving.report.torture import TortureSeries, run_document, torture_document
-from raftproof.serving.torture.runs import TorturePlan, TortureRun
-from raftproof.serving.torture.state_machine import MachineResult
+from raftserver.report.data import DirectoryReport, InspectionResult, inspection_document
+from raftserver.report.torture import TortureSeries, run_document, torture_document
+from raftserver.torture.runs import TorturePlan, TortureRun
+from raftserver.torture.state_machine import MachineResult
 from raftspec.proof import RAFT
 from tests.checker.judging.adapter.model_checking.support import checked
 from tests.structure.test_source_conventions import sources
+from tests.support.programs import COMMANDS, program_of
 
 PROVED = TheoremResult("A theorem", "", "", "proved", 0)
 UNDECIDED = replace(PROVED, verdict="inconclusive")
@@ -234,7 +234,7 @@ def test_every_result_type_has_an_example() -> None:
     """The source is searched, so that a new type is found even if no test imports its module."""
     classes = [
         (module, node)
-        for module, _, tree in sources("raftproof")
+        for module, _, tree in sources("raftproof", "raftserver")
         for node in ast.walk(tree)
         if isinstance(node, ast.ClassDef)
     ]
@@ -266,7 +266,7 @@ WITHOUT_VERDICT = {
 
 def test_every_other_command_gets_its_exit_code_from_a_conclusion() -> None:
     for name, command in COMMANDS.items():
-        module = import_module(command.load().__module__)
+        module = import_module(program_of(name).load(command.function).__module__)
         uses_conclusion = hasattr(module, "exit_code")
         assert uses_conclusion or name in WITHOUT_VERDICT, name
 

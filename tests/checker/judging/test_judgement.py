@@ -1,17 +1,12 @@
-"""The conclusions of the judges and of torture, and what the pytest fixture makes of them."""
+"""The conclusions of the judges, and what the pytest fixture makes of them."""
 
-from collections import Counter
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
 from raftproof.common.report.junit import junit_outcome
 from raftproof.judging.judgement import Deviation, Judgement, Violation, document_of
 from raftproof.pytest_plugin import judged
-from raftproof.serving.report.torture import TortureSeries, torture_document, verdict_line
-from raftproof.serving.torture.runs import TorturePlan, TortureRun
-from raftproof.serving.torture.state_machine import MachineResult
 
 ACCEPTED = Judgement("trace", 2, "steps", "the specification")
 OPEN = replace(ACCEPTED, open_conditions=("interrupted", "a file was not read"))
@@ -39,15 +34,3 @@ def test_allow_inconclusive_hides_no_fault_that_was_seen(judgement: Judgement) -
     assert judgement.verdict == "inconclusive"
     with pytest.raises(pytest.fail.Exception, match="INCONCLUSIVE"):
         judged(lambda: judgement, allow_inconclusive=True)
-
-
-def test_a_torture_in_which_nothing_succeeded_is_inconclusive() -> None:
-    run = TortureRun(1, (), Path(), [], Counter(put=5))
-    series = TortureSeries(TorturePlan(1), [run], 0)
-    assert torture_document(series)["verdict"] == "inconclusive"
-    assert "no request succeeded" in verdict_line(series)
-    assert replace(series, runs=[replace(run, successes=Counter(put=1))]).verdict == "not violated"
-
-
-def test_a_state_machine_that_applied_nothing_is_inconclusive() -> None:
-    assert str(MachineResult(None, 1, (), Counter(runs=1))).startswith("INCONCLUSIVE")

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import Phase, given, seed, settings
 
 import raftproof.testing
-from raftimpl.common import trace_encoding
+from raftimpl import trace_encoding
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof import UsageError

@@ -11,11 +11,11 @@ from typing import NamedTuple
 
 import pytest
 
-from raftimpl.common.trace_encoding import header, start_record, step_record
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads, require_invariants
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Membership, Role
+from raftimpl.trace_encoding import header, start_record, step_record
 from raftproof.checking.raft import MUTANTS
 from raftproof.judging.trace.api import judge_trace
 

@@ -1,7 +1,6 @@
 """Properties of the core's functions that hold for all arguments."""
 
 from collections import Counter
-from contextlib import suppress
 from itertools import permutations
 from typing import Any
 
@@ -11,7 +10,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from raftimpl.common.codec import ENCODER
 from raftimpl.core import types as m
 from raftimpl.core.checks import INVARIANTS, persist_first, require_invariants
 from raftimpl.core.raft import persist_change, persisted
@@ -32,7 +30,6 @@ from raftimpl.core.types import (
     TransferLeadership,
     durable,
 )
-from raftimpl.node.transport.protocol import ClockedMessage, decode_message
 from raftproof.checking.raft.symmetry import permute_disk, permute_server
 from tests.impl.core import strategies as s
 
@@ -100,17 +97,6 @@ def test_persist_change_leads_from_any_log_to_any_state(old: DurableState, new: 
         new = replace(new, log=Log(new.log.entries, old.log.snapshot))
     after = ServerState(id=0, current_term=new.current_term, voted_for=new.voted_for, log=new.log)
     assert persisted(old, persist_change(old.log, after)) == new
-
-
-@given(s.MESSAGES)
-def test_messages_survive_the_wire(message: m.Message) -> None:
-    assert decode_message(ENCODER.encode(ClockedMessage(7, message))) == ClockedMessage(7, message)
-
-
-@given(st.binary(max_size=40))
-def test_bytes_that_are_no_message_are_a_typed_error(encoded: bytes) -> None:
-    with suppress(MalformedInputError):
-        decode_message(encoded)
 
 
 @given(s.entries(), s.append_entries())

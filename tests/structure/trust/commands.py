@@ -11,7 +11,7 @@ from typing import NamedTuple
 from raftimpl.core.types import Entry, Persist
 from raftproof.cli.main import main
 from tests.checker.judging.threads.lab.bugs import BUGS, lab_with
-from tests.impl.node.storage.directories import opened
+from tests.server.node.storage.directories import opened
 
 
 class Run(NamedTuple):

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.conftest import ROOT
+from tests.structure.test_source_conventions import PACKAGES
 
 PAGE = ROOT / "docs/design/trust.md"
 EXCUSES = "what-you-need-not-trust"
@@ -37,8 +38,7 @@ def files_in(cell: str) -> set[Path]:
     """Return the files that a cell names. A directory excludes its subdirectories, so that no entry covers much."""
     files = set()
     for name in re.findall(r"`(.+?)`", cell):
-        parent = "spec" if name.startswith("raftspec/") else "checker/raftproof"
-        path = ROOT / parent / name
+        path = PACKAGES.get(name.partition("/")[0], ROOT / "checker/raftproof") / name
         assert path.exists(), f"{PAGE.name} names {name}, which does not exist"
         files |= {file for file in path.iterdir() if file.suffix in SOURCE_SUFFIXES} if path.is_dir() else {path}
     return files

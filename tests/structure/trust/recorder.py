@@ -11,6 +11,8 @@ import threading
 from pathlib import Path
 from types import CodeType, FrameType
 
+TRACED_PACKAGES = ("raftspec", "raftproof", "raftserver")
+
 
 def is_importing(frame: FrameType | None) -> bool:
     while frame and frame.f_code.co_name != "_find_and_load":
@@ -27,7 +29,7 @@ def record_calls(log: Path) -> None:
             return
         code = frame.f_code
         spec = frame.f_globals.get("__spec__")
-        is_ours = spec and spec.name.partition(".")[0] in ("raftproof", "raftspec") and code.co_filename == spec.origin
+        is_ours = spec and spec.name.partition(".")[0] in TRACED_PACKAGES and code.co_filename == spec.origin
         if is_ours and is_importing(frame):
             return
         seen[id(code)] = code

@@ -8,7 +8,6 @@ import pytest
 import typer
 
 from raftproof.checking.report.json_and_itf import counterexample_document
-from raftproof.cli.catalogue import COMMANDS
 from raftproof.cli.exit_codes import INTERNAL_ERROR
 from raftproof.cli.main import main
 from tests.checker.common.test_verdict import WITHOUT_VERDICT
@@ -16,6 +15,7 @@ from tests.conftest import ROOT
 from tests.structure.trust.commands import HISTORIES, RUNS, Run, write_counterexample
 from tests.structure.trust.page import SECTIONS, all_trusted_rows, anchor_of, excused_for, trusted_for
 from tests.structure.trust.tracing import Call, file_of, files_used_by, read_logs, run_traced
+from tests.support.programs import COMMANDS
 from tests.support.sizes import sized
 from tests.support.toolchains import supported_go
 

@@ -12,7 +12,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.conftest import ROOT
+from tests.structure.test_source_conventions import PACKAGES
 from tests.structure.trust import recorder
+from tests.support.programs import program_of
 
 
 class Call(NamedTuple):
@@ -28,10 +30,10 @@ class UsedFiles(NamedTuple):
 
 
 def run_traced(arguments: Sequence[str], logs: Path) -> subprocess.CompletedProcess[str]:
-    """Run raftproof. Each of its Python processes writes its calls to a file in the new directory `logs`."""
+    """Run a command. Each of its Python processes writes its calls to a file in the new directory `logs`."""
     logs.mkdir()
     shutil.copy(recorder.__file__, logs / "sitecustomize.py")
-    command = [sys.executable, "-m", "raftproof", *arguments]
+    command = [sys.executable, "-m", program_of(arguments[0]).name, *arguments]
     environment = os.environ | {"PYTHONPATH": str(logs)}
     return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
 
@@ -88,6 +90,9 @@ def syntax_of(path: Path) -> ast.Module:
 
 @cache
 def file_of(module: str) -> Path | None:
-    """Return the file of a module of raftproof or raftspec; None for any other name."""
-    stem = ROOT.joinpath("spec" if module.startswith("raftspec") else "checker", *module.split("."))
+    """Return the file of a module of a traced package; None for any other name."""
+    package = module.partition(".")[0]
+    if package not in recorder.TRACED_PACKAGES:
+        return None
+    stem = PACKAGES[package].joinpath(*module.split("."))
     return next((path for path in (stem.with_suffix(".py"), stem / "__init__.py") if path.is_file()), None)

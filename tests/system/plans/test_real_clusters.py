@@ -15,11 +15,11 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.serving.torture.processes.ports import free_ports
+from raftserver.torture.processes.ports import free_ports
+from tests.server.system.cluster.processes import Client
+from tests.server.system.differential.systems import SYSTEMS, program_of, server_at, started
 from tests.support import toolchains
 from tests.support.sizes import sized
-from tests.system.cluster.processes import Client
-from tests.system.differential.systems import SYSTEMS, program_of, server_at, started
 from tests.system.plans.scripts import printed_script, run_script
 
 pytestmark = pytest.mark.external

@@ -310,7 +310,7 @@ class RaftProcess:
         return Step(restarted.state, sends_of(done), (*done, Lost(server)))
 
     def _restart(self, pid: int, disk: core.DurableState, commit_index: int = 0) -> Step:
-        """Load the snapshot, and apply the entries up to the commit index, as `raftimpl.node.driver.driver` does."""
+        """Load the snapshot, and apply the entries up to the commit index, as `raftserver.node.driver.driver` does."""
         server = self.raft.start(pid, disk)
         require_types(server, core.ServerState)
         server = replace(server, commit_index=max(server.commit_index, commit_index))

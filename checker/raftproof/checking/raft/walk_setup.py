@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from raftimpl.common import trace_encoding
+from raftimpl import trace_encoding
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine import GlobalState

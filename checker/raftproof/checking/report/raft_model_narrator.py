@@ -11,7 +11,7 @@ from typing import Any, cast
 import msgspec
 from msgspec.structs import replace
 
-from raftimpl.common import trace_encoding
+from raftimpl import trace_encoding
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.checking.engine import Counterexample, GlobalState

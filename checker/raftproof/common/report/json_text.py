@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from raftimpl.common.escapes import escape_unprintable
+from raftimpl.escapes import escape_unprintable
 
 
 def json_text(document: dict[str, Any]) -> str:

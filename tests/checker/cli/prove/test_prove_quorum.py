@@ -385,4 +385,4 @@ def test_a_picture_shows_the_cause(options: str, tmp_path: Path, capsys: pytest.
 def test_a_question_about_a_deployment_loads_no_prover_of_the_code() -> None:
     code = "import sys, raftproof.cli; raftproof.cli.main(['prove', 'quorum', '--servers', '3']); print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert {"raftproof.proving.code", "raftproof.proving.liveness", "raftimpl.node", "structlog"}.isdisjoint(loaded)
+    assert {"raftproof.proving.code", "raftproof.proving.liveness", "raftserver.node", "structlog"}.isdisjoint(loaded)

@@ -15,7 +15,6 @@ from raftproof.common.errors import FormatError
 from raftproof.judging.history import judge_history
 from raftproof.judging.history.events import ClientEvent
 from raftproof.pytest_plugin import Judge
-from raftproof.serving.torture.checks import HISTORY_FILE, TRACE_FILE, judge_files
 
 
 def edn_of(operations: str) -> str:
@@ -166,12 +165,6 @@ def test_a_dead_cluster_does_not_pass_ci(tmp_path: Path, text: str) -> None:
     assert [each.get("type") for each in ElementTree.parse(junit).findall(".//testcase/*")] == ["inconclusive"]
     with pytest.raises(pytest.fail.Exception, match="INCONCLUSIVE"):
         Judge().history(dead)
-
-
-def test_a_torture_run_without_operations_is_inconclusive(tmp_path: Path) -> None:
-    (tmp_path / HISTORY_FILE).write_text(HEADER)
-    (tmp_path / TRACE_FILE).write_text("")
-    assert [each.is_inconclusive for each in judge_files(tmp_path) if each.check == "history"] == [True]
 
 
 def write_then_read_nil(field: str, numbers: tuple[int, ...]) -> str:

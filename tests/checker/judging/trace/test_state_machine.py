@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from raftimpl.common import trace_encoding
+from raftimpl import trace_encoding
 from raftproof.common.errors import FormatError
 from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.reference import ReferenceAdapter

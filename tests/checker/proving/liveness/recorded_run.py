@@ -19,7 +19,7 @@ from raftproof.proving.liveness import assumptions
 from raftproof.proving.liveness.logic import WITNESSES, RunFact, Witness
 from raftproof.proving.liveness.views import KINDS, Restart
 from raftspec.properties import MAX_MESSAGE_NUMBER
-from tests.impl.node.driver.cluster import TIMING, Nodes
+from tests.server.node.driver.cluster import TIMING, Nodes
 
 BYSTANDER = 99
 """A server that never joins. Its steps let the time pass; a witness that does not exist is this server."""

@@ -13,19 +13,19 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftimpl.etcd.store.requests import Put
-from raftimpl.node import RequestFailedError
-from raftimpl.node.driver.timers import LoopTimers
-from raftimpl.node.limits import Limits
 from raftimpl.timers import Timers, TimerState
 from raftproof.proving.liveness import assumptions
 from raftproof.proving.liveness.argument import election, invariants, leadership, requests
 from raftproof.proving.liveness.logic import RUN, RunFact, fact_of
 from raftproof.proving.liveness.step_lemmas import STEP_LEMMAS
-from raftproof.serving.torture.simulated.virtual_time import run
+from raftserver.etcd.store.requests import Put
+from raftserver.node import RequestFailedError
+from raftserver.node.driver.timers import LoopTimers
+from raftserver.node.limits import Limits
+from raftserver.torture.simulated.virtual_time import run
 from tests.checker.proving.liveness.recorded_run import DELAY, HEARTBEAT_INTERVAL, MS, RecordedRun
-from tests.impl.node.driver.cluster import TIMING, Nodes
-from tests.impl.node.driver.virtual_io import MessageConditions
+from tests.server.node.driver.cluster import TIMING, Nodes
+from tests.server.node.driver.virtual_io import MessageConditions
 from tests.support.sizes import sized
 
 SAMPLES = 150

@@ -91,7 +91,7 @@ React = Callable[[core.ServerState, Known, TimedEvent], Sequence[tuple[float, Re
 
 
 class ModelDriver:
-    """Connects the timers to the core, as `raftimpl.node.driver` does. All servers share one object."""
+    """Connects the timers to the core, as `raftserver.node.driver` does. All servers share one object."""
 
     def __init__(self, raft: Raft, ticks_per_timeout: int = TICKS_PER_TIMEOUT, timers: Timers | None = None) -> None:
         self.raft = raft

@@ -1,6 +1,6 @@
 """Refinement: each step of the implementation is a sequence of specified actions, or invisible to the specification.
 
-A step is recorded as in a trace (`raftimpl.common.trace_encoding`), and explained like a step of any other
+A step is recorded as in a trace (`raftimpl.trace_encoding`), and explained like a step of any other
 implementation (`raftproof.oracle`). A trace shows only the answers to reads; `raftproof.checking.raft.properties.reads`
 validates the rounds of heartbeats that confirm them.
 
@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from raftimpl.common import trace_encoding
+from raftimpl import trace_encoding
 from raftimpl.core import types as core
 from raftproof.checking.engine import Counterexample
 from raftproof.checking.raft.process import (

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache, partial
 from typing import Any, ClassVar
 
-from raftimpl.common import trace_encoding
+from raftimpl import trace_encoding
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
 from raftproof.checking.raft.mutants import MUTANTS

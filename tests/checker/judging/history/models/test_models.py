@@ -8,17 +8,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftimpl.etcd.store.store import Store as ReplicatedStore
 from raftproof.common.errors import FormatError, ModelError
 from raftproof.judging.history import UNKNOWN, ClientEvent, Model, Operation, judge_history
 from raftproof.judging.history.models.etcd import Etcd
 from raftproof.judging.history.models.etcd.messages import request_of
 from raftproof.judging.history.models.etcd.store import EtcdStore
 from raftproof.judging.history.values import Name, ResultAtRevision, distinct, same, text_of, to_hashable
+from raftserver.etcd.store.store import Store as ReplicatedStore
 from raftspec import keyvalue as spec
 from tests.conftest import ROOT
-from tests.impl.etcd.store.helpers import all_at
-from tests.impl.etcd.store.specification import carry_out
+from tests.server.etcd.store.helpers import all_at
+from tests.server.etcd.store.specification import carry_out
 
 KEYS = st.sampled_from(["a", "ab", "b"])
 VALUES = st.sampled_from([0, 1, True, "x", [1, {"y": None}]])

@@ -17,9 +17,9 @@ from typing import Any
 
 import pytest
 
-from raftimpl.etcd.store.errors import RequestError
-from raftimpl.etcd.store.requests import Compaction, DeleteRange, KeyEvent, LeaseGrant, Put, Txn
 from raftproof.judging.history import judge_history
+from raftserver.etcd.store.errors import RequestError
+from raftserver.etcd.store.requests import Compaction, DeleteRange, KeyEvent, LeaseGrant, Put, Txn
 from tests.checker.judging.history.watches.reports import (
     TIMED_OUT,
     Json,
@@ -29,7 +29,7 @@ from tests.checker.judging.history.watches.reports import (
     watch,
     write_report,
 )
-from tests.impl.etcd.store.real_etcd import Etcd, event_of, free_ports, revision_of, text, wait_until_healthy
+from tests.server.etcd.store.real_etcd import Etcd, event_of, free_ports, revision_of, text, wait_until_healthy
 from tests.support import toolchains
 
 pytestmark = pytest.mark.external

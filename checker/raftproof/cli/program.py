@@ -1,0 +1,55 @@
+"""The description of a command-line program, which `main` runs and `help` presents.
+
+There are two such programs: `raftproof`, and `raftserver` in the distribution of that name.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from importlib import import_module
+from typing import Any, NamedTuple
+
+
+class Command(NamedTuple):
+    """A command of a program. It names its functions instead of importing them, so only the command that runs loads."""
+
+    name: str
+    """One word, or the name of a group and a word."""
+    function: str
+    """The function that implements the command, as MODULE.FUNCTION in the program's package `cli`."""
+    summary: str
+    needs_unix: bool = False
+    translator: str | None = None
+    """A function that rewrites the list of arguments before they are parsed, named in the same way as `function`."""
+
+
+@dataclass(frozen=True, eq=False)
+class Program:
+    """A program with commands. `name` is the name of both its executable and its Python package."""
+
+    name: str
+    description: str
+    uses: Mapping[str, Sequence[Command]]
+    """The commands, under the headings of the help."""
+    everyday_commands: Sequence[str]
+    """The commands that `-h` describes. It only names the others."""
+    everyday_options: Mapping[str, str]
+    """By command, the options that `COMMAND -h` shows. A command that is missing here shows all of its options."""
+    groups: Mapping[str, str]
+    """The help of each group of commands, in the form of a command's docstring."""
+    other_words: Mapping[str, str]
+    """Words that users may try as commands, and the command to suggest for each."""
+    moved_commands: Mapping[str, str] = field(default_factory=dict)
+    """Commands and groups that an earlier version had, and the error message for each."""
+
+    @property
+    def commands(self) -> dict[str, Command]:
+        return {command.name: command for commands in self.uses.values() for command in commands}
+
+    def commands_in(self, group: str) -> list[Command]:
+        return [command for name, command in self.commands.items() if name.startswith(f"{group} ")]
+
+    def load(self, function: str) -> Callable[..., Any]:
+        """Import a function that a command names."""
+        module, _, name = function.rpartition(".")
+        loaded: Callable[..., Any] = getattr(import_module(f"{self.name}.cli.{module}"), name)
+        return loaded

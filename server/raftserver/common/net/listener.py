@@ -1,0 +1,63 @@
+"""Listening sockets that, unlike asyncio's servers, keep file descriptors in reserve for storage and peers."""
+
+import asyncio
+import socket
+from collections.abc import Callable
+
+from raftserver.common.net.error_logging import RateLimitedWarning
+from raftserver.common.net.forks import PrivateSocket
+from raftserver.common.net.sockets import listen
+
+Address = tuple[str, int]
+
+ACCEPT_PAUSE_S = 1.0
+"""Time to pause accepting after the system has run out of descriptors or memory."""
+
+
+class Listener:
+    """Calls `accept` with the socket of each new connection and the address of the other end.
+
+    `warning` is logged when accepting fails.
+    """
+
+    def __init__(self, accept: Callable[[socket.socket, Address], None], warning: str) -> None:
+        self._accept = accept
+        self._warn = RateLimitedWarning(warning)
+        self._sockets: list[PrivateSocket] = []
+        self._paused: dict[socket.socket, asyncio.TimerHandle] = {}
+
+    @property
+    def addresses(self) -> list[Address]:
+        """The addresses that are bound, with the actual ports."""
+        return [listening.getsockname()[:2] for listening in self._sockets]
+
+    async def bind(self, host: str, port: int) -> None:
+        """Listen at another address; connections wait until `start`. Raises OSError if it is not available."""
+        self._sockets += await listen(host, port)
+
+    def start(self) -> None:
+        for listening in self._sockets:
+            asyncio.get_running_loop().add_reader(listening, self._accept_one, listening)
+
+    def close(self) -> None:
+        for paused in self._paused.values():
+            paused.cancel()
+        for listening in self._sockets:
+            asyncio.get_running_loop().remove_reader(listening)
+            listening.stop_listening()
+        self._sockets.clear()
+
+    def _accept_one(self, listening: socket.socket) -> None:
+        """Accept one connection. If there are more, the event loop calls again after other events."""
+        loop = asyncio.get_running_loop()
+        try:
+            connected, remote = listening.accept()
+        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+            return
+        except OSError as error:
+            self._warn(error=str(error))
+            loop.remove_reader(listening)
+            again = loop.call_later(ACCEPT_PAUSE_S, loop.add_reader, listening, self._accept_one, listening)
+            self._paused[listening] = again
+            return
+        self._accept(connected, remote[:2])

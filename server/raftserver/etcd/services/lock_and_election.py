@@ -1,0 +1,210 @@
+"""The Lock and Election services, built on transactions, leases and watches like etcd's `concurrency` package.
+
+Each client writes the key NAME/LEASE, where LEASE is its lease id in hexadecimal. These keys form a queue, ordered by
+create revision, and the owner of the first key holds the lock or is the leader. Clients that write such keys directly
+join the same queue.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator, Awaitable
+from contextlib import aclosing, nullcontext, suppress
+from typing import Any
+
+from raftserver.common.net.error_logging import report_failure
+from raftserver.etcd import protobuf_conversion
+from raftserver.etcd.api_methods import header, one_by_one
+from raftserver.etcd.backend_interface import Backend
+from raftserver.etcd.fairness import in_slices, turn
+from raftserver.etcd.proto import election_pb2 as election
+from raftserver.etcd.proto import lock_pb2
+from raftserver.etcd.proto import mvcc_pb2 as mvcc
+from raftserver.etcd.proto import rpc_pb2 as rpc
+from raftserver.etcd.services.kv import LARGE_READ_KEYS, KVService
+from raftserver.etcd.services.lease import LeaseService
+from raftserver.etcd.store.errors import Code, RequestError
+from raftserver.etcd.store.requests import Range, RangeResponse, SortOrder, SortTarget
+from raftserver.etcd.watch.service import WatchService
+
+DEFAULT_TTL_S = 60
+"""Time to live of the lease that a client without a lease gets, as in etcd."""
+
+NOT_LEADER = "election: not leader"
+
+Ticket = election.LeaderKey
+"""A place in a queue: the queue's name, and a key with its create revision (`rev`) and lease."""
+
+
+class KeyQueues:
+    """The key queue logic that the Lock and Election services share."""
+
+    def __init__(self, backend: Backend, kv: KVService, watch: WatchService) -> None:
+        self._backend = backend
+        self._kv = kv
+        self._watch = watch
+        self._large_read = asyncio.Lock()  # otherwise, each waiter of a long queue would hold a copy of it
+        # These tasks outlive their calls, and the event loop keeps only weak references.
+        self._withdrawals: set[asyncio.Task[None]] = set()
+
+    async def _acquire(self, name: bytes, lease: int, value: bytes | None, expired: str) -> election.CampaignResponse:
+        """Enter a queue, and wait to be first. A value of None keeps that of an existing key.
+
+        Raises RequestError, with the text `expired` if the key was deleted in the meantime.
+        """
+        await turn()
+        lease = lease or (await LeaseService(self._backend).grant(rpc.LeaseGrantRequest(TTL=DEFAULT_TTL_S))).ID
+        ticket = Ticket(name=name, key=b"%b/%x" % (name, lease), lease=lease)
+        read = rpc.RequestOp(request_range=rpc.RangeRequest(key=ticket.key))
+        entering = asyncio.ensure_future(self._if_current(ticket, put(ticket, value), read))
+        try:
+            entered = await asyncio.shield(entering)  # a cancelled write may still take effect
+            ticket.rev = entered.header.revision
+            if not entered.succeeded:
+                (existing,) = entered.responses[0].response_range.kvs
+                ticket.rev = existing.create_revision
+                if value not in (None, existing.value):
+                    await self._if_current(ticket, put(ticket, value))
+            await self._wait_for_predecessors(ticket)
+            if not (await self._if_current(ticket, read)).succeeded:
+                raise RequestError(Code.UNKNOWN, expired)
+        except BaseException:
+            task = asyncio.ensure_future(self._withdraw(ticket.key, entering))
+            self._withdrawals.add(task)
+            task.add_done_callback(self._withdrawals.remove)
+            task.add_done_callback(report_failure)
+            raise
+        return election.CampaignResponse(header=entered.header, leader=ticket)
+
+    async def _wait_for_predecessors(self, ticket: Ticket) -> None:
+        """Watch only the direct predecessor, so that a deletion wakes one client. Stale reads only delay it."""
+        while True:
+            found = await self._read(ticket.name, SortOrder.DESCEND, max_create_revision=ticket.rev - 1)
+            if not found.kvs:
+                return
+            async with aclosing(self._versions(found.revision + 1, found.kvs[0].key)) as versions:
+                async for _ in versions:
+                    pass
+
+    async def _withdraw(self, key: bytes, entering: Awaitable[rpc.TxnResponse]) -> None:
+        """Delete the key that a failed call has created. If that fails too, the key ends with its lease."""
+        with suppress(RequestError):
+            entered = await entering
+            if entered.succeeded:
+                await turn()  # a closed connection may cancel thousands of calls
+                await self._release(Ticket(key=key, rev=entered.header.revision))
+
+    async def _release(self, ticket: Ticket) -> rpc.ResponseHeader:
+        delete = rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=ticket.key))
+        return (await self._if_current(ticket, delete)).header
+
+    async def _if_current(self, ticket: Ticket, then: rpc.RequestOp, *otherwise: rpc.RequestOp) -> rpc.TxnResponse:
+        """Execute an operation if the key has the ticket's create revision; 0 means that it does not exist."""
+        same = rpc.Compare(key=ticket.key, target=rpc.Compare.CREATE, create_revision=ticket.rev)
+        response = await without_code(self._kv.txn(rpc.TxnRequest(compare=[same], success=[then], failure=otherwise)))
+        assert isinstance(response, rpc.TxnResponse)
+        return response
+
+    async def _read(self, name: bytes, order: SortOrder = SortOrder.ASCEND, **bounds: Any) -> RangeResponse:
+        """Read the first or last key of a queue from this server's store."""
+        request = Range(*range_of(name), limit=1, sort_order=order, sort_target=SortTarget.CREATE, **bounds)
+        is_large = self._backend.store.work_of(request) > LARGE_READ_KEYS
+        async with self._large_read if is_large else nullcontext():
+            await turn()
+            response = await in_slices(self._backend.store.read_in_steps(request))
+        assert isinstance(response, RangeResponse)
+        return response
+
+    async def _versions(self, revision: int, key: bytes, range_end: bytes = b"") -> AsyncGenerator[mvcc.KeyValue, None]:
+        """Yield the versions of keys from a revision on, until a key is deleted or a revision is compacted."""
+        create = rpc.WatchCreateRequest(key=key, range_end=range_end, start_revision=revision)
+        async with aclosing(self._watch.watch(one_by_one([rpc.WatchRequest(create_request=create)]))) as responses:
+            async for response in responses:
+                if response.canceled:
+                    return
+                for event in response.events:
+                    if event.type == mvcc.Event.DELETE:
+                        return
+                    yield event.kv
+
+    def _header(self, revision: int) -> rpc.ResponseHeader:
+        return header(self._backend, revision)
+
+
+class LockService(KeyQueues):
+    """Locks that are held until they are unlocked or their lease ends."""
+
+    async def lock(self, message: lock_pb2.LockRequest) -> lock_pb2.LockResponse:
+        held = await self._acquire(message.name, message.lease, None, "mutex: session is expired")
+        return lock_pb2.LockResponse(header=self._header(self._backend.store.revision), key=held.leader.key)
+
+    async def unlock(self, message: lock_pb2.UnlockRequest) -> lock_pb2.UnlockResponse:
+        response = await without_code(self._kv.delete_range(rpc.DeleteRangeRequest(key=message.key)))
+        assert isinstance(response, rpc.DeleteRangeResponse)
+        return lock_pb2.UnlockResponse(header=response.header)
+
+
+class ElectionService(KeyQueues):
+    """Elections among clients: locks whose holder publishes a value. They are unrelated to Raft's elections."""
+
+    async def campaign(self, message: election.CampaignRequest) -> election.CampaignResponse:
+        return await self._acquire(message.name, message.lease, message.value, NOT_LEADER)
+
+    async def proclaim(self, message: election.ProclaimRequest) -> election.ProclaimResponse:
+        response = await self._if_current(ticket_of(message), put(message.leader, message.value))
+        if not response.succeeded:
+            raise RequestError(Code.UNKNOWN, NOT_LEADER)
+        return election.ProclaimResponse(header=response.header)
+
+    async def resign(self, message: election.ResignRequest) -> election.ResignResponse:
+        return election.ResignResponse(header=await self._release(ticket_of(message)))
+
+    async def leader(self, message: election.LeaderRequest) -> election.LeaderResponse:
+        await self._backend.confirm_read()
+        found = await self._read(message.name)
+        if not found.kvs:
+            raise RequestError(Code.UNKNOWN, "election: no leader")
+        return election.LeaderResponse(
+            header=self._header(found.revision), kv=protobuf_conversion.key_value(found.kvs[0])
+        )
+
+    async def observe(self, message: election.LeaderRequest) -> AsyncGenerator[election.LeaderResponse, None]:
+        """Yield each version of the current leader's key, and then continue with the next leader's key."""
+        await self._backend.confirm_read()
+        while True:
+            found = await self._read(message.name)
+            if found.kvs:
+                first = protobuf_conversion.key_value(found.kvs[0])
+                revision = found.revision
+            else:
+                async with aclosing(self._versions(found.revision + 1, *range_of(message.name))) as versions:
+                    created = await anext(versions, None)
+                if created is None:
+                    continue
+                first = created
+                revision = created.mod_revision
+            yield election.LeaderResponse(header=self._header(revision), kv=first)
+            async with aclosing(self._versions(revision + 1, first.key)) as versions:
+                async for version in versions:
+                    yield election.LeaderResponse(header=self._header(version.mod_revision), kv=version)
+
+
+async def without_code(call: Awaitable[object]) -> object:
+    """Give errors the code UNKNOWN, as etcd does in these services."""
+    try:
+        return await call
+    except RequestError as error:
+        raise RequestError(Code.UNKNOWN, error.text) from None
+
+
+def range_of(name: bytes) -> tuple[bytes, bytes]:
+    """Return the range of the keys with the prefix NAME/. The character 0 follows the slash."""
+    return name + b"/", name + b"0"
+
+
+def put(ticket: Ticket, value: bytes | None) -> rpc.RequestOp:
+    return rpc.RequestOp(request_put=rpc.PutRequest(key=ticket.key, value=value, lease=ticket.lease))
+
+
+def ticket_of(message: election.ProclaimRequest | election.ResignRequest) -> Ticket:
+    if not message.HasField("leader"):
+        raise RequestError(Code.UNKNOWN, '"leader" field must be provided')
+    return message.leader

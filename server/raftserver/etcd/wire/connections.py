@@ -1,0 +1,164 @@
+"""The client port, which accepts a limited number of connections, with or without TLS.
+
+It speaks HTTP/1.1 and HTTP/2. HTTP/2 carries gRPC as well as the plain pages and the JSON gateway.
+"""
+
+import asyncio
+import re
+import resource
+import socket
+import sys
+from collections.abc import Iterable
+from functools import partial
+from typing import Any, cast
+
+from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
+from raftserver.common.net.listener import Address, Listener
+from raftserver.common.net.tls import HandshakeLog, RenewingContext
+from raftserver.etcd.http2 import budgets
+from raftserver.etcd.http2.budgets import SharedBudgets
+from raftserver.etcd.http2.frames import PREFACE
+from raftserver.etcd.http2.transport import Accept, Http2Connection
+from raftserver.etcd.wire.http_server import Application, HttpConnection
+
+HTTP1_LINE = re.compile(rb"[^ ]+ [^ ]+ HTTP/1\.[01]\r?\n")
+
+MAX_LINE_BYTES = 4096
+"""A longer first line is passed to HTTP/1.1, which refuses it."""
+
+RESERVED_DESCRIPTORS = 150
+"""File descriptors reserved for the disk, the other servers and the process itself."""
+
+KEEPALIVE_IDLE_S = 30
+"""Idle time before the kernel sends a TCP keepalive packet. So lost clients are noticed, even if they only watch."""
+
+
+class Connections:
+    """Accepts client connections, and tracks the open connections by protocol.
+
+    `max_connections` is derived from the file descriptor limit. `refused` counts the connections beyond that maximum.
+    """
+
+    def __init__(self, application: Application, accept: Accept) -> None:
+        limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+        self.max_connections = 2**31 if limit == resource.RLIM_INFINITY else max(limit - RESERVED_DESCRIPTORS, 1)
+        self.application = application
+        self.accept = accept
+        self.refused = 0
+        self.undetected: set[ProtocolSniffer] = set()  # they count for the limit too, because each has a descriptor
+        self.http1: set[HttpConnection] = set()
+        self.http2: set[Http2Connection] = set()
+        self.budgets = SharedBudgets(self.known)
+        self.listener = Listener(self._accept, "no connection can be accepted")
+        self._tls: RenewingContext | None = None
+        self._handshakes: set[asyncio.Task[Any]] = set()
+        self._warn_refused = RateLimitedWarning("a connection was refused: there are too many")
+        self._handshake_log = HandshakeLog("client")
+
+    def __len__(self) -> int:
+        return len(self.undetected) + len(self.http1) + len(self.http2)
+
+    def known(self) -> list[HttpConnection | Http2Connection]:
+        """Return the connections whose protocol is known."""
+        return [*self.http1, *self.http2]
+
+    async def listen(self, addresses: Iterable[Address], tls: RenewingContext | None) -> None:
+        """Accept connections at these addresses. Raises OSError if one is not available."""
+        self._tls = tls
+        for host, port in addresses:
+            await self.listener.bind(host, port)
+        self.listener.start()
+
+    def stop(self) -> None:
+        """Accept no more connections and requests; drop connections without a complete handshake."""
+        self.listener.close()
+        for task in self._handshakes:
+            task.cancel()
+        for connection in (*self.undetected, *self.known()):
+            connection.stop()
+
+    def _accept(self, connected: socket.socket, remote: Address) -> None:
+        if len(self) >= self.max_connections:
+            connected.close()
+            self.refused += 1
+            self._warn_refused(most=self.max_connections)
+            return
+        connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        if sys.platform == "linux":
+            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE_S)
+        sniffer = ProtocolSniffer(self)
+        loop = asyncio.get_running_loop()
+        context = self._tls.for_socket(connected) if self._tls else None
+        task = loop.create_task(loop.connect_accepted_socket(lambda: sniffer, connected, ssl=context))
+        self._handshakes.add(task)
+        task.add_done_callback(partial(self._on_handshake, connected, remote, sniffer))
+
+    def _on_handshake(
+        self, connected: socket.socket, remote: Address, sniffer: "ProtocolSniffer", task: asyncio.Task[Any]
+    ) -> None:
+        """Forget a connection whose TLS handshake has failed. The others wait for their first bytes."""
+        self._handshakes.discard(task)
+        error = None if task.cancelled() else task.exception()
+        if isinstance(error, OSError):
+            sniffer.forget()
+            self._handshake_log.log_failure(remote, error)
+        elif task.cancelled() or error is not None:
+            sniffer.forget()
+            connected.close()
+            report_failure(task)
+
+
+class ProtocolSniffer(asyncio.Protocol):
+    """Detects a new connection's protocol from its first bytes, or earlier through ALPN if TLS is used.
+
+    If the first line belongs to neither protocol, the connection is closed without a response, as in etcd.
+    """
+
+    def __init__(self, connections: Connections) -> None:
+        self._connections = connections
+        self._received = b""
+        self._transport: asyncio.Transport | None = None
+        self._timeout: asyncio.TimerHandle | None = None
+        connections.undetected.add(self)
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast("asyncio.Transport", transport)
+        loop = asyncio.get_running_loop()
+        self._timeout = loop.call_later(budgets.REQUEST_TIMEOUT_S, self._transport.abort)
+
+    def connection_lost(self, _: Exception | None) -> None:
+        self.forget()
+
+    def forget(self) -> None:
+        self._connections.undetected.discard(self)
+        if self._timeout is not None:
+            self._timeout.cancel()
+
+    def stop(self) -> None:
+        if self._transport is not None:
+            self._transport.close()
+
+    def data_received(self, data: bytes) -> None:
+        assert self._transport is not None
+        self._received += data
+        protocol = self._detect(self._transport)
+        if protocol is not None:
+            self.forget()
+            self._transport.set_protocol(protocol)
+            protocol.connection_made(self._transport)
+            protocol.data_received(self._received)
+
+    def _detect(self, transport: asyncio.Transport) -> asyncio.Protocol | None:
+        """Return the client's protocol, None if it is unknown; close the connection if invalid."""
+        received = self._received
+        connections = self._connections
+        if len(received) < len(PREFACE) and PREFACE.startswith(received):
+            return None
+        tls = transport.get_extra_info("ssl_object")
+        if received.startswith(PREFACE) or (tls is not None and tls.selected_alpn_protocol() == "h2"):
+            return Http2Connection(connections.accept, connections.http2, connections.budgets)
+        if HTTP1_LINE.match(received) or len(received) > MAX_LINE_BYTES:
+            return HttpConnection(connections.application, connections.http1, connections.budgets)
+        if b"\n" in received:
+            transport.close()
+        return None

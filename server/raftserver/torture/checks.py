@@ -1,0 +1,170 @@
+"""Check a finished run: the client history, the server trace, and the durability of acknowledged writes."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple, TypeVar
+
+from raftproof.common.errors import FormatError
+from raftproof.common.verdict import Conclusion
+from raftproof.judging.history import judge_history
+from raftproof.judging.history.models.etcd import Changes, Etcd
+from raftproof.judging.trace.api import judge_trace
+from raftserver.etcd.store.errors import RequestError
+from raftserver.etcd.store.requests import Range
+from raftserver.etcd.store.store import Store
+from raftserver.node.replica import Replica
+from raftserver.torture.requests import result_of, written_keys
+from raftserver.torture.workload import CompletedOperation, HistoryRecorder
+
+POLL_INTERVAL_S = 0.05
+
+MIN_CONFIGURATIONS = 100_000
+CONFIGURATIONS_PER_EVENT = 100
+"""The limit of the search for a linearization is this for each event, and at least MIN_CONFIGURATIONS."""
+
+T = TypeVar("T")
+
+
+class TortureViolation(NamedTuple):
+    """A violation that a check has found, or could not exclude."""
+
+    check: str
+    """The name of the check, as in docs/guides/torture.md."""
+    text: str
+    is_inconclusive: bool = False
+    """The check could neither confirm nor exclude a violation."""
+
+
+def conclusion_of(claim: str, violations: Sequence[TortureViolation]) -> Conclusion:
+    """Return the conclusion of a test in which each check that could not decide is an open condition."""
+    undecided = [violation for violation in violations if violation.is_inconclusive]
+    conditions = [f"the {check!r} check could not decide: {text.splitlines()[0]}" for check, text, _ in undecided]
+    return Conclusion(claim, "violated" if len(undecided) < len(violations) else "not violated", tuple(conditions))
+
+
+class FailedCheckError(Exception):
+    """Ends a simulated process or a part of a run, because a check has failed."""
+
+    def __init__(self, check: str, text: str) -> None:
+        super().__init__(text)
+        self.check = check
+
+
+# The files of a run
+HISTORY_FILE = "history.jsonl"
+TRACE_FILE = "trace.jsonl"
+FAULTS_FILE = "faults.txt"
+LOG_FILE = "servers.log"
+"""In a simulated run: the logs of all servers, the faults and the calls of operators, in virtual time."""
+LIBRARY_LOG_FILE = "library.log"
+"""The same for the nodes of the library."""
+
+
+async def poll_until_gone(problem: Callable[[], Awaitable[T]], timeout_s: float) -> T:
+    """Call `problem` until it returns a false value, or until the timeout. Return its last value."""
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + timeout_s
+    found = await problem()
+    while found and loop.time() < deadline:
+        await asyncio.sleep(POLL_INTERVAL_S)
+        found = await problem()
+    return found
+
+
+def judge_files(directory: Path, changes: Changes | None = None) -> Iterator[TortureViolation]:
+    """Judge the trace of the servers, then the history of the clients, in a directory.
+
+    After an outage, many writes that have timed out take effect at once. The store's `changes` tell their order.
+    If a faulty store fits no order, there can be too many to try. Then the history is inconclusive.
+    """
+    try:
+        trace = judge_trace(directory / TRACE_FILE)
+    except FormatError as error:
+        yield TortureViolation("trace", f"contradictory trace: {error}")
+    else:
+        if not trace.is_accepted:
+            yield TortureViolation("trace", str(trace), trace.conclusion.outcome == "accept")
+    file = directory / HISTORY_FILE
+    lines = file.read_bytes().splitlines()
+    if len(lines) <= 1:  # only the header
+        yield TortureViolation("history", "no client sent a request", is_inconclusive=True)
+        return
+    limit = max(MIN_CONFIGURATIONS, CONFIGURATIONS_PER_EVENT * len(lines))
+    history = judge_history(file, format="json", model=Etcd(likely_changes=changes), max_configurations=limit)
+    if not history.is_accepted:
+        yield TortureViolation("history", str(history), history.verdict == "inconclusive")
+
+
+def changes_of(replicas: Sequence[Replica]) -> Changes | None:
+    """Return what each revision has written, according to the newest replica."""
+    if not replicas:
+        return None
+    store = max(replicas, key=lambda replica: replica.applied_index).machine.store
+    return {revision: changes_at(store, revision) for revision in range(2, store.revision + 1)}
+
+
+def store_violations(replicas: Sequence[Replica], history: HistoryRecorder) -> Iterator[TortureViolation]:
+    """Yield the differences between the servers' replicas after a run, then the wrong writes and reads."""
+    compared: dict[str, Sequence[object]] = {
+        "hashes of the stores": [replica.machine.store.hash() for replica in replicas],
+        "revisions": [replica.machine.store.revision for replica in replicas],
+        "sessions": [sorted(replica.sessions.items()) for replica in replicas],
+    }
+    for name, values in compared.items():
+        if any(value != values[0] for value in values):
+            yield TortureViolation("stores", f"the {name} differ at the end: {values}")
+    if replicas:
+        store = max(replicas, key=lambda replica: replica.applied_index).machine.store
+        yield from missing_writes(history.successful, store)
+        yield from repeated_writes(store)
+        yield from wrong_reads(history, store)
+
+
+def missing_writes(acknowledged: Sequence[CompletedOperation], store: Store) -> Iterator[TortureViolation]:
+    """Yield the first acknowledged write that the store does not have at the acknowledged revision."""
+    for write in acknowledged:
+        written = written_keys(write.operation, write.result)
+        if not written:
+            continue
+        stored = changes_at(store, write.revision)
+        if not written.items() <= stored.items():
+            subject = f"line {write.line} of the history: write of {written} at revision {write.revision}"
+            yield TortureViolation(
+                "acknowledged writes", f"{subject} was acknowledged; the store has: {stored or 'nothing'}"
+            )
+            return
+
+
+def repeated_writes(store: Store) -> Iterator[TortureViolation]:
+    """Yield the first request that has taken effect twice. Clients never send a value again."""
+    first_revisions: dict[str, int] = {}
+    for revision in range(2, store.revision + 1):
+        for key, value in changes_at(store, revision).items():
+            if value is not None and (first := first_revisions.setdefault(value, revision)) != revision:
+                subject = f"{key} = {value} was requested once"
+                yield TortureViolation("repeated writes", f"{subject}, and written at revisions {first} and {revision}")
+                return
+
+
+def changes_at(store: Store, revision: int) -> dict[str, str | None]:
+    """Return the keys that a revision has written, with their values; None for a deletion."""
+    events = dict(store.changes(revision, 1)).get(revision, ())
+    return {event.kv.key.decode(): None if event.is_deletion else event.kv.value.decode() for event in events}
+
+
+def wrong_reads(history: HistoryRecorder, store: Store) -> Iterator[TortureViolation]:
+    """Yield the first read whose result differs from the store at the revision of its response."""
+    for read in history.successful:
+        request = read.operation.request
+        if not isinstance(request, Range):
+            continue
+        try:
+            response = store.read(Range(request.key, request.range_end, revision=read.revision))
+            stored = result_of(read.operation.function, None, response)
+        except RequestError as error:
+            stored = error.text
+        if stored != read.result:
+            subject = f"line {read.line} of the history: read at revision {read.revision} returned {read.result}"
+            yield TortureViolation("reads of the past", f"{subject}; the store had: {stored}")
+            return

@@ -1,0 +1,199 @@
+"""Upgrades of servers, data directories and backups. The old code comes from the repository's history."""
+
+import os
+import re
+import shutil
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from itertools import count, cycle
+from pathlib import Path
+from typing import Generic, TypeVar
+from urllib.request import urlopen
+
+import pytest
+
+from raftserver.cli.main import main
+from raftserver.node.storage.data_dir import DISPUTED, DIVERGED
+from tests.conftest import ROOT
+from tests.server.system.cluster.processes import MAX_WAIT_S, GatewayError, Running, running
+from tests.server.system.library.programs import PATIENT, answer, starting
+from tests.support.sizes import sized
+
+Name = TypeVar("Name")
+
+BASELINE = "a397803f"
+"""The oldest commit whose data directories, backups and peer protocol are supported."""
+
+COMPARING = "b4eff641"
+"""A later commit, whose nodes compare their checksums."""
+
+FIRST_RELEASE = "704abdf8"
+"""Version 0.1.0, the last one in which the server was a part of raftimpl and raftproof."""
+
+COMPARISON_S = 3
+"""How long each mix of versions takes writes. Nodes compare their checksums about once per second."""
+
+
+def metrics_of(cluster: Running, server: int) -> str:
+    with urlopen(f"{cluster.servers[server].client_url}/metrics") as response:
+        return response.read().decode()
+
+
+def extract_commit(commit: str, directory: Path) -> str:
+    """Write the code of a commit to a directory, and return the PYTHONPATH that selects it."""
+    packages = ("spec", "impl", "checker")
+    archive = directory / "code.tar"
+    command = ["git", "-C", ROOT, "archive", "--output", archive, commit, *packages]
+    if not shutil.which("git") or subprocess.run(command, capture_output=True, check=False).returncode:
+        pytest.skip(f"this copy of the repository does not have the commit {commit}")
+    subprocess.run(["tar", "-xf", archive], cwd=directory, check=True)
+    with (directory / "impl/raftimpl/__init__.py").open("a") as package_file:  # for `runs_old_code`
+        package_file.write("import os; open(f'{__path__[0]}/imported-by-{os.getpid()}', 'w').close()\n")
+    (directory / "checker/raftserver.py").write_text("import raftproof.__main__\n")  # the old name of the command
+    return os.pathsep.join(str(directory / package) for package in packages)
+
+
+def runs_old_code(pid: int, directory: Path) -> bool:
+    return (directory / f"impl/raftimpl/imported-by-{pid}").exists()
+
+
+@contextmanager
+def running_commit(commit: str, directory: Path) -> Iterator[Running]:
+    """Run three servers of a commit. A server that is restarted has the current code."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONPATH", extract_commit(commit, directory))
+        with running(directory, options=["--snapshot-count", "20"]) as cluster:
+            patch.undo()
+            cluster.wait_for_log(0, '"serving"')
+            assert runs_old_code(cluster.servers[0].process.pid, directory)
+            yield cluster
+
+
+class Writer(Generic[Name]):
+    """Writes distinct numbers in the background. `write` takes a node and a number, and returns True on success."""
+
+    def __init__(self, write: Callable[[Name, int], bool]) -> None:
+        self.acknowledged: set[int] = set()
+        self._write = write
+        self._numbers = count()
+
+    @contextmanager
+    def writing_to(self, nodes: Sequence[Name]) -> Iterator[None]:
+        stop = threading.Event()
+        with ThreadPoolExecutor(1) as thread:
+            writing = thread.submit(self._write_until, stop, nodes)
+            try:
+                yield
+            finally:
+                stop.set()
+                writing.result()
+
+    def _write_until(self, stop: threading.Event, nodes: Sequence[Name]) -> None:
+        turns = cycle(nodes)
+        while not stop.wait(0.02):
+            number = next(self._numbers)
+            if self._write(next(turns), number):
+                self.acknowledged.add(number)
+
+    def wait_for_writes(self) -> None:
+        """Wait for enough further writes that the nodes take a snapshot."""
+        goal = len(self.acknowledged) + 30
+        deadline = time.monotonic() + MAX_WAIT_S
+        while len(self.acknowledged) < goal:
+            assert time.monotonic() < deadline, "the cluster has stopped accepting writes"
+            time.sleep(0.05)
+
+    def write_until_compared(self, nodes: Sequence[Name]) -> None:
+        with self.writing_to(nodes):
+            self.wait_for_writes()
+            time.sleep(COMPARISON_S)
+
+
+def alarms_in(directory: Path) -> list[Path]:
+    return [*directory.rglob(DIVERGED), *directory.rglob(DISPUTED)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("leader_first", sized([True], plus=[False]))
+@pytest.mark.parametrize("commit", sized([FIRST_RELEASE], plus=[BASELINE, COMPARING]))
+def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, commit: str, leader_first: bool) -> None:
+    def put(server: int, number: int) -> bool:
+        try:
+            cluster.client(server).put(str(number), "x")
+        except GatewayError:  # a change of the leader may lose a request
+            return False
+        return True
+
+    writer = Writer(put)
+    with running_commit(commit, tmp_path) as cluster:
+        writer.write_until_compared(range(3))
+        cluster_id = cluster.client(0).status()["header"]["cluster_id"]
+        cluster.client(0).call("cluster/member/add", {"peerURLs": ["http://127.0.0.1:1"]})
+        backed_up = cluster.client(0).all_keys()
+        (tmp_path / "backup.db").write_bytes(cluster.client(0).snapshot())
+        leader = cluster.leader()
+        for server in sorted(range(3), key=leader.__eq__, reverse=leader_first):
+            last_key = str(max(writer.acknowledged))
+            assert cluster.client(server).get(last_key) == "x"
+            with writer.writing_to(sorted({0, 1, 2} - {server})):
+                assert cluster.terminate(server) == 0
+                writer.wait_for_writes()
+                cluster.servers[server].log.unlink()
+                cluster.restart(server)
+                cluster.wait_for_log(server, '"serving"')
+                assert cluster.client(server).get(last_key, serializable=True) == "x"
+            assert not runs_old_code(cluster.servers[server].process.pid, tmp_path)
+            writer.write_until_compared(range(3))
+            assert not alarms_in(tmp_path)
+            for reader in range(3):
+                assert put(reader, -1)
+                assert set(map(int, cluster.client(reader).all_keys())) >= writer.acknowledged
+        assert {cluster.client(server).status()["header"]["cluster_id"] for server in range(3)} == {cluster_id}
+        for server in range(3):
+            assert "raftproof_server_differing_members 0" in metrics_of(cluster, server)
+        members = cluster.client(0).call("cluster/member/list", {})["members"]
+        assert sorted(member.get("isLearner", False) for member in members) == [False, False, False, True]
+    restored = tmp_path / "restored"
+    assert main(["snapshot", "restore", str(tmp_path / "backup.db"), "--data-dir", str(restored / "s0")]) == 0
+    with running(restored, servers=1) as cluster:
+        assert cluster.client(0).all_keys() == backed_up
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("commit", sized([FIRST_RELEASE], plus=[BASELINE, COMPARING]))
+def test_a_rolling_upgrade_of_the_sqlite_example_keeps_serving(tmp_path: Path, commit: str) -> None:
+    def insert(name: str, number: int) -> bool:
+        assert answer(nodes[name], f"insert into t values ({number})") == "[]"
+        return True
+
+    writer = Writer(insert)
+    old_path = extract_commit(commit, tmp_path)
+    example = "examples/replicated_sqlite.py"
+    old = subprocess.check_output(["git", "-C", ROOT, "show", f"{commit}:{example}"], text=True)
+    prelude = f"{PATIENT}; n.Limits.__new__.__defaults__ = n.Limits(snapshot_entries=10, catch_up_entries=2)"
+    with starting(old, tmp_path, prelude.replace("raftserver", "raftimpl")) as start:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("PYTHONPATH", old_path)
+            nodes = {name: start(name) for name in "abc"}
+        answer(nodes["a"], "create table t (n)")
+        writer.write_until_compared("abc")
+        program = tmp_path / "program.py"
+        [peers] = re.findall("PEERS = .*", program.read_text())
+        program.write_text(f"{prelude}\n{re.sub('PEERS = .*', peers, (ROOT / example).read_text())}")
+        for name in "abc":
+            assert runs_old_code(nodes[name].pid, tmp_path)
+            with writer.writing_to(sorted(nodes.keys() - {name})):
+                nodes[name].communicate()
+                writer.wait_for_writes()
+                nodes[name] = start(name)
+                assert answer(nodes[name], "select min(n) from t") == "[(0,)]"
+            assert not runs_old_code(nodes[name].pid, tmp_path)
+            writer.write_until_compared("abc")
+            assert not alarms_in(tmp_path)
+            rows = [(number,) for number in sorted(writer.acknowledged)]
+            for node in nodes.values():
+                assert answer(node, "select n from t order by n") == str(rows)
