@@ -54,8 +54,6 @@ nav:
       - Check a cluster: tutorials/check.md
       - Step through a cluster: tutorials/explorer.md
       - Prove Election Safety: tutorials/prove.md
-      - Run a cluster: tutorials/run.md
-      - Replicate a job queue: tutorials/job-queue.md
       - Judge a history: tutorials/judge.md
       - Test your Raft with pytest: tutorials/pytest.md
       - The MIT Raft lab: tutorials/lab.md
@@ -72,12 +70,6 @@ nav:
       - Fail only for new bugs: guides/baseline.md
       - Test a Python Raft that uses threads: guides/python-threads.md
       - Find the races of a Go Raft: guides/threads.md
-      - Replicate your state machine: guides/library.md
-      - Operate a cluster: guides/operations.md
-      - Replace a failed server: guides/replace.md
-      - Back up and recover a cluster: guides/recover.md
-      - Kubernetes on raftproof: guides/kubernetes.md
-      - Test servers under faults: guides/torture.md
   - Reference:
       - Commands: reference/commands.md
       - What check checks: reference/suite.md
@@ -91,7 +83,6 @@ nav:
       - Guards: reference/guards.md
       - Duties: reference/duties.md
       - Tapes: reference/tapes.md
-      - Compatibility with etcd: reference/compatibility.md
       - The specification of Raft: reference/specification.md
       - Supported Python: reference/supported-python.md
       - Performance: reference/performance.md
@@ -101,7 +92,6 @@ nav:
       - Four behaviours to know: design/behaviours.md
       - Architecture: design/architecture.md
       - How exploration works: design/exploration.md
-      - How the server works: design/server.md
       - Disks: design/disks.md
       - The proof: design/proof.md
       - The proof of liveness: design/liveness.md
@@ -124,3 +114,20 @@ nav:
       - jgroups-raft: findings/jgroups-raft.md
       - SOFAJRaft: findings/sofa-jraft.md
       - Smaller libraries: findings/smaller-libraries.md
+  - Server:
+      - Run a cluster: server/run.md
+      - Replicate a job queue: server/job-queue.md
+      - Replicate your state machine: server/library.md
+      - Operate a cluster: server/operations.md
+      - Replace a failed server: server/replace.md
+      - Back up and recover a cluster: server/recover.md
+      - Kubernetes on raftserver: server/kubernetes.md
+      - Test servers under faults: server/torture.md
+      - Compatibility with etcd: server/compatibility.md
+      - Commands: server/commands.md
+      - Python API: server/python.md
+      - Glossary: server/glossary.md
+      - Performance: server/performance.md
+      - How the server works: server/design.md
+      - Claims: server/claims.md
+      - What you must trust: server/trust.md

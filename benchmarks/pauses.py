@@ -1,6 +1,6 @@
 """Compare rules for a process's own pauses, on whole simulated servers: python -m benchmarks.pauses [RUNS [WORD]].
 
-It prints the evidence for docs/design/server.md, or only the rows that contain WORD. The servers have the default
+It prints the evidence for docs/server/design.md, or only the rows that contain WORD. The servers have the default
 timing, so a second is one election timeout. Server 0 is the first leader.
 """
 

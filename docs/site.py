@@ -114,13 +114,15 @@ def on_page_markdown(markdown: str, page: Any, config: Any, **_: Any) -> str:
     markdown = SOURCE_FILE.sub(r"](../\1.txt)", markdown)
     match page.file.src_uri:
         case "reference/commands.md":
-            return markdown + commands(RAFTPROOF) + commands(RAFTSERVER)
+            return markdown + commands(RAFTPROOF)
+        case "server/commands.md":
+            return markdown + commands(RAFTSERVER)
         case "design/behaviours.md":
             page.meta["hide"] = ["navigation", "toc"]
             return BEHAVIOUR.sub(embed_behaviour, markdown)
-        case "design/claims.md":
+        case "design/claims.md" | "server/claims.md":
             return re.sub(r"`([^`\n]+)`(, )?", lambda found: short(found[1]) + ("<br>" if found[2] else ""), markdown)
-        case "reference/python.md":
+        case "reference/python.md" | "server/python.md":
             return re.sub(r"^- `(raft\w+\.[\w.]+)`$", lambda found: api(found[1]), markdown, flags=re.MULTILINE)
     return markdown
 

@@ -18,8 +18,15 @@ from raftspec.proof import RAFT
 from tests.conftest import ROOT
 from tests.support import programs
 
-CLAIMS = (ROOT / "docs/design/claims.md").read_text(encoding="utf-8")
-ROWS = [line.split("|")[1:-1] for line in CLAIMS.splitlines() if line.startswith("| ") and "---" not in line][1:]
+
+def read_claims(page: str) -> list[dict[str, str]]:
+    """Return the rows of a page's table, each as a dict from a column's heading to its cell."""
+    lines = (ROOT / page).read_text(encoding="utf-8").splitlines()
+    headings, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in lines if line.startswith("| "))
+    return [dict(zip(headings, row, strict=True)) for row in rows]
+
+
+ROWS = [*read_claims("docs/design/claims.md"), *read_claims("docs/server/claims.md")]
 
 COMMANDS = ("with `raftproof fault-tolerance`",)
 
@@ -33,16 +40,15 @@ def checked_properties() -> set[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: row[0].strip()[:60])
-def test_every_reference_of_a_claim_exists(row: list[str]) -> None:
-    _, implemented, checked, proved, tested = (cell.strip() for cell in row)
-    for dotted in re.findall(r"`([\w.]+)`", implemented):
+@pytest.mark.parametrize("row", ROWS, ids=lambda row: row["Guarantee"][:60])
+def test_every_reference_of_a_claim_exists(row: dict[str, str]) -> None:
+    for dotted in re.findall(r"`([\w.]+)`", row["Implemented in"]):
         assert resolves(dotted), dotted
-    for name in filter(None, (part.strip() for part in checked.split(","))):
+    for name in filter(None, (part.strip() for part in row["Checked"].split(","))):
         assert name in checked_properties() or name in COMMANDS, name
-    for name in filter(None, (part.strip() for part in proved.split(","))):
+    for name in filter(None, (part.strip() for part in row.get("Proved", "").split(","))):
         assert name in THEOREMS, name
-    references = re.findall(r"`(tests/[^`]+)`", tested)
+    references = re.findall(r"`(tests/[^`]+)`", row["Tested"])
     assert references
     for reference in references:
         path, _, function = reference.partition("::")
@@ -51,7 +57,7 @@ def test_every_reference_of_a_claim_exists(row: list[str]) -> None:
 
 
 def test_every_checked_property_has_a_claim() -> None:
-    listed = {name.strip() for _, _, checked, _, _ in ROWS for name in checked.split(",")}
+    listed = {name.strip() for row in ROWS for name in row["Checked"].split(",")}
     assert {checked.name for checked in SAFETY} - listed == set()
 
 
@@ -88,6 +94,7 @@ def test_the_site_has_every_document() -> None:
 DOCUMENTS = sorted(
     [
         *ROOT.glob("*.md"),
+        *(ROOT / folder / "README.md" for folder in ("spec", "impl", "checker", "server")),
         *ROOT.glob("docs/**/*.md"),
         *ROOT.glob("examples/libraries/README.md"),
         *ROOT.glob("examples/libraries/*/README.md"),

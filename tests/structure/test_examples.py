@@ -31,7 +31,8 @@ from tests.support.sizes import IS_SOAK
 from tests.support.systems import EXAMPLES_PYTHON
 from tests.support.toolchains import missing
 
-DOCUMENTS = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
+READMES = [ROOT / folder / "README.md" for folder in (".", "spec", "impl", "checker", "server")]
+DOCUMENTS = [*READMES, ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 PICTURES = ROOT / "docs" / "images"
 BLOCK = re.compile(
     r"(?:^<!-- (?P<note>[^\n]*) -->\n)?^```(?P<kind>sh|python)\n(?P<code>.*?)^```\n"
@@ -66,7 +67,7 @@ def add_to_file(block: re.Match[str], directory: Path) -> bool:
 
 
 def prepare_folder(document: Path, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    is_tutorial = document.parent.name == "tutorials"
+    is_tutorial = document.parent.name == "tutorials" or document.stem in ("run", "job-queue")
     if not is_tutorial:  # a tutorial must work without a clone
         for directory in ("tests", "examples"):
             (folder / directory).symlink_to(ROOT / directory)

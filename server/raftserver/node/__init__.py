@@ -1,4 +1,4 @@
-"""Raft as a library: replicate your own `StateMachine` with a `Node`. See docs/guides/library.md.
+"""Raft as a library: replicate your own `StateMachine` with a `Node`. See docs/server/library.md.
 
 Read `api` first. The names in `__all__` are public.
 

@@ -30,7 +30,7 @@ class TortureViolation(NamedTuple):
     """A violation that a check has found, or could not exclude."""
 
     check: str
-    """The name of the check, as in docs/guides/torture.md."""
+    """The name of the check, as in docs/server/torture.md."""
     text: str
     is_inconclusive: bool = False
     """The check could neither confirm nor exclude a violation."""

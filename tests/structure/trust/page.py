@@ -1,4 +1,4 @@
-"""Read the lists of files in docs/design/trust.md."""
+"""Read the lists of files in the two pages about trust."""
 
 import re
 from pathlib import Path
@@ -7,7 +7,7 @@ from typing import NamedTuple
 from tests.conftest import ROOT
 from tests.structure.test_source_conventions import PACKAGES
 
-PAGE = ROOT / "docs/design/trust.md"
+PAGES = (ROOT / "docs/design/trust.md", ROOT / "docs/server/trust.md")
 EXCUSES = "what-you-need-not-trust"
 SOURCE_SUFFIXES = {".py", ".go", ".rs", ".java", ".js", ".c", ".h"}
 
@@ -22,7 +22,11 @@ def anchor_of(heading: str) -> str:
     return "-".join(re.findall(r"\w+", heading.lower()))
 
 
-SECTIONS = {anchor_of(text.partition("\n")[0]): text for text in PAGE.read_text(encoding="utf-8").split("\n## ")[1:]}
+SECTIONS = {
+    anchor_of(text.partition("\n")[0]): text
+    for page in PAGES
+    for text in page.read_text(encoding="utf-8").split("\n## ")[1:]
+}
 
 
 def table_rows(anchor: str) -> list[list[str]]:
@@ -31,7 +35,7 @@ def table_rows(anchor: str) -> list[list[str]]:
 
 
 def linked_anchors(text: str) -> list[str]:
-    return re.findall(r"\]\(#(.+?)\)", text)
+    return re.findall(r"\]\((?:[./a-z]*trust\.md)?#(.+?)\)", text)
 
 
 def files_in(cell: str) -> set[Path]:
@@ -39,7 +43,7 @@ def files_in(cell: str) -> set[Path]:
     files = set()
     for name in re.findall(r"`(.+?)`", cell):
         path = PACKAGES.get(name.partition("/")[0], ROOT / "checker/raftproof") / name
-        assert path.exists(), f"{PAGE.name} names {name}, which does not exist"
+        assert path.exists(), f"trust.md names {name}, which does not exist"
         files |= {file for file in path.iterdir() if file.suffix in SOURCE_SUFFIXES} if path.is_dir() else {path}
     return files
 
@@ -60,7 +64,7 @@ def all_trusted_rows() -> list[TrustedRow]:
 def trusted_for(anchor: str) -> set[Path]:
     """Return the files of a section, of "Every verdict", and of the sections that it "also rests on"."""
     files = {file for row in (*trusted_rows("every-verdict"), *trusted_rows(anchor)) for file in row.files}
-    sentences = re.findall(r"also\s+rests\s+on[^.]+", SECTIONS[anchor])
+    sentences = re.findall(r"also\s+rests\s+on(?:[^.(]|\(.*?\))+", SECTIONS[anchor])
     return files.union(*map(trusted_for, linked_anchors(" ".join(sentences))))
 
 

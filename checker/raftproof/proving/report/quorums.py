@@ -394,7 +394,7 @@ def advice(result: PlanResult, has_plan: bool) -> Iterator[str]:
     start, end = result.start, result.end
     running = {*start.voters} - {*start.down}
     if start.down and not all(system.is_quorum(running) for system in start.usable_quorums.values()):
-        yield "No change can be committed without a quorum. Bring servers back, or see `raftproof docs guides/recover`."
+        yield "No change can be committed without a quorum. Bring servers back, or see `raftproof docs server/recover`."
     elif kept := [server for server in end.voters if server in start.down]:
         yield f"{kept[0]} is down, but stays in the cluster. Consider --replace {kept[0]} first."
     elif not has_plan and result.has_no_order and start.zones:

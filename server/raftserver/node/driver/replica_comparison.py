@@ -13,7 +13,7 @@ independent states. A state that came from a peer's snapshot is not independent 
 - A mismatch that no such majority decides is a *dispute*. All servers keep serving, but they report the dispute and
   refuse backups. It ends when a majority decides it, when one side is rebuilt and agrees, or when one side is removed.
 
-docs/design/server.md explains the reasons for this design.
+docs/server/design.md explains the reasons for this design.
 """
 
 import asyncio

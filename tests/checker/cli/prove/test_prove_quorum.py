@@ -55,7 +55,7 @@ QUESTIONS = {
         ("--zones 2,2,1 --down s0 --to 1,2,1", 0, ["1. remove s0"]),
         ("--servers 5 --down s0 --to 3", 0, ["1. remove s0", "2. remove s4"]),
         ("--servers 5 --down s0 --replace s4", 0, ["s0 is down, but stays in the cluster"]),
-        ("--servers 3 --down s0,s1 --replace s0", 1, ["guides/recover"]),
+        ("--servers 3 --down s0,s1 --replace s0", 1, ["server/recover"]),
         ("--zones eu/a=1,eu/b=1,us/a=1 --replace s0 --no-joint", 1, ["--temporary other/other"]),
         ("--zones 2,2,1 --down s4", 0, ["while s4 is down, 5 servers tolerate 1 more failure"]),
         ("--zones 2,2,1 --down z0,s4", 1, ["✗ Without s0, s1 and s4, the cluster has no quorum"]),

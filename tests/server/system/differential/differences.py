@@ -16,7 +16,7 @@ from tests.conftest import ROOT
 from tests.server.system.differential.transcripts import Entry
 
 FILE = Path(__file__).with_name("differences.txt")
-DOCUMENT = ROOT / "docs/reference/compatibility.md"
+DOCUMENT = ROOT / "docs/server/compatibility.md"
 BEGIN = "<!-- differences: begin -->"
 END = "<!-- differences: end -->"
 

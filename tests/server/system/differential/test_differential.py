@@ -2,7 +2,7 @@
 
 The answers of real etcd stand in the transcripts, so each system is compared with them alone.
 `pytest --rewrite tests/server/system/differential` writes anew what etcd answers, what we answer where a difference is
-listed, and the tables in docs/reference/compatibility.md.
+listed, and the tables in docs/server/compatibility.md.
 """
 
 import contextlib
