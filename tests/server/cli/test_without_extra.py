@@ -15,7 +15,9 @@ from tests.conftest import ROOT
 
 ADVICE = "needs the extra 'all': in your clone of raftproof, run pip install './server[all]'"
 
-WITHOUT_THE_TOOLS = "import runpy, sys; sys.modules['raftproof'] = None; runpy.run_module({!r}, run_name='__main__')"
+WITHOUT_THE_TOOLS = (
+    "import runpy, sys; sys.modules['raftproof'] = None; runpy.run_module('raftserver', run_name='__main__')"
+)
 
 
 @pytest.mark.parametrize("missing", extra.MODULES)
@@ -29,15 +31,18 @@ def test_commands_that_need_the_extra_say_how_to_install_it(
 
 
 def test_python_m_without_the_tools_is_one_line() -> None:
-    command = [sys.executable, "-c", WITHOUT_THE_TOOLS.format("raftserver"), "--help"]
+    command = [sys.executable, "-c", WITHOUT_THE_TOOLS, "--help"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (2, f"raftserver: this command {ADVICE}\n")
 
 
 @pytest.mark.slow
-def test_without_the_tools_only_a_test_with_the_fixture_fails(tmp_path: Path) -> None:
+def test_without_the_extra_only_a_test_with_the_fixture_fails(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text("def test_plain(): pass\ndef test_machine(torture_machine): pass\n")
-    command = [sys.executable, "-c", WITHOUT_THE_TOOLS.format("pytest"), "-p", "no:raftproof"]
+    (tmp_path / "conftest.py").write_text(
+        "import sys\nassert 'raftproof' not in sys.modules\nsys.modules['h11'] = None"
+    )
+    command = [sys.executable, "-m", "pytest", "-p", "no:raftproof"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert "1 passed, 1 error" in done.stdout
     assert f"torture_machine {ADVICE}" in done.stdout

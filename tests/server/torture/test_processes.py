@@ -9,6 +9,7 @@ import pytest
 pytest.importorskip("google.protobuf")
 pytest.importorskip("sortedcontainers")
 
+from raftproof.cli import main as raftproof_main
 from raftserver.cli.main import main
 from raftserver.torture.checks import FAULTS_FILE, HISTORY_FILE, TRACE_FILE
 from raftserver.torture.processes.faults import FAULT_KINDS
@@ -26,8 +27,10 @@ def test_nothing_is_found(tmp_path: Path) -> None:
     assert run.outcomes["ok"] > 10
     assert run.counts["elections won"] > 0
     assert (tmp_path / FAULTS_FILE).read_text().splitlines() == [str(fault) for fault in plan.schedule]
-    assert main(["judge", "history", str(tmp_path / HISTORY_FILE), "--format", "json", "--model", "etcd"]) == 0
-    assert main(["judge", "trace", str(tmp_path / TRACE_FILE)]) == 0
+    assert (
+        raftproof_main(["judge", "history", str(tmp_path / HISTORY_FILE), "--format", "json", "--model", "etcd"]) == 0
+    )
+    assert raftproof_main(["judge", "trace", str(tmp_path / TRACE_FILE)]) == 0
 
 
 @pytest.mark.slow
