@@ -1,8 +1,7 @@
 """Decoding of untrusted MessagePack, from the network and from snapshots."""
 
 from collections.abc import Callable
-from itertools import chain
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 import msgspec
 
@@ -16,16 +15,37 @@ MAX_DEPTH = 256
 """How deeply lists, dicts and records may be nested in a value that every node must be able to decode. A decoder's own
 limit depends on the version of Python and on its caller's stack."""
 
-# The first bytes of containers; see https://github.com/msgpack/msgpack/blob/master/spec.md#formats.
-FIXMAP = range(0x80, 0x90)
-FIXARRAY = range(0x90, 0xA0)
-ARRAY_16 = 0xDC
-ARRAY_32 = 0xDD
-MAP_16 = 0xDE
-MAP_32 = 0xDF
-OTHER_BYTES = bytes(set(range(256)) - {*FIXMAP, *FIXARRAY, ARRAY_16, ARRAY_32, MAP_16, MAP_32})
 
-split_array = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
+class Layout(NamedTuple):
+    """How a MessagePack value continues after its first byte: with a length, fixed bytes, and then bytes or values.
+
+    See https://github.com/msgpack/msgpack/blob/master/spec.md#formats.
+    """
+
+    length_bytes: int = 0
+    """The size of the length field. If there is none, the first byte implies `length`."""
+    length: int = 0
+    fixed_bytes: int = 0
+    values_per_item: int = 0
+    """1 for an array and 2 for a map, whose length counts items. Otherwise it is 0, and the length counts bytes."""
+
+
+LAYOUTS = {
+    **dict.fromkeys(range(256), Layout()),  # nil, booleans and small integers
+    **{0x80 + length: Layout(length=length, values_per_item=2) for length in range(16)},  # fixmap
+    **{0x90 + length: Layout(length=length, values_per_item=1) for length in range(16)},  # fixarray
+    **{0xA0 + length: Layout(length=length) for length in range(32)},  # fixstr
+    **{0xC4 + n: Layout(length_bytes=size) for n, size in enumerate((1, 2, 4))},  # bin
+    **{0xC7 + n: Layout(length_bytes=size, fixed_bytes=1) for n, size in enumerate((1, 2, 4))},  # ext
+    **{0xCA + n: Layout(fixed_bytes=size) for n, size in enumerate((4, 8, 1, 2, 4, 8, 1, 2, 4, 8))},  # float, uint, int
+    **{0xD4 + n: Layout(fixed_bytes=1 + size) for n, size in enumerate((1, 2, 4, 8, 16))},  # fixext
+    **{0xD9 + n: Layout(length_bytes=size) for n, size in enumerate((1, 2, 4))},  # str
+    **{0xDC + n: Layout(length_bytes=size, values_per_item=1) for n, size in enumerate((2, 4))},  # array
+    **{0xDE + n: Layout(length_bytes=size, values_per_item=2) for n, size in enumerate((2, 4))},  # map
+}
+
+NO_CONTAINER = bytes(first for first, layout in LAYOUTS.items() if not layout.values_per_item)
+"""The bytes with which no array or map begins."""
 
 
 def decoder(kind: type[T], error_text: str) -> Callable[[bytes | bytearray], T]:
@@ -42,32 +62,29 @@ def decoder(kind: type[T], error_text: str) -> Callable[[bytes | bytearray], T]:
 
 
 def require_shallow(encoded: bytes) -> None:
-    """Raise RecursionError if valid MessagePack has containers that are nested more than MAX_DEPTH deep."""
-    if len(encoded.translate(None, delete=OTHER_BYTES)) <= MAX_DEPTH:  # too few bytes could begin a container
+    """Raise RecursionError if valid MessagePack has containers that are nested more than MAX_DEPTH deep.
+
+    It reads each value once. Letting msgspec split one level after another would take time in proportion to the size
+    times the depth, and a single command could then block a node for an election timeout.
+    """
+    if len(encoded.translate(None, delete=NO_CONTAINER)) <= MAX_DEPTH:  # too few bytes could begin a container
         return
-    values = [msgspec.Raw(encoded)]
-    for levels_left in range(MAX_DEPTH, -1, -1):
-        # Each level takes at least one byte, so short values need not be opened.
-        opened = [items_of(memoryview(value)) for value in values if len(value) > levels_left]
-        containers = [items for items in opened if items is not None]
-        if not containers:
-            return
-        values = list(chain.from_iterable(containers))
-    raise RecursionError(f"more than {MAX_DEPTH} levels")
-
-
-def items_of(encoded: memoryview) -> list[msgspec.Raw] | None:
-    """Return the encoded items of an array, the keys and values of a map, or None for any other value."""
-    kind = encoded[0]
-    if kind in FIXARRAY or kind in (ARRAY_16, ARRAY_32):
-        return split_array(encoded)
-    if kind in FIXMAP:
-        start = 1
-        pairs = kind - FIXMAP.start
-    elif kind in (MAP_16, MAP_32):
-        start = 3 if kind == MAP_16 else 5
-        pairs = int.from_bytes(encoded[1:start])
-    else:
-        return None
-    # A dict cannot have encoded keys, so the map is read as an array of twice its length.
-    return split_array(bytes([ARRAY_32]) + (2 * pairs).to_bytes(4) + encoded[start:])
+    position = 0
+    unread = 1  # values of the innermost open container
+    unread_outside: list[int] = []  # the same for each enclosing level
+    while position < len(encoded):
+        length_bytes, length, fixed_bytes, values_per_item = LAYOUTS[encoded[position]]
+        position += 1
+        if length_bytes:
+            length = int.from_bytes(encoded[position : position + length_bytes])
+            position += length_bytes
+        unread -= 1
+        if not values_per_item:
+            position += fixed_bytes + length
+        elif len(unread_outside) < MAX_DEPTH:
+            unread_outside.append(unread)
+            unread = length * values_per_item
+        else:
+            raise RecursionError(f"more than {MAX_DEPTH} levels")
+        while not unread and unread_outside:
+            unread = unread_outside.pop()

@@ -6,8 +6,10 @@ from typing import Any
 
 import msgspec
 import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
 
-from raftserver.common.codec import MAX_DEPTH
+from raftserver.common.codec import ENCODER, MAX_DEPTH, require_shallow
 from raftserver.node import RequestRefusedError
 from raftserver.node.machine import CommandEncoder
 from raftserver.node.replica import AppliedRequests
@@ -50,3 +52,53 @@ def test_a_deeper_result_is_not_kept_for_a_retry() -> None:
     for depth in (MAX_DEPTH, MAX_DEPTH + 1):
         applied.add(str(depth), nested(lambda inner: [inner], depth), window=2)
     assert [result is not None for result in applied.results.values()] == [True, False]
+
+
+LOOKS_NESTED = b"\x91"
+SCALARS = [
+    *(None, True, 1.5, msgspec.Raw(b"\xca" + 4 * LOOKS_NESTED)),
+    *(sign * int.from_bytes(size * LOOKS_NESTED) for size in (1, 2, 4) for sign in (1, -1)),
+    *(0, -1, -111, -(2**62), int.from_bytes(8 * LOOKS_NESTED)),
+    *("\x91" * size for size in (0, 15, 16, 200, 2**15)),
+    *(LOOKS_NESTED * size for size in (0, 0x91, 256, 2**16)),
+    *(msgspec.msgpack.Ext(-111, LOOKS_NESTED * size) for size in (1, 2, 3, 4, 8, 16, 256, 2**16)),
+]
+"""A value in each format of MessagePack, with bytes that would begin an array."""
+
+VALUES = st.recursive(
+    st.sampled_from(SCALARS), lambda inner: st.lists(inner) | st.dictionaries(st.integers(0, 9), inner)
+)
+
+
+def depth_of(value: Any) -> int:
+    items = list(value.values()) if isinstance(value, dict) else value
+    return 1 + max(map(depth_of, items), default=0) if isinstance(items, list) else 0
+
+
+@given(VALUES)
+@example([[scalar, [[]]] for scalar in SCALARS])
+def test_the_depth_is_exact_whatever_the_values(value: Any) -> None:
+    deepest = nested(lambda inner: [inner], MAX_DEPTH - depth_of(value), value)
+    require_shallow(ENCODER.encode(deepest))
+    with pytest.raises(RecursionError):
+        require_shallow(ENCODER.encode([deepest]))
+    with pytest.raises(RecursionError):
+        require_shallow(ENCODER.encode([value, nested(lambda inner: [inner], MAX_DEPTH)]))
+
+
+class CountingBytes(bytes):
+    """Counts how many bytes are read by index or by slice."""
+
+    reads = 0
+
+    def __getitem__(self, index: Any) -> Any:
+        part = super().__getitem__(index)
+        self.reads += len(part) if isinstance(index, slice) else 1
+        return part
+
+
+@pytest.mark.parametrize("depth", [0, MAX_DEPTH - 2])
+def test_each_byte_is_read_once_whatever_the_depth(depth: int) -> None:
+    encoded = CountingBytes(ENCODER.encode(nested(lambda inner: {0: inner}, depth, [0] * 1_000 + [[]] * 300)))
+    require_shallow(encoded)
+    assert encoded.reads == len(encoded)
