@@ -2,13 +2,17 @@
 
 import asyncio
 import socket
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Mapping
+from typing import TypeVar
 
 from raftserver.common.net.error_logging import RateLimitedWarning
 from raftserver.common.net.forks import PrivateSocket
 from raftserver.common.net.sockets import listen
 
 Address = tuple[str, int]
+
+Connection = TypeVar("Connection")
 
 ACCEPT_PAUSE_S = 1.0
 """Time to pause accepting after the system has run out of descriptors or memory."""
@@ -61,3 +65,12 @@ class Listener:
             self._paused[listening] = again
             return
         self._accept(connected, remote[:2])
+
+
+def oldest_of_busiest_host(hosts: Mapping[Connection, str]) -> Connection:
+    """Choose the connection to drop when a budget is used up, such that a flooding host displaces only its own.
+
+    `hosts` has the remote host of each connection, beginning with the oldest connection.
+    """
+    [(busiest, _)] = Counter(hosts.values()).most_common(1)
+    return next(connection for connection, host in hosts.items() if host == busiest)

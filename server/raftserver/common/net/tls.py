@@ -235,6 +235,28 @@ def seconds_until_expiry(writer: asyncio.StreamWriter) -> float:
     return connection.expires_at - time() if connection else inf
 
 
+def close_without_waiting(writer: asyncio.StreamWriter) -> None:
+    """Close a connection that has little left to send, and free its memory now.
+
+    With TLS, `close` would keep the connection for up to 30 seconds, until the other side confirms the end.
+    """
+    if writer.get_extra_info("ssl_object"):
+        writer.transport.abort()
+    else:
+        writer.close()
+
+
+def drop_tracebacks(error: BaseException | None) -> None:
+    """Let a failed connection be freed as soon as its error has been handled.
+
+    The frames in the traceback refer both to the error and to asyncio's TLS buffer of 256 KiB. Such a cycle lasts until
+    the garbage collector runs, which counts objects instead of bytes, and so lets hundreds of MiB accumulate.
+    """
+    while error is not None:
+        error.__traceback__ = None
+        error = error.__context__
+
+
 def is_alert(error: BaseException) -> bool:
     """Return whether an error is a refusal by the other side, such as TLSV1_ALERT_UNKNOWN_CA."""
     return "_ALERT_" in openssl_reason(error)

@@ -40,6 +40,12 @@ class BudgetExceededError(ConnectionFailure):
 
 # Memory
 
+MAX_RUNNING_HANDSHAKES = 128
+"""TLS handshakes in progress, each of which takes about 300 KiB. Further connections wait for their turn."""
+
+MAX_WAITING_HANDSHAKES = 2048
+"""Connections that wait for their TLS handshake. A further one displaces the oldest from the host that has the most."""
+
 MAX_STREAMS = 10_000
 """Open streams of a connection. A client may wait for thousands of responses on one."""
 
@@ -89,6 +95,9 @@ into few bytes, and each takes time.
 """
 
 # Time
+
+HANDSHAKE_TURN_S = 2.0
+"""Time after which an unfinished TLS handshake may lose its place to a connection that waits."""
 
 REQUEST_TIMEOUT_S = 60.0
 """Time for a connection to show its protocol, and for a request to arrive completely."""

@@ -74,19 +74,20 @@ class Http2Connection(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self.protocol = Http2Protocol(self._write, self.shared)
         self._open.add(self)
-        self._arrival_check = self._loop.call_later(budgets.REQUEST_TIMEOUT_S, self._check_arrival)
+        self._timer = self._loop.call_later(budgets.REQUEST_TIMEOUT_S, self._check_arrival)
 
     def connection_lost(self, _: Exception | None) -> None:
         self._open.discard(self)
         self._end()
+        self.protocol.write = lambda _: None  # a reference cycle would keep the transport's TLS buffer in memory
 
     def _end(self) -> None:
         self._is_closed = True
-        self._arrival_check.cancel()
+        self._timer.cancel()
         self._handle(self.protocol.end())
 
     def _check_arrival(self) -> None:
-        self._arrival_check = self._loop.call_later(budgets.REQUEST_TIMEOUT_S, self._check_arrival)
+        self._timer = self._loop.call_later(budgets.REQUEST_TIMEOUT_S, self._check_arrival)
         self._handle(self.protocol.check_arrival())
 
     def stop(self) -> None:
@@ -116,7 +117,7 @@ class Http2Connection(asyncio.Protocol):
             self._transport.resume_reading()
         else:
             self._transport.close()
-        self._loop.call_later(budgets.CLOSE_TIMEOUT_S, self._transport.abort)
+        self._timer = self._loop.call_later(budgets.CLOSE_TIMEOUT_S, self._transport.abort)
 
     # Receiving
 

@@ -14,11 +14,12 @@ from typing import Any, cast
 
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
 from raftserver.common.net.listener import Address, Listener
-from raftserver.common.net.tls import HandshakeLog, RenewingContext
+from raftserver.common.net.tls import HandshakeLog, RenewingContext, drop_tracebacks
 from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2.budgets import SharedBudgets
 from raftserver.etcd.http2.frames import PREFACE
 from raftserver.etcd.http2.transport import Accept, Http2Connection
+from raftserver.etcd.wire.handshakes import HandshakeQueue
 from raftserver.etcd.wire.http_server import Application, HttpConnection
 
 HTTP1_LINE = re.compile(rb"[^ ]+ [^ ]+ HTTP/1\.[01]\r?\n")
@@ -36,7 +37,8 @@ KEEPALIVE_IDLE_S = 30
 class Connections:
     """Accepts client connections, and tracks the open connections by protocol.
 
-    `max_connections` is derived from the file descriptor limit. `refused` counts the connections beyond that maximum.
+    `max_connections` is derived from the file descriptor limit. `refused` counts the connections beyond that maximum,
+    and those that were dropped because there were too many unfinished TLS handshakes.
     """
 
     def __init__(self, application: Application, accept: Accept) -> None:
@@ -53,10 +55,14 @@ class Connections:
         self._tls: RenewingContext | None = None
         self._handshakes: set[asyncio.Task[Any]] = set()
         self._warn_refused = RateLimitedWarning("a connection was refused: there are too many")
+        self._warn_dropped = RateLimitedWarning(
+            "a connection was dropped: there are too many unfinished TLS handshakes"
+        )
+        self._queue = HandshakeQueue(self._on_dropped)
         self._handshake_log = HandshakeLog("client")
 
     def __len__(self) -> int:
-        return len(self.undetected) + len(self.http1) + len(self.http2)
+        return len(self._queue.waiting) + len(self.undetected) + len(self.http1) + len(self.http2)
 
     def known(self) -> list[HttpConnection | Http2Connection]:
         """Return the connections whose protocol is known."""
@@ -72,13 +78,14 @@ class Connections:
     def stop(self) -> None:
         """Accept no more connections and requests; drop connections without a complete handshake."""
         self.listener.close()
+        self._queue.close()
         for task in self._handshakes:
             task.cancel()
         for connection in (*self.undetected, *self.known()):
             connection.stop()
 
     def _accept(self, connected: socket.socket, remote: Address) -> None:
-        if len(self) >= self.max_connections:
+        if len(self) >= self.max_connections and not self._queue.make_room_for(remote[0]):
             connected.close()
             self.refused += 1
             self._warn_refused(most=self.max_connections)
@@ -86,6 +93,17 @@ class Connections:
         connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         if sys.platform == "linux":
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE_S)
+        if self._tls:
+            self._queue.add(connected, remote[0], partial(self._connect, connected, remote))
+        else:
+            self._connect(connected, remote)
+
+    def _on_dropped(self) -> None:
+        self.refused += 1
+        self._warn_dropped()
+
+    def _connect(self, connected: socket.socket, remote: Address) -> None:
+        """Hand a connection to the event loop, which performs the TLS handshake if there is one."""
         sniffer = ProtocolSniffer(self)
         loop = asyncio.get_running_loop()
         context = self._tls.for_socket(connected) if self._tls else None
@@ -98,10 +116,12 @@ class Connections:
     ) -> None:
         """Forget a connection whose TLS handshake has failed. The others wait for their first bytes."""
         self._handshakes.discard(task)
+        self._queue.finish(connected)
         error = None if task.cancelled() else task.exception()
         if isinstance(error, OSError):
             sniffer.forget()
             self._handshake_log.log_failure(remote, error)
+            drop_tracebacks(error)
         elif task.cancelled() or error is not None:
             sniffer.forget()
             connected.close()

@@ -18,7 +18,13 @@ from raftserver.common.codec import ENCODER
 from raftserver.common.json_logging import logger
 from raftserver.common.net.error_logging import RateLimitedWarning, report
 from raftserver.common.net.sockets import Resolver, open_connection
-from raftserver.common.net.tls import RenewingContext, describe_error, seconds_until_expiry
+from raftserver.common.net.tls import (
+    RenewingContext,
+    close_without_waiting,
+    describe_error,
+    drop_tracebacks,
+    seconds_until_expiry,
+)
 from raftserver.node.configuration import parse_url
 from raftserver.node.errors import ConfigurationError, DiskError
 from raftserver.node.membership import MembershipView
@@ -190,7 +196,7 @@ class Dialer:
         try:
             reader, writer, answer = await shake_hands(url, handshake, self.tls, self.resolver)
             if answer.refusal:
-                writer.close()
+                close_without_waiting(writer)
             self._require_accepted(handshake, answer, is_verified=proof is not None and answer.proof == proof.response)
         except protocol.NO_CONNECTION:
             if self.peers.get(to) is peer:
@@ -285,9 +291,12 @@ async def shake_hands(
                 encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
                 return reader, writer, protocol.decode_answer(encoded)
             except BaseException:
-                writer.close()
+                close_without_waiting(writer)
                 raise
-    except (asyncio.IncompleteReadError, ConnectionResetError, BrokenPipeError) as error:
+    except protocol.NO_CONNECTION as error:
+        drop_tracebacks(error)
+        if not isinstance(error, (asyncio.IncompleteReadError, ConnectionResetError, BrokenPipeError)):
+            raise
         raise ConnectionResetError(
             "the server closed the connection during the handshake: see its log, and check that both servers use TLS"
             " or neither does"
@@ -302,7 +311,7 @@ async def ask(
         _, writer, answer = await shake_hands(url, question, tls, resolver or Resolver())
     except protocol.NO_CONNECTION as error:
         return protocol.HandshakeAnswer(describe_error(error) if str(error) else "no answer in time")
-    writer.close()
+    close_without_waiting(writer)
     return answer
 
 
@@ -371,6 +380,7 @@ class Link:
                     await reader.read(1)  # the other server sends nothing, so this waits for the end
         except TimeoutError:
             return True
+        drop_tracebacks(reader.exception())
         return False
 
     def _close(self) -> None:

@@ -15,7 +15,7 @@ separate connection (see `raftserver.node.transport.snapshot_transfer`), as does
 
 import asyncio
 import socket
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from typing import Any
@@ -27,9 +27,15 @@ from raftserver.common.codec import ENCODER
 from raftserver.common.json_logging import logger
 from raftserver.common.net.certificate_expiry import ExpiryMonitor
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
-from raftserver.common.net.listener import Address, Listener
+from raftserver.common.net.listener import Address, Listener, oldest_of_busiest_host
 from raftserver.common.net.threads import to_thread
-from raftserver.common.net.tls import HandshakeLog, RenewingContext, seconds_until_expiry
+from raftserver.common.net.tls import (
+    HandshakeLog,
+    RenewingContext,
+    close_without_waiting,
+    drop_tracebacks,
+    seconds_until_expiry,
+)
 from raftserver.node.configuration import parse_url
 from raftserver.node.driver.interfaces import Receiver
 from raftserver.node.errors import DiskError, StateMachineError
@@ -50,17 +56,40 @@ from raftserver.node.transport.snapshot_transfer import SnapshotReceiver, send_s
 from raftserver.node.transport.tls import require_certificate_for
 
 MAX_UNIDENTIFIED = 64
-"""Beyond it, the oldest connection from the address with the most of them is dropped. Another server is identified
-within a few round trips."""
+"""The most incoming connections whose sender is not yet verified, including those in a TLS handshake. A further one
+displaces the oldest from the host that has the most. A real server is identified within a few round trips."""
 
 MIN_CAPACITY_WAIT_S = 0.001
 """A full inbox usually has room again after one iteration. With a longer wait, a small inbox would accept messages more
 slowly than heartbeats and retries produce them, and the backlog would grow for ever."""
 
 MAX_GUESTS = 16
-"""Beyond it, the oldest one is forgotten."""
+"""The most guests that a server remembers. A further guest displaces the oldest one."""
 
 NOT_A_HANDSHAKE = "not a handshake: the other side is not a raftproof server, or uses TLS where none is expected"
+
+
+class IncomingStream(asyncio.StreamReaderProtocol):
+    """The reader and the writer of an accepted connection. The writer exists as soon as TLS is ready."""
+
+    def __init__(self) -> None:
+        self.reader = asyncio.StreamReader()
+        self.writer: asyncio.StreamWriter | None = None
+        super().__init__(self.reader)
+
+    def connection_made(self, transport: Any) -> None:
+        super().connection_made(transport)
+        self.writer = asyncio.StreamWriter(transport, self, self.reader, asyncio.get_running_loop())
+
+    def connection_lost(self, error: Exception | None) -> None:
+        drop_tracebacks(error)
+        super().connection_lost(error)
+
+    def close(self) -> None:
+        if self.writer:
+            close_without_waiting(self.writer)
+        self.writer = None  # it refers to this object
+        drop_tracebacks(self.reader.exception())
 
 
 class Acceptor:
@@ -107,8 +136,7 @@ class Acceptor:
 
     def _accept(self, connected: socket.socket, remote: Address) -> None:
         if len(self._unidentified) >= MAX_UNIDENTIFIED:
-            [(busiest, _)] = Counter(self._unidentified.values()).most_common(1)
-            oldest = next(task for task, host in self._unidentified.items() if host == busiest)
+            oldest = oldest_of_busiest_host(self._unidentified)
             del self._unidentified[oldest]
             oldest.cancel()
         task = asyncio.get_running_loop().create_task(self._handle(connected, remote))
@@ -119,23 +147,21 @@ class Acceptor:
 
     async def _handle(self, connected: socket.socket, remote: Address) -> None:
         loop = asyncio.get_running_loop()
-        reader = asyncio.StreamReader()
-        receiver = asyncio.StreamReaderProtocol(reader)
+        stream = IncomingStream()
         timeout = protocol.HANDSHAKE_TIMEOUT_S if self._tls else None
         try:
             context = self._tls.for_socket(connected) if self._tls else None
-            transport, _ = await loop.connect_accepted_socket(
-                lambda: receiver, connected, ssl=context, ssl_handshake_timeout=timeout
-            )
+            await loop.connect_accepted_socket(lambda: stream, connected, ssl=context, ssl_handshake_timeout=timeout)
+            assert stream.writer is not None
+            with suppress(OSError):
+                await self._serve(stream.reader, stream.writer)
         except OSError as error:
-            connected.close()
             self._handshake_log.log_failure(remote, error)
-            return
-        except BaseException:
-            connected.close()
-            raise
-        with suppress(OSError), closing(asyncio.StreamWriter(transport, receiver, reader, loop)) as writer:
-            await self._serve(reader, writer)
+            drop_tracebacks(error)
+        finally:
+            if stream.writer is None:  # otherwise the event loop still watches the socket, and closes it
+                connected.close()
+            stream.close()
 
 
 class TcpTransport:
