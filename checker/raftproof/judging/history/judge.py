@@ -4,6 +4,7 @@ After the history is loaded, three checks follow. The first that fails gives the
 
 1. The model looks for anomalies: violations that need no search for a linearization. Any anomaly rejects the history.
 2. The search looks for a linearization of each group of keys. If there is none, a counterexample is built.
+   Otherwise `witness` confirms each order independently.
 3. The model checks that the history tested something. If every operation timed out, the verdict is inconclusive.
 
 If the history has etcd watches, the linearization must also match their events. The module `watches.search` then
@@ -42,6 +43,7 @@ from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.sequential_consistency import SequentialSearch
 from raftproof.judging.history.shrinking import explain
 from raftproof.judging.history.watches.search import WatchSearch
+from raftproof.judging.history.witness import require_linearization
 from raftproof.judging.judgement import JudgeInterrupt, OpenCondition, describe_allowed, describe_unallowed
 
 MAX_CONFIGURATIONS = 2_000_000
@@ -328,8 +330,11 @@ class HistoryJudge:
         steps = ModelSteps(model)
         if as_linearizable.is_accepted and not model.needs_search:
             return
-        if as_linearizable.is_accepted and all(found.linearizable for found in self._search(parts, steps, None)):
-            return
+        if as_linearizable.is_accepted:
+            results = self._search(parts, steps, guide=None)
+            if all(found.linearizable for found in results):
+                confirm_orders(parts, results, model)
+                return
         yield from filter(None, [SequentialSearch(parts, steps).anomaly(count)])
 
     def _check_linearizability(
@@ -343,9 +348,10 @@ class HistoryJudge:
         count = judgement.history.count
         rejected = [verdict for verdict in judged if verdict.found.linearizable is False]
         if not rejected:
-            return replace(
-                judgement, parts=judged, checked=count(decided), open_conditions=reached_limits(judged, model)
-            )
+            limits = reached_limits(judged, model)
+            if not limits:
+                confirm_orders(parts, results, model)
+            return replace(judgement, parts=judged, checked=count(decided), open_conditions=limits)
 
         self.budget.phase = EXPLANATION_PHASE
         searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS)
@@ -376,6 +382,12 @@ class HistoryJudge:
             if all(found.linearizable for found in results):
                 return results
         return search_all(groups, steps, self.budget, self.max_configurations)
+
+
+def confirm_orders(parts: Sequence[HistoryPart], results: Sequence[SearchResult], model: Model) -> None:
+    """Confirm that each group of keys has a linearization. Raises an internal error otherwise."""
+    for part, found in zip(parts, results, strict=True):
+        require_linearization(found.order, part.calls, model)
 
 
 def with_stale_reads_moved(history: ClientHistory, model: Model) -> ClientHistory:

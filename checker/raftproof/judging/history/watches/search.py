@@ -23,6 +23,7 @@ from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.watch_streams import WatchDelivery
 from raftproof.judging.history.watches.evidence import WatchEvidence, changes_of
 from raftproof.judging.history.watches.guarantees import ChangeLog, WatchViolation, check_revisions, check_watches
+from raftproof.judging.history.witness import require_linearization
 
 Searcher = Callable[[Sequence[ClientCall], Model], SearchResult]
 
@@ -77,8 +78,9 @@ class WatchSearch:
 
     def _without_violation(self, found: SearchResult) -> HistoryJudgement:
         parts = (PartVerdict(HistoryPart((), tuple(self._blank.history.calls)), found),)
-        if not found.linearizable:
-            return replace(self._blank, parts=parts, checked=0, open_conditions=reached_limits(parts, self._model))
+        if limits := reached_limits(parts, self._model):
+            return replace(self._blank, parts=parts, checked=0, open_conditions=limits)
+        require_linearization(found.order, self._evidence.calls_until(self._last_revision), self._model)
         against = f"{self._blank.against}, and etcd's guarantees for {counted(len(self._watches), 'watch', 'watches')}"
         caveats = tuple(self._evidence.caveats(found.order))
         allowable = (*self._blank.allowable_conditions, *self._evidence.allowable_conditions())

@@ -1,0 +1,108 @@
+"""The order of an accepted history is confirmed, so a search that accepts too much cannot cause exit code 0."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from itertools import permutations
+from random import Random
+from typing import Any
+
+import pytest
+
+from raftproof.cli import main
+from raftproof.cli.exit_codes import INTERNAL_ERROR
+from raftproof.judging.history import judge_history, linearizability
+from raftproof.judging.history.linearizability import IMPOSSIBLE, Effect, LinearizationSearch
+from raftproof.judging.history.unique_values import UniqueValues
+from raftproof.judging.history.witness import is_linearization
+from tests.checker.judging.history.brute import is_linearizable
+from tests.checker.judging.history.simulated import WORLDS, faulty
+from tests.conftest import ROOT
+from tests.support.sizes import sized
+
+STALE_READ = ROOT / "tests/data/histories/stale-read.log"
+
+Plant = Callable[[pytest.MonkeyPatch], None]
+
+
+def accept_when_stuck(patch: pytest.MonkeyPatch) -> None:
+    give_up = LinearizationSearch._not_linearizable
+    patch.setattr(LinearizationSearch, "_not_linearizable", lambda search: replace(give_up(search), linearizable=True))
+
+
+def ignore_results(patch: pytest.MonkeyPatch) -> None:
+    step = Effect.__missing__
+
+    def step_or_stay(effect: Effect, before: int) -> int:
+        if step(effect, before) == IMPOSSIBLE:
+            effect[before] = before
+        return effect[before]
+
+    patch.setattr(Effect, "__missing__", step_or_stay)
+
+
+def ignore_real_time(patch: pytest.MonkeyPatch) -> None:
+    opened = linearizability.opened_operations
+    patch.setattr(
+        linearizability, "opened_operations", lambda known: opened([replace(call, invoked=0) for call in known])
+    )
+
+
+def trust_a_wrong_shortcut(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(UniqueValues, "linearization", lambda *_, **__: [])
+    resume = LinearizationSearch.resume
+
+    def only_shortcuts(search: LinearizationSearch, limit: float) -> Any:
+        return resume(search, 0 if search._unique_values else limit)
+
+    patch.setattr(LinearizationSearch, "resume", only_shortcuts)
+
+
+def stop_without_a_reason(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("raftproof.judging.history.judge.search_all", lambda *_: [])
+
+
+BUGS = [accept_when_stuck, ignore_results, ignore_real_time, trust_a_wrong_shortcut, stop_without_a_reason]
+
+
+@pytest.mark.parametrize("plant", BUGS)
+def test_a_search_that_accepts_too_much_is_an_internal_error(plant: Plant, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert main(["judge", "history", str(STALE_READ)]) == 1
+    plant(monkeypatch)
+    assert main(["judge", "history", str(STALE_READ)]) == INTERNAL_ERROR
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("plant", BUGS[:4])
+@pytest.mark.parametrize("name", sorted(WORLDS))
+def test_no_planted_bug_turns_a_rejection_into_an_acceptance(name: str, plant: Plant) -> None:
+    world = WORLDS[name]
+    for seed in range(sized(10, 200)):
+        events = faulty(world, Random(seed), 8, 3)
+        if judge_history(events, model=world.model, shrink=False).verdict != "reject":
+            continue
+        with pytest.MonkeyPatch.context() as patch:
+            plant(patch)
+            try:
+                assert judge_history(events, model=world.model, shrink=False).verdict != "accept"
+            except RuntimeError as error:
+                assert "not a linearization" in str(error)  # noqa: PT017 - a rejection is right too
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_some_order_is_confirmed_exactly_if_the_history_is_linearizable(seed: int) -> None:
+    world = WORLDS["register"]
+    judgement = judge_history(faulty(world, Random(seed), 5, 3), model=world.model)
+    calls = judgement.history.calls
+    orders = (order for length in range(len(calls) + 1) for order in permutations(calls, length))
+    is_confirmed = any(is_linearization(order, calls, judgement.model) for order in orders)
+    assert is_confirmed == is_linearizable(judgement.model, calls)
+
+
+def test_an_order_may_neither_repeat_nor_invent_nor_alter_an_operation() -> None:
+    judgement = judge_history(STALE_READ)
+    calls = judgement.history.calls
+    write = calls[0]
+    assert is_linearization([write], [write], judgement.model)
+    assert not is_linearization([write, write], [write], judgement.model)
+    assert not is_linearization([write, calls[1]], [write], judgement.model)
+    assert not is_linearization([replace(call, result=write.operation.value) for call in calls], calls, judgement.model)
