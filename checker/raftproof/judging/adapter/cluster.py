@@ -546,6 +546,8 @@ class AdapterCluster:
         Raises AdapterError if the adapter's report is invalid.
         """
         event = executed.event
+        if event.do == "propose":
+            self.validator.client_writes.note_request(event.value)
         try:
             if problem := mismatch(event, steps, executed.message):
                 raise MalformedStepError(problem)

@@ -2,12 +2,17 @@
 
 A write is committed once the logs ensure that every later leader has it (section 5.4 of the paper). A leader may know
 that, and answer, before it raises its commit index.
+
+A trace names a write only by its value, which several writes may share. Each acknowledgement needs an entry of its own,
+and gets the earliest one that is left. That choice demands the least of the servers, so it accuses no correct one.
 """
 
 import re
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Mapping
 from itertools import islice
+
+import msgspec
 
 from raftproof.judging.trace.guards import ANSWER_WRITE, UNCOMMITTED_WRITE
 from raftproof.judging.trace.network import MAX_REMEMBERED
@@ -23,63 +28,200 @@ VALUE = re.compile(r"w\d+")
 """Matches the values that random runs propose, such as "w3". A library may wrap them, as in "SET key w3"."""
 
 MAX_OPEN_WRITES = 1_000
-MAX_COPIES = 100
+
+MAX_COPIES = 1_000
+"""The most entries with one value that are remembered, both among the acknowledged ones and among the others."""
+
+UNKNOWN_VALUE = ""
+"""Stands for the value of an entry that may contain a write, but whose `data` was not recorded."""
+
+
+def contains_value(data: str | None, value: str) -> bool:
+    """Return whether an entry's data is a value, or contains it as a word."""
+    if not data or value not in data:
+        return False
+    return value in VALUE.findall(data) or bool(re.search(rf"(?<![^\W_]){re.escape(value)}(?![^\W_])", data))
+
+
+class Writes(msgspec.Struct, gc=False):
+    """The entries that contain one value, and the acknowledgements of that value.
+
+    Attributes:
+        free: The entries that no acknowledgement has taken yet.
+        taken: The indexes of the committed entries that acknowledgements have taken, in ascending order.
+        waiting: For each acknowledgement whose entry is not yet committed, the server that has answered.
+        has_forgotten: Whether `free` has lost an entry because of MAX_COPIES.
+    """
+
+    free: tuple[EntryId, ...] = ()
+    taken: tuple[int, ...] = ()
+    waiting: tuple[str, ...] = ()
+    has_forgotten: bool = False
+
+    def add(self, entry: EntryId) -> None:
+        if entry not in self.free and not (self.taken and entry.at <= self.taken[-1]):
+            self.has_forgotten |= len(self.free) == MAX_COPIES
+            self.free = (*self.free[1 - MAX_COPIES :], entry)
+
+    def take_committed(self, committed: SpecLog) -> None:
+        """Give the earliest committed entries to the waiting acknowledgements."""
+        indexes = sorted(entry.at for entry in self.free if committed.contains(entry.at, entry.term))
+        if indexes := indexes[: len(self.waiting)]:
+            self.waiting = self.waiting[len(indexes) :]
+            self.taken = (*self.taken, *indexes)[-MAX_COPIES:]
+            self.free = tuple(entry for entry in self.free if entry.at > indexes[-1])
+
+    def possible(self, committed: SpecLog) -> list[EntryId]:
+        """Return the free entries that are committed, or may still be."""
+        return [
+            entry
+            for entry in self.free
+            if committed.contains(entry.at, entry.term) or not is_displaced(entry, committed)
+        ]
 
 
 class AcknowledgedWrites:
-    """Finds the entries of each write by their data, and follows the acknowledged writes until they are committed."""
+    """Finds the entry of each acknowledged write, and follows it until it is committed.
 
-    def __init__(self) -> None:
-        self._entries = OrderedDict[str, tuple[EntryId, ...]]()
+    `is_recording` is true for a file. Otherwise the judge drives the servers itself, and reports its requests.
+
+    Attributes:
+        last_index: An index that every later read must include: that of the latest acknowledged write, or a lower one.
+        doubts: The reasons why the recording cannot show that each acknowledged write has an entry, by their kind.
+        has_repeated_values: Whether some acknowledgement had several entries to choose from.
+    """
+
+    def __init__(self, is_recording: bool = False) -> None:
+        self.last_index = 0
+        self.doubts: dict[str, str] = {}
+        self.has_repeated_values = False
+        self._is_recording = is_recording
+        self._by_value = OrderedDict[str, Writes]()
+        self._waiting: dict[str, Writes] = {}  # those with an acknowledgement that no commit index has reached
+        self._requests = Counter[str]()
         self._disks: dict[str, SpecLog] = {}
-        self._open: dict[str, str] = {}
-        """The acknowledged writes that no commit index has reached, each with the server that has answered."""
+        self._has_data = False
 
-    def note_logs(self, step: msg.TraceStep) -> None:
+    def note_request(self, value: str) -> None:
+        """Note that a client has asked for a write. Acknowledgements beyond the requests of a value are repetitions."""
+        self._requests[value] += 1
+
+    def note_logs(self, step: msg.TraceStep, is_elected: bool) -> None:
+        """Remember the entries that a step stores. `is_elected` is true if its server has just become the leader."""
         if step.disk and (change := step.disk.log):
             disk = self._disks.get(step.server, SpecLog())
             self._disks[step.server] = disk.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
         for index, entry in enumerate(step.log.entries, step.log.keep + 1) if step.log else ():
-            for value in (entry.data, *VALUE.findall(entry.data)) if entry.data else ():
-                known = self._entries.get(value, ())
-                if EntryId(index, entry.term) not in known:
-                    self._entries[value] = (*known[-MAX_COPIES:], EntryId(index, entry.term))
-        while len(self._entries) > MAX_REMEMBERED:
-            self._entries.popitem(last=False)
+            for value in self._values_in(entry, step, is_elected):
+                self._by_value.setdefault(value, Writes()).add(EntryId(index, entry.term))
+        while len(self._by_value) > MAX_REMEMBERED:
+            self._by_value.popitem(last=False)
 
-    def acknowledge(
-        self, value: str, server: str, servers: Mapping[str, SpecServer], committed: SpecLog, uses_disks: bool
-    ) -> StepViolation | None:
-        """Note that `server` has acknowledged a write. Return the deviation if the write is not committed yet."""
-        if value not in self._entries:  # a script may propose any value
-            word = re.compile(rf"(?<![^\W_]){re.escape(value)}(?![^\W_])")
-            recent = islice(reversed(self._entries.items()), MAX_OPEN_WRITES)
-            self._entries[value] = tuple(entry for data, known in recent if word.search(data) for entry in known)
-        entries = self._entries[value]
-        if any(committed.contains(entry.at, entry.term) for entry in entries):
-            return None
-        if len(self._open) >= MAX_OPEN_WRITES or (not entries and len(self._entries) >= MAX_REMEMBERED):
+    def _values_in(self, entry: msg.TracedEntry, step: msg.TraceStep, is_elected: bool) -> list[str]:
+        if entry.data:
+            self._has_data = True
+            return [entry.data, *VALUE.findall(entry.data)]
+        # A no-op has no data either. It is what a leader appends without a request, in a trace that shows data.
+        may_be_write = step.event == "propose" or not (self._has_data or is_elected)
+        return [UNKNOWN_VALUE] if self._is_recording and may_be_write and not entry.configuration else []
+
+    def check(
+        self,
+        step: msg.TraceStep,
+        before: SpecServer,
+        servers: Mapping[str, SpecServer],
+        committed: SpecLog,
+        uses_disks: bool,
+    ) -> list[StepViolation]:
+        """Note the acknowledgements of a step. Return a deviation for each write that is not committed yet.
+
+        `before` is the state of the step's server before the step, and `servers` are all states after it.
+        """
+        newly_committed = range(before.commit_index + 1, servers[step.server].commit_index + 1)
+        deviations = []
+        for value, count in Counter(filter(None, step.acknowledged)).items():  # a no-op has no client
+            writes = self._writes_of(value)
+            for _ in range(count - self._count_repetitions(value, count, writes, newly_committed, committed)):
+                self._add_acknowledgement(value, step.server, writes, committed)
+            if not writes.waiting:
+                continue
+            logs = {
+                name: self._disks.get(name, SpecLog()) if uses_disks else each.log for name, each in servers.items()
+            }
+            if sum(is_committed(entry, step.server, servers, logs) for entry in writes.free) < len(writes.waiting):
+                why = (
+                    "a leader without it can still be elected" if writes.free else "no entry's data contains that value"
+                )
+                reason = f"it tells a client that write {value} is committed, but {why}"
+                deviations.append(StepViolation(ANSWER_WRITE, reason, UNCOMMITTED_WRITE))
+        return deviations
+
+    def _writes_of(self, value: str) -> Writes:
+        """Return the entries that may contain a value. Raises InconclusiveError if some may have been forgotten."""
+        writes = self._by_value.get(value)
+        if writes is None or not VALUE.fullmatch(value):  # a script may propose any value, which a library may wrap
+            writes = self._with_wrapped_entries(value, writes or Writes())
+        if not (writes.free or writes.taken) and UNKNOWN_VALUE in self._by_value:
+            self.doubts.setdefault(
+                "data", f'write {value} is acknowledged, but the entry that may contain it has no "data"'
+            )
+            writes = self._by_value[UNKNOWN_VALUE]
+        elif not (writes.free or writes.taken) and len(self._by_value) >= MAX_REMEMBERED:
+            writes.has_forgotten = True
+        if writes.has_forgotten or len(self._waiting) >= MAX_OPEN_WRITES or len(writes.waiting) >= MAX_OPEN_WRITES:
             raise InconclusiveError(f"the acknowledged write {value!r} is beyond those that can be remembered")
-        self._open[value] = server
-        logs = {name: self._disks.get(name, SpecLog()) if uses_disks else state.log for name, state in servers.items()}
-        if any(is_committed(entry, server, servers, logs) for entry in entries):
-            return None
-        why = "a leader without it can still be elected" if entries else "no entry's data contains that value"
-        return StepViolation(
-            ANSWER_WRITE, f"it tells a client that write {value} is committed, but {why}", UNCOMMITTED_WRITE
-        )
+        return writes
+
+    def _with_wrapped_entries(self, value: str, writes: Writes) -> Writes:
+        if len(writes.free) <= len(writes.waiting):
+            for data, others in islice(reversed(self._by_value.items()), MAX_OPEN_WRITES):
+                for entry in others.free if data != value and contains_value(data, value) else ():
+                    writes.add(entry)
+        self._by_value[value] = writes
+        return writes
+
+    def _count_repetitions(
+        self, value: str, count: int, writes: Writes, newly_committed: range, committed: SpecLog
+    ) -> int:
+        """Return how many of a step's `count` acknowledgements of a value repeat an earlier one."""
+        answered = len(writes.taken) + len(writes.waiting)
+        if not self._is_recording and answered + count > (requested := max(1, self._requests[value])):
+            return min(count, answered + count - requested)
+        # Many leaders answer for every entry that they commit, even if an earlier leader has done so.
+        recommitted = min(count, sum(index in newly_committed for index in writes.taken))
+        unanswered = len(writes.possible(committed)) - len(writes.waiting)
+        self.has_repeated_values |= unanswered > 0 and (recommitted > 0 or unanswered > count)
+        surplus = count - recommitted - max(0, unanswered)
+        if self._is_recording and surplus > 0 and (writes.taken or unanswered > 0 or writes.waiting):
+            doubt = "so either a write is lost or an answer is repeated"
+            self.doubts.setdefault("repetition", f"write {value} has more acknowledgements than entries, {doubt}")
+            return recommitted + surplus
+        return recommitted
+
+    def _add_acknowledgement(self, value: str, server: str, writes: Writes, committed: SpecLog) -> None:
+        writes.waiting += (server,)
+        self._waiting[value] = writes
+        self._settle(value, writes, committed)
+
+    def _settle(self, value: str, writes: Writes, committed: SpecLog) -> None:
+        """Match the waiting acknowledgements of a value with the committed entries, and update `last_index`."""
+        writes.take_committed(committed)
+        if not writes.waiting:
+            del self._waiting[value]
+        possible = sorted({entry.at for entry in writes.possible(committed)}) if writes.waiting else []
+        self.last_index = max(self.last_index, *writes.taken[-1:], *possible[: len(writes.waiting)], 0)
 
     def check_losses(self, committed: SpecLog) -> None:
         """Raise StepViolation if the `committed` log leaves no room for an acknowledged write."""
-        for value, server in list(self._open.items()):
-            entries = self._entries.get(value, ())
-            if any(committed.contains(entry.at, entry.term) for entry in entries):
-                del self._open[value]
-            elif entries and all(is_displaced(entry, committed) for entry in entries):
-                index = min(entries[-1].at, committed.last)
+        for value, writes in list(self._waiting.items()):
+            self._settle(value, writes, committed)
+            lost = [entry for entry in writes.free if is_displaced(entry, committed)] if writes.waiting else []
+            if lost and len(writes.free) - len(lost) < len(writes.waiting):
+                index = min(lost[-1].at, committed.last)
                 reason = (
-                    f"server {server} told a client that write {value} is committed, but its entry {entries[-1].at} of "
-                    f"term {entries[-1].term} is lost: entry {index} of term {committed.term_at(index)} is committed"
+                    f"server {writes.waiting[-1]} told a client that write {value} is committed, but its entry "
+                    f"{lost[-1].at} of term {lost[-1].term} is lost: entry {index} of term {committed.term_at(index)} "
+                    "is committed"
                 )
                 raise violation(properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST, reason)
 

@@ -106,7 +106,8 @@ def judge_trace(
     if not (violation or why or validator.checked):
         raise FormatError(lines.name, 0, f"the trace has no {validator.unit}")
     allowable = () if violation else validator.allowable_conditions
-    conditions = (*filter(None, [why]), *describe_unallowed(allowable, allow))
+    gaps = validator.open_conditions if isinstance(validator, TraceValidator) and not violation else ()
+    conditions = (*filter(None, [why]), *gaps, *describe_unallowed(allowable, allow))
     judgement = Judgement(
         subject=lines.name,
         checked=validator.checked,
@@ -176,7 +177,7 @@ def create_validator(
     lines: Lines, format: FormatName | None, network: Network | None, allow: Collection[str], strict: bool
 ) -> Validator:
     if (format or detect_format(lines)) != "etcd":
-        return TraceValidator(read_header(lines), network, allow=allow, strict=strict)
+        return TraceValidator(read_header(lines), network, allow=allow, strict=strict, is_recording=True)
     for name in allow:
         if name not in GUESS_NAMES:
             expected = " or ".join(GUESS_NAMES)

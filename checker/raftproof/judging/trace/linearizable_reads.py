@@ -1,6 +1,7 @@
-"""Check Linearizable Reads: a response must include every entry that any server had applied when the read began."""
+"""Check Linearizable Reads: an answer includes every entry that was applied or acknowledged when its read began."""
 
 from collections import OrderedDict
+from typing import NamedTuple
 
 from raftproof.judging.trace.network import MAX_REMEMBERED
 from raftproof.judging.trace.properties import violation
@@ -9,22 +10,36 @@ from raftproof.oracle.trace_format import TraceStep
 from raftspec import properties
 
 
+class NeededEntry(NamedTuple):
+    """The last entry that the answer to a read must include, and what had happened to it before the read began."""
+
+    at: int
+    because: str = "applied"
+
+
 class LinearizableReads:
     """Checks that no read returns stale data. The steps of all servers must be given in real-time order."""
 
     def __init__(self) -> None:
         self._most_applied = 0
-        self._needed = OrderedDict[tuple[str, str], int]()
-        """For each server and read name, the number of applied entries that the answer must reflect."""
+        self._needed = OrderedDict[tuple[str, str], NeededEntry]()
+        """For each server and read name, the entry that the answer must include."""
         self._has_forgotten = False
 
-    def check(self, step: TraceStep, applied: int) -> None:
+    def check(self, step: TraceStep, applied: int, acknowledged: int) -> None:
         """Raise StepViolation if `step` answers a read with stale data.
 
-        `applied` is the number of entries that the step's server has applied.
+        `applied` is the number of entries that the step's server has applied, and `acknowledged` is the index of the
+        latest write that a client was told about before this step.
         """
         if step.read is not None:
-            self._needed[step.server, step.read] = self._most_applied
+            is_unapplied = acknowledged > self._most_applied
+            needs = (
+                NeededEntry(acknowledged, "acknowledged to a client")
+                if is_unapplied
+                else NeededEntry(self._most_applied)
+            )
+            self._needed[step.server, step.read] = needs
             if len(self._needed) > MAX_REMEMBERED:
                 self._needed.popitem(last=False)
                 self._has_forgotten = True
@@ -41,13 +56,13 @@ class LinearizableReads:
                 raise InconclusiveError(f"read {answer.read} is not among the last {MAX_REMEMBERED:,}; it may be older")
             if needed is None:
                 raise self._unrequested_answer(step.server, answer.read)
-            if answer.applied < needed:
+            if answer.applied < needed.at:
                 reason = (
                     f"read {answer.read} is answered after entry {answer.applied}, "
-                    f"but entry {needed} was applied before it began"
+                    f"but entry {needed.at} was {needed.because} before it began"
                 )
                 raise violation(properties.LINEARIZABLE_READS, reason)
-            self._needed[step.server, answer.read] = 0  # the client ignores further answers
+            self._needed[step.server, answer.read] = NeededEntry(0)  # the client ignores further answers
 
     def _unrequested_answer(self, server: str, read: str) -> Exception:
         """Return the error to raise when `server` answers a read that no client sent to it.

@@ -37,15 +37,18 @@ DURABILITY = {
 class SafetyValidator:
     """Checks the safety properties after each step of a cluster. `network` replaces the one in the header.
 
+    `is_recording` is true for a file, which may lack servers and optional fields.
+
     Attributes:
         checked: The number of steps that were judged and not rejected.
         deviations: The guards violated so far, by name. Only `TraceValidator` detects deviations.
         queue_steps: For traces with pending writes, how many steps the queue model covers (under the key True) and does
             not cover (under False).
+        client_writes: The writes that clients have requested, and those that servers have acknowledged.
         assumptions: The premises under which an accepted trace is safe.
     """
 
-    def __init__(self, header: msg.TraceHeader, network: Network | None = None) -> None:
+    def __init__(self, header: msg.TraceHeader, network: Network | None = None, is_recording: bool = False) -> None:
         members = msg.TraceConfiguration(frozenset(header.servers), learners=frozenset(header.learners))
         self.checked = 0
         self.deviations: dict[str, Deviation] = {}
@@ -57,7 +60,7 @@ class SafetyValidator:
         self._initial = SpecServer(configuration=members, configurations=(AppliedConfiguration(0, members),))
         self._properties = SafetyProperties()
         self._reads = LinearizableReads()
-        self._client_writes = AcknowledgedWrites()
+        self.client_writes = AcknowledgedWrites(is_recording)
         self._snapshots = DuplicatingNetwork()
         self._pasts = defaultdict[str, ServerPast](ServerPast)
         self._remembers_past = True
@@ -123,12 +126,13 @@ class SafetyValidator:
         self._servers[step.server] = after
 
     def _check_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
-        writes, committed = self._client_writes, self._properties.committed
+        writes = self.client_writes
+        committed = self._properties.committed
         if step.log or step.disk:
-            writes.note_logs(step)
-        for value in filter(None, step.acknowledged):  # a no-op has no client
+            writes.note_logs(step, is_elected=after.leader and not before.leader)
+        if step.acknowledged:
             servers = self._servers | {step.server: after}
-            if deviation := writes.acknowledge(value, step.server, servers, committed, self._has_pending_writes):
+            for deviation in writes.check(step, before, servers, committed, self._has_pending_writes):
                 self._note_deviation(deviation)
         if step.acknowledged or after.commit_index > before.commit_index:
             writes.check_losses(committed)
@@ -276,7 +280,7 @@ class SafetyValidator:
         return content_of(message, self._servers.get(message.sender, self._initial))
 
     def _check_reads(self, step: msg.TraceStep) -> None:
-        self._reads.check(step, self._properties.applied_by(step.server))
+        self._reads.check(step, self._properties.applied_by(step.server), self.client_writes.last_index)
 
     def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
         """Return `step`, with the initial members filled in if a joining server reports an empty configuration.

@@ -24,7 +24,7 @@ from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation, OpenCondition, Violation
 from raftproof.judging.trace.deviations import ObservedStep
 from raftproof.judging.trace.formats import SUPPORTED_FORMATS, require_no_history
-from raftproof.judging.trace.guards import JudgedGuard, allowed_guards, guard_of
+from raftproof.judging.trace.guards import UNCOMMITTED_WRITE, JudgedGuard, allowed_guards, guard_of
 from raftproof.judging.trace.late_messages import find_unsent, is_timely
 from raftproof.judging.trace.network import MAX_REMEMBERED, NETWORKS, DuplicatingNetwork
 from raftproof.judging.trace.pending_writes import DiskGuarantees, own_count
@@ -93,8 +93,9 @@ class TraceValidator(SafetyValidator):
         allow: Collection[str] = (),
         strict: bool = False,
         confirmations: ReadConfirmations | None = None,
+        is_recording: bool = False,
     ) -> None:
-        super().__init__(header, network)
+        super().__init__(header, network, is_recording)
         network = network or header.network
         self._network = NETWORKS[network]()
         # This second network keeps delivered messages. It distinguishes a message that arrives too often or too late
@@ -110,6 +111,9 @@ class TraceValidator(SafetyValidator):
         self._writes: dict[str, DiskGuarantees] = {}
         self._allowed = allowed_guards(allow)
         self._is_strict = strict
+        self._is_recording = is_recording
+        self._excused: dict[tuple[frozenset[str], str], Deviation] = {}
+        """The deviations that unrecorded servers could explain, by those servers and by guard."""
         self._confirmations = confirmations
         for server in (*header.servers, *header.learners):
             self._actions.add_server(server)
@@ -120,12 +124,27 @@ class TraceValidator(SafetyValidator):
         return TraceDetails(len(self._servers), actions, self.queue_steps[True], self.queue_steps[False])
 
     @property
+    def open_conditions(self) -> tuple[str, ...]:
+        """What the recording lacks in order to decide a step that may be wrong."""
+        gaps = list(self.client_writes.doubts.values())
+        if self._excused:
+            missing = sorted({server for servers, _ in self._excused for server in servers})
+            first, *_ = self._excused.values()
+            gaps.append(
+                f"nothing was recorded for {'servers' if missing[1:] else 'server'} {', '.join(missing)}, so "
+                f"{first.first.where} cannot be checked: merge the traces of all servers"
+            )
+        return tuple(gaps)
+
+    @property
     def caveats(self) -> tuple[str, ...]:
         caveats = list(self._properties.find_caveats(set(self._actions.servers) - self._servers.keys()))
         if self._properties.lacks_data:
             caveats.append('no entry has "data", so the commands were not compared')
         if entry := self._properties.copy_without_data:
             caveats.append(f'a copy of entry {entry.at} of term {entry.term} lacks its "data", and was not compared')
+        if self.client_writes.has_repeated_values:
+            caveats.append("commands repeat, so each acknowledgement was matched with the earliest possible entry")
         if beyond := self.queue_steps[False]:
             caveats.append(f"the proof does not cover the pending writes of {counted(beyond, 'step')}")
         return tuple(caveats)
@@ -214,13 +233,26 @@ class TraceValidator(SafetyValidator):
             return  # a guard counts once per step, even if the message to each follower violates it
         step = self._step
         false_guard = FalseGuard(guard, violation, step, self._servers.get(step.server), self.checked + 1)
+        if unrecorded := self._unrecorded_witnesses(guard):
+            self._excused.setdefault((unrecorded, guard.name), self._deviation(false_guard))
+            return
         self._false_guards.append(false_guard)
         if self._is_strict and guard.name not in self._allowed:
             raise violation
-        known = self.deviations.get(guard.name)
-        self.deviations[guard.name] = (
-            with_fields(known, count=known.count + 1) if known else self._deviation(false_guard)
-        )
+        self._count_deviation(self.deviations.get(guard.name) or self._deviation(false_guard))
+
+    def _count_deviation(self, deviation: Deviation) -> None:
+        known = self.deviations.get(deviation.guard)
+        self.deviations[deviation.guard] = with_fields(known, count=known.count + 1) if known else deviation
+
+    def _unrecorded_witnesses(self, guard: JudgedGuard) -> frozenset[str]:
+        """Return the servers without any step so far whose steps could show that a false guard is in fact true."""
+        if not self._is_recording or guard.name in self._allowed:
+            return frozenset()
+        witnesses = {self._step.message.sender} if self._step.message else set()
+        if guard.name == UNCOMMITTED_WRITE:  # they may store the entry
+            witnesses |= set(self._actions.servers)
+        return frozenset(witnesses - self._servers.keys() - {self._step.server})
 
     def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
         """Check `step` against the specification, note its deviations, and return the server's state after it."""
@@ -246,6 +278,10 @@ class TraceValidator(SafetyValidator):
         server = super()._state_before_first_start(step)
         self._actions.reached.add(server.current_term)
         self._writes[step.server] = DiskGuarantees(server.current_term)
+        for (servers, guard), deviation in list(self._excused.items()):
+            if servers <= {*self._servers, step.server}:  # they were recorded after all, and had not started yet
+                del self._excused[servers, guard]
+                self._count_deviation(deviation)
         return server
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:

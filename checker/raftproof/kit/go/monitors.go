@@ -27,7 +27,7 @@ type monitors struct {
 	committed   []Entry
 	committedIn []uint64 // for each committed entry, the term of the first server that has shown it
 	reads       map[string]begunRead
-	mostApplied int
+	mustRead    int // the last entry that was applied or acknowledged, which every later read must include
 	newestTerm  uint64
 	agreed      membership // the last committed configuration
 	everMember  set
@@ -95,7 +95,7 @@ func (w *world[M]) checkMachine(applied []Entry) {
 	for i := range applied {
 		suspectIf(i >= len(w.committed) || differ(&w.committed[i], &applied[i]), "an applied entry is not the committed one")
 	}
-	w.mostApplied = max(w.mostApplied, len(applied))
+	w.mustRead = max(w.mustRead, len(applied))
 }
 
 func (w *world[M]) checkStep(server int, r *request, before *State) {
@@ -108,7 +108,7 @@ func (w *world[M]) checkStep(server int, r *request, before *State) {
 	}
 	switch r.Do {
 	case "read":
-		w.reads[r.Read] = begunRead{server, w.mostApplied}
+		w.reads[r.Read] = begunRead{server, w.mustRead}
 	case "transfer":
 		w.transferTerm = max(w.transferTerm, before.Term)
 	}
@@ -123,6 +123,7 @@ func (w *world[M]) checkStep(server int, r *request, before *State) {
 		isWrite := func(entry Entry) bool { return strings.Contains(entry.Data, value) }
 		isStored := slices.ContainsFunc(n.log, isWrite) || slices.ContainsFunc(w.committed, isWrite)
 		suspectIf(!isStored, "an acknowledged write is missing")
+		w.mustRead = max(w.mustRead, slices.IndexFunc(n.log, isWrite)+1)
 	}
 	w.changes += bit(w.hasChanged)
 	w.newestTerm = max(w.newestTerm, now.Term)

@@ -151,6 +151,8 @@ class DutyMonitor:
     def _begin_turn(self, event: ClusterEvent, message: msg.Message | None, steps: Sequence[msg.TraceStep]) -> Turn:
         server, history = event.server, self.history
         history.has_transfers |= event.do == "transfer"
+        if event.do == "propose":
+            history.written.add(event.value)
         view, memory = history.views[server], self._memories[server]
         received = history.record_of(message) if message else None
         # A transport with connections drops the messages that were sent before their receiver started.

@@ -22,7 +22,10 @@ def gets_write(turn: Turn) -> bool:
 
 
 def appends_soon(turn: Turn, peer: str | None = None) -> Due:
-    return Due(turn.appends, peer, is_met_later=lambda later: later.appends)
+    """Return the duty to append the write that a turn has brought. The entry of another write does not meet it."""
+    assert turn.request is not None
+    value = turn.request.event.value
+    return Due(turn.appends_write(value), peer, is_met_later=lambda later: later.appends_write(value))
 
 
 @duty(

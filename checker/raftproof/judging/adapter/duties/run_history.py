@@ -67,6 +67,8 @@ class RunHistory:
         started: For each server, the position of its last crash, restart or failed write.
         campaigned: For each server, the position of the last input at which it may have begun a campaign.
         settled: The names of the reads that were answered or refused.
+        written: The values that clients have proposed.
+        shows_values: Whether the data of some entry has contained such a value. An adapter may report hashes instead.
         has_transfers: Whether any server was asked for a transfer.
     """
 
@@ -80,6 +82,8 @@ class RunHistory:
         self.started: dict[str, int] = defaultdict(lambda: -1)
         self.campaigned: dict[str, int] = defaultdict(lambda: -1)
         self.settled: set[str] = set()
+        self.written: set[str] = set()
+        self.shows_values = False
         self.has_transfers = False
         self._by_id: dict[object, SentMessage] = {}
         self._by_link: dict[tuple[str, str], list[SentMessage]] = defaultdict(list)

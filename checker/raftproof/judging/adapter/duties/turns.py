@@ -21,6 +21,7 @@ from raftproof.judging.adapter.duties.run_history import (
     TrackedRequest,
 )
 from raftproof.judging.adapter.protocol import ClusterEvent, EventKind
+from raftproof.judging.trace.acknowledged_writes import contains_value
 from raftproof.oracle import trace_format as msg
 
 Input = EventKind | type[msg.Message]
@@ -37,6 +38,7 @@ class ObservedTurn:
         is_repeated: Whether that message has been delivered before.
         has_arrived: Whether the input has certainly reached the library, and was not dropped on the way.
         refused: The clients' requests that the server has refused in this turn.
+        stored: The data of the entries that the server has added to its log in this turn.
         replicates_to: The servers to which the server sends entries, a snapshot or a heartbeat.
         begins_campaign: Whether the server asks for pre-votes, or becomes a candidate in a new term.
         is_heartbeat: Whether a leader's heartbeat timer expires.
@@ -53,6 +55,7 @@ class ObservedTurn:
     after: ReportedServer
     sends: list[msg.Message] = field(default_factory=list)
     refused: list[str] = field(default_factory=list)
+    stored: list[str] = field(default_factory=list)
     replicates_to: set[str] = field(default_factory=set)
     begins_campaign: bool = False
     stays_leader: bool = False
@@ -69,11 +72,14 @@ class ObservedTurn:
         self.after = after
         for step in steps:
             self.refused += step.refused
+            self.stored += [entry.data for entry in step.log.entries if entry.data] if step.log else []
             for message in step.sends:
                 self.begins_campaign |= isinstance(message, msg.PreVote)
                 self.sends.append(message)
                 if isinstance(message, FROM_LEADER):
                     self.replicates_to.add(message.to)
+        if self.stored and not self.history.shows_values:
+            self.history.shows_values = any(map(self._stores, self.history.written))
         old, new = self.before.state, after.state
         self.begins_campaign |= new.role != "follower" and new.term > old.term
         self.stays_leader = old.role == new.role == "leader" and old.term == new.term
@@ -121,6 +127,13 @@ class ObservedTurn:
     @property
     def appends(self) -> bool:
         return self.after.state.last > self.before.state.last
+
+    def appends_write(self, value: str) -> bool:
+        """Return whether the server appends this write. If the adapter shows no values, any command counts."""
+        return self.appends and (self._stores(value) if self.history.shows_values else bool(self.stored))
+
+    def _stores(self, value: str) -> bool:
+        return any(contains_value(data, value) for data in self.stored)
 
     @property
     def transfer_targets(self) -> list[str]:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep
 from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.judgement import Deviation, Violation
+from raftproof.judging.trace.acknowledged_writes import contains_value
 from raftproof.judging.trace.guards import UNCONFIRMED_READ
 from raftproof.oracle.trace_format import InstallSnapshot, LogChange, Other, ReadAnswer
 
@@ -77,17 +78,27 @@ class StaleRead(NamedTuple):
 def find_stale_read(steps: Sequence[NumberedStep]) -> StaleRead | None:
     """Return the oldest stale read that the last step answers, or None.
 
-    A read is stale if it misses an entry that some server had applied before the read began.
+    A read is stale if it misses an entry that some server had applied, or acknowledged to a client, before the read
+    began.
     """
     last = steps[-1]
     answers = {answer.read: answer for answer in last.reported.answers} if last.reported else {}
-    most_applied = 0
+    needed = 0
     for step in steps:
         answer = answers.get(step.reported.read or "") if step.reported and step.server == last.server else None
-        if answer and answer.applied < most_applied:
-            return StaleRead(answer, step.number, most_applied)
-        most_applied = max(most_applied, applied_after(step, 0))
+        if answer and answer.applied < needed:
+            return StaleRead(answer, step.number, needed)
+        needed = max(needed, applied_after(step, 0), last_acknowledged(step))
     return None
+
+
+def last_acknowledged(step: NumberedStep) -> int:
+    """Return the index of the latest write that a step acknowledges, or 0."""
+    values = step.reported.acknowledged if step.reported else ()
+    firsts = (
+        next((at for at, entry in enumerate(step.log, 1) if contains_value(entry.data, value)), 0) for value in values
+    )
+    return max(firsts, default=0)
 
 
 def find_serving_step(steps: Sequence[NumberedStep], read: StaleRead) -> NumberedStep | None:

@@ -32,7 +32,8 @@ pub struct Monitors {
     pub committed: Vec<(Entry, u64)>,
     /// For each read, its server, and the number of entries that any server had applied when it began.
     reads: HashMap<String, (usize, usize)>,
-    most_applied: usize,
+    /// The last entry that was applied or acknowledged, which every later read must include.
+    must_read: usize,
     newest_term: u64,
     /// The last committed configuration.
     pub agreed: Sets,
@@ -106,7 +107,7 @@ impl Monitors {
     }
 
     pub fn check_machine(&mut self, applied: &[Entry]) -> Watched<()> {
-        self.most_applied = self.most_applied.max(applied.len());
+        self.must_read = self.must_read.max(applied.len());
         let differs = applied.iter().zip(&self.committed).any(|(entry, (known, _))| differ(entry, known));
         suspect_if(differs || applied.len() > self.committed.len(), "an applied entry is not the committed one")
     }
@@ -126,7 +127,7 @@ impl Monitors {
             suspect_if(now.commit < before.commit, "a commit index goes back")?;
         }
         if let Some(name) = &request.read {
-            self.reads.insert(name.clone(), (server, self.most_applied));
+            self.reads.insert(name.clone(), (server, self.must_read));
         }
         for (name, applied) in answers {
             self.answered |= 1 << server;
@@ -138,7 +139,9 @@ impl Monitors {
         Ok(())
     }
 
-    pub fn check_writes(&self, acknowledged: &[String], log: &[Entry]) -> Watched<()> {
+    pub fn check_writes(&mut self, acknowledged: &[String], log: &[Entry]) -> Watched<()> {
+        let position = |value: &String| log.iter().position(|entry| entry.data.contains(value));
+        self.must_read = acknowledged.iter().filter_map(position).fold(self.must_read, |last, at| last.max(at + 1));
         let stored = || log.iter().chain(self.committed.iter().map(|(entry, _)| entry));
         let is_missing = |value: &String| !stored().any(|entry| entry.data.contains(value));
         suspect_if(acknowledged.iter().any(is_missing), "an acknowledged write is missing")

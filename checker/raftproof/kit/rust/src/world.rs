@@ -422,8 +422,8 @@ impl<'a, S: Server> World<'a, S> {
             self.monitors.check_machine(&applied)?;
             seen.applied = applied.len() as u64;
         }
-        self.monitors.check_writes(&host.acknowledged, &seen.log)?;
         self.monitors.check_step(server, request, &before, &seen.state, &host.answers)?;
+        self.monitors.check_writes(&host.acknowledged, &seen.log)?;
         self.monitors.note_step(server, action, letter, &before, &self.seen, has_sent);
         Ok(())
     }
