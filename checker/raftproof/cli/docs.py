@@ -47,6 +47,8 @@ def docs(
     else:
         # Comments and links name a page by its file.
         name = page.partition("#")[0].removeprefix("docs/").removeprefix("../").removesuffix(".md")
+        if (moved := f"server/{name.rpartition('/')[2]}") in pages and name not in pages:
+            name = moved  # version 0.1.0 had the pages of the server in other folders
         name = known_name("page", name, pages, "raftproof docs lists all pages")
         typer.echo(reflow_markdown(pages[name]), nl=False)
     return SUCCESS

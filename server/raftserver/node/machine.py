@@ -1,7 +1,6 @@
 """What a node replicates: a deterministic state machine (Raft paper, section 2)."""
 
 import inspect
-import reprlib
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -15,6 +14,7 @@ from msgspec import inspect as schema
 from raftserver.common.codec import ENCODER, MAX_DEPTH, require_shallow
 from raftserver.common.time_slicing import Steps
 from raftserver.node.errors import ConfigurationError, Reason, RequestRefusedError, StateMachineError
+from raftserver.node.nested_values import abbreviate, look_alike
 
 T = TypeVar("T")
 
@@ -292,16 +292,16 @@ class CommandEncoder:
         """
         try:
             encoded = ENCODER.encode(command)
+            if len(encoded) > MAX_COMMAND_BYTES:
+                raise refusal(command, f"it has {len(encoded):,} bytes: expected at most {MAX_COMMAND_BYTES:,}")
             require_shallow(encoded)
             decoded = self._decode(encoded)
         except RecursionError:
             raise refusal(command, f"it is nested too deeply: expected at most {MAX_DEPTH} levels") from None
         except (msgspec.MsgspecError, TypeError, ValueError, OverflowError) as error:
             raise refusal(command, str(error)) from error
-        if len(encoded) > MAX_COMMAND_BYTES:
-            raise refusal(command, f"it has {len(encoded):,} bytes: expected at most {MAX_COMMAND_BYTES:,}")
-        if decoded != command and repr(decoded) != repr(command):  # NaN and some records equal only themselves
-            got = reprlib.repr(decoded)
+        if decoded != command and not look_alike(decoded, command):  # NaN and some records equal only themselves
+            got = abbreviate(decoded)
             raise refusal(command, f"the machine would get {got}: see the annotation of its method apply")
         if field := dropped_field(encoded, decoded, self._type):  # every node would stop at this command
             raise refusal(command, f"the annotation of the machine's method apply has no field {field}")
@@ -309,7 +309,7 @@ class CommandEncoder:
 
 
 def refusal(command: object, detail: str) -> RequestRefusedError:
-    return RequestRefusedError(Reason.INVALID_COMMAND, f"{reprlib.repr(command)}: {detail}")
+    return RequestRefusedError(Reason.INVALID_COMMAND, f"{abbreviate(command)}: {detail}")
 
 
 def schema_of(annotation: Any) -> schema.Type:
@@ -335,21 +335,36 @@ def dropped_field(encoded: bytes, decoded: object, kind: schema.Type) -> str | N
     if encodes_as(decoded, encoded):
         return None
     try:
-        parts = [EncodedPart("", msgspec.msgpack.decode(encoded), kind)]
+        parts = [EncodedPart(None, msgspec.msgpack.decode(encoded), kind)]
     except (msgspec.DecodeError, TypeError):  # a dict has records as keys
         return None
     while parts:  # no recursion, because a valid command may be nested deeply
         part = parts.pop()
         if part.kind is None:
-            return part.path.strip(".") or "of a tuple"
+            return str(part.path or "of a tuple")
         parts += parts_of(part)
     return None
+
+
+class FieldPath(NamedTuple):
+    """The name of a field, and the path of the value that contains it. Copying the text for each field is too slow."""
+
+    parent: "FieldPath | None"
+    name: object
+
+    def __str__(self) -> str:
+        names = []
+        path: FieldPath | None = self
+        while path:
+            names.append(str(path.name))
+            path = path.parent
+        return ".".join(reversed(names))
 
 
 class EncodedPart(NamedTuple):
     """A part of a command as plain lists and dicts, with its declared type; `kind` is None for an unknown field."""
 
-    path: str
+    path: FieldPath | None
     value: Any
     kind: schema.Type | None
 
@@ -365,7 +380,7 @@ def parts_of(whole: EncodedPart) -> list[EncodedPart]:
         case schema.CollectionType(item_type=item_type), list():
             return [EncodedPart(path, item, item_type) for item in value]
         case schema.DictType(value_type=item_type), dict():
-            return [EncodedPart(f"{path}.{key}", item, item_type) for key, item in value.items()]
+            return [EncodedPart(FieldPath(path, key), item, item_type) for key, item in value.items()]
         case schema.TupleType(item_types=item_types), list():
             return positional_parts(path, value, item_types)
         case schema.NamedTupleType(fields=fields) | schema.StructType(array_like=True, tag=None, fields=fields), list():
@@ -380,10 +395,10 @@ def parts_of(whole: EncodedPart) -> list[EncodedPart]:
     return []
 
 
-def positional_parts(path: str, items: list[Any], types: Iterable[schema.Type]) -> list[EncodedPart]:
+def positional_parts(path: FieldPath | None, items: list[Any], types: Iterable[schema.Type]) -> list[EncodedPart]:
     return [EncodedPart(path, item, kind) for item, kind in zip_longest(items, types)]
 
 
-def named_parts(path: str, items: dict[Any, Any], fields: Iterable[schema.Field]) -> list[EncodedPart]:
+def named_parts(path: FieldPath | None, items: dict[Any, Any], fields: Iterable[schema.Field]) -> list[EncodedPart]:
     types = {field.encode_name: field.type for field in fields}
-    return [EncodedPart(f"{path}.{name}", item, types.get(name)) for name, item in items.items()]
+    return [EncodedPart(FieldPath(path, name), item, types.get(name)) for name, item in items.items()]

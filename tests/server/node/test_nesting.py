@@ -1,6 +1,8 @@
 """The limit on nesting is the same on every Python, so that every node can read what another has accepted."""
 
+import tracemalloc
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import Any
 
@@ -102,3 +104,32 @@ def test_each_byte_is_read_once_whatever_the_depth(depth: int) -> None:
     encoded = CountingBytes(ENCODER.encode(nested(lambda inner: {0: inner}, depth, [0] * 1_000 + [[]] * 300)))
     require_shallow(encoded)
     assert encoded.reads == len(encoded)
+
+
+class Box(msgspec.Struct):
+    inner: "Box | None"
+    text: str = ""
+    number: float = 0.0
+
+
+def peak_bytes(command_type: Any, command: object) -> int:
+    encoder = CommandEncoder(command_type)
+    tracemalloc.start()
+    try:
+        encoder.encode(command)
+        return tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+
+
+def test_a_long_key_is_not_copied_for_each_value_below_it() -> None:
+    command = {"k" * 100_000: {str(number): 1 for number in range(200)}}  # an int in place of a float starts the walk
+    assert peak_bytes(dict[str, dict[str, float]], command) < 2_000_000
+
+
+@pytest.mark.parametrize("is_valid", [True, False])
+def test_a_deep_command_is_never_printed_whole(is_valid: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Box, "__repr__", lambda _: pytest.fail("repr costs the size times the depth"))
+    command = nested(Box, 100, Box(None, "x" if is_valid else 5, float("nan")))  # type: ignore[arg-type]
+    with nullcontext() if is_valid else pytest.raises(RequestRefusedError, match=r"Box\(inner=Box"):
+        CommandEncoder(Box).encode(command)

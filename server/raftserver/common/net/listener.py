@@ -14,6 +14,9 @@ Address = tuple[str, int]
 
 Connection = TypeVar("Connection")
 
+ACCEPTS_PER_ITERATION = 32
+"""Connections to accept in one iteration of the event loop. With fewer, a flood would fill the kernel's queue."""
+
 ACCEPT_PAUSE_S = 1.0
 """Time to pause accepting after the system has run out of descriptors or memory."""
 
@@ -41,7 +44,7 @@ class Listener:
 
     def start(self) -> None:
         for listening in self._sockets:
-            asyncio.get_running_loop().add_reader(listening, self._accept_one, listening)
+            asyncio.get_running_loop().add_reader(listening, self._accept_some, listening)
 
     def close(self) -> None:
         for paused in self._paused.values():
@@ -51,20 +54,21 @@ class Listener:
             listening.stop_listening()
         self._sockets.clear()
 
-    def _accept_one(self, listening: socket.socket) -> None:
-        """Accept one connection. If there are more, the event loop calls again after other events."""
+    def _accept_some(self, listening: socket.socket) -> None:
+        """Accept the connections that wait. If there are many, the event loop calls again after other events."""
         loop = asyncio.get_running_loop()
-        try:
-            connected, remote = listening.accept()
-        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
-            return
-        except OSError as error:
-            self._warn(error=str(error))
-            loop.remove_reader(listening)
-            again = loop.call_later(ACCEPT_PAUSE_S, loop.add_reader, listening, self._accept_one, listening)
-            self._paused[listening] = again
-            return
-        self._accept(connected, remote[:2])
+        for _ in range(ACCEPTS_PER_ITERATION):
+            try:
+                connected, remote = listening.accept()
+            except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+                return
+            except OSError as error:
+                self._warn(error=str(error))
+                loop.remove_reader(listening)
+                again = loop.call_later(ACCEPT_PAUSE_S, loop.add_reader, listening, self._accept_some, listening)
+                self._paused[listening] = again
+                return
+            self._accept(connected, remote[:2])
 
 
 def oldest_of_busiest_host(hosts: Mapping[Connection, str]) -> Connection:

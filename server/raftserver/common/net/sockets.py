@@ -12,7 +12,7 @@ from raftserver.common.net.forks import PrivateSocket
 from raftserver.common.net.threads import to_thread
 from raftserver.common.net.tls import RenewingContext
 
-BACKLOG = 4096
+BACKLOG = 1024
 """Connections that the kernel queues until they are accepted, unless its own limit is lower. When the queue is full,
 the kernel drops the packets of every host alike, and clients retry only after seconds."""
 

@@ -41,7 +41,7 @@ class BudgetExceededError(ConnectionFailure):
 # Memory
 
 MAX_RUNNING_HANDSHAKES = 128
-"""TLS handshakes in progress, each of which takes about 300 KiB. Further connections wait for their turn."""
+"""TLS connections that have not begun a request, each of which takes about 300 KiB. Others wait for their turn."""
 
 MAX_WAITING_HANDSHAKES = 2048
 """Connections that wait for their TLS handshake. A further one displaces the oldest from the host that has the most."""
@@ -95,9 +95,6 @@ into few bytes, and each takes time.
 """
 
 # Time
-
-HANDSHAKE_TURN_S = 2.0
-"""Time after which an unfinished TLS handshake may lose its place to a connection that waits."""
 
 REQUEST_TIMEOUT_S = 60.0
 """Time for a connection to show its protocol, and for a request to arrive completely."""

@@ -8,18 +8,18 @@ import re
 import resource
 import socket
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, cast
 
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
+from raftserver.common.net.handshakes import HandshakeQueue
 from raftserver.common.net.listener import Address, Listener
 from raftserver.common.net.tls import HandshakeLog, RenewingContext, drop_tracebacks
 from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2.budgets import SharedBudgets
 from raftserver.etcd.http2.frames import PREFACE
 from raftserver.etcd.http2.transport import Accept, Http2Connection
-from raftserver.etcd.wire.handshakes import HandshakeQueue
 from raftserver.etcd.wire.http_server import Application, HttpConnection
 
 HTTP1_LINE = re.compile(rb"[^ ]+ [^ ]+ HTTP/1\.[01]\r?\n")
@@ -37,8 +37,7 @@ KEEPALIVE_IDLE_S = 30
 class Connections:
     """Accepts client connections, and tracks the open connections by protocol.
 
-    `max_connections` is derived from the file descriptor limit. `refused` counts the connections beyond that maximum,
-    and those that were dropped because there were too many unfinished TLS handshakes.
+    `max_connections` is derived from the file descriptor limit.
     """
 
     def __init__(self, application: Application, accept: Accept) -> None:
@@ -46,7 +45,7 @@ class Connections:
         self.max_connections = 2**31 if limit == resource.RLIM_INFINITY else max(limit - RESERVED_DESCRIPTORS, 1)
         self.application = application
         self.accept = accept
-        self.refused = 0
+        self._refused = 0
         self.undetected: set[ProtocolSniffer] = set()  # they count for the limit too, because each has a descriptor
         self.http1: set[HttpConnection] = set()
         self.http2: set[Http2Connection] = set()
@@ -55,14 +54,16 @@ class Connections:
         self._tls: RenewingContext | None = None
         self._handshakes: set[asyncio.Task[Any]] = set()
         self._warn_refused = RateLimitedWarning("a connection was refused: there are too many")
-        self._warn_dropped = RateLimitedWarning(
-            "a connection was dropped: there are too many unfinished TLS handshakes"
-        )
-        self._queue = HandshakeQueue(self._on_dropped)
+        self._queue = HandshakeQueue(budgets.MAX_RUNNING_HANDSHAKES, budgets.MAX_WAITING_HANDSHAKES)
         self._handshake_log = HandshakeLog("client")
 
     def __len__(self) -> int:
         return len(self._queue.waiting) + len(self.undetected) + len(self.http1) + len(self.http2)
+
+    @property
+    def refused(self) -> int:
+        """The number of connections that were closed because there were too many, or too many TLS handshakes."""
+        return self._refused + self._queue.dropped
 
     def known(self) -> list[HttpConnection | Http2Connection]:
         """Return the connections whose protocol is known."""
@@ -87,7 +88,7 @@ class Connections:
     def _accept(self, connected: socket.socket, remote: Address) -> None:
         if len(self) >= self.max_connections and not self._queue.make_room_for(remote[0]):
             connected.close()
-            self.refused += 1
+            self._refused += 1
             self._warn_refused(most=self.max_connections)
             return
         connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
@@ -98,13 +99,9 @@ class Connections:
         else:
             self._connect(connected, remote)
 
-    def _on_dropped(self) -> None:
-        self.refused += 1
-        self._warn_dropped()
-
     def _connect(self, connected: socket.socket, remote: Address) -> None:
         """Hand a connection to the event loop, which performs the TLS handshake if there is one."""
-        sniffer = ProtocolSniffer(self)
+        sniffer = ProtocolSniffer(self, partial(self._queue.finish, connected))
         loop = asyncio.get_running_loop()
         context = self._tls.for_socket(connected) if self._tls else None
         task = loop.create_task(loop.connect_accepted_socket(lambda: sniffer, connected, ssl=context))
@@ -116,7 +113,6 @@ class Connections:
     ) -> None:
         """Forget a connection whose TLS handshake has failed. The others wait for their first bytes."""
         self._handshakes.discard(task)
-        self._queue.finish(connected)
         error = None if task.cancelled() else task.exception()
         if isinstance(error, OSError):
             sniffer.forget()
@@ -132,10 +128,12 @@ class ProtocolSniffer(asyncio.Protocol):
     """Detects a new connection's protocol from its first bytes, or earlier through ALPN if TLS is used.
 
     If the first line belongs to neither protocol, the connection is closed without a response, as in etcd.
+    `on_done` is called when the protocol is known, or the connection has ended.
     """
 
-    def __init__(self, connections: Connections) -> None:
+    def __init__(self, connections: Connections, on_done: Callable[[], None]) -> None:
         self._connections = connections
+        self._on_done = on_done
         self._received = b""
         self._transport: asyncio.Transport | None = None
         self._timeout: asyncio.TimerHandle | None = None
@@ -151,6 +149,7 @@ class ProtocolSniffer(asyncio.Protocol):
 
     def forget(self) -> None:
         self._connections.undetected.discard(self)
+        self._on_done()
         if self._timeout is not None:
             self._timeout.cancel()
 

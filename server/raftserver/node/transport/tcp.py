@@ -18,6 +18,7 @@ import socket
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -27,6 +28,7 @@ from raftserver.common.codec import ENCODER
 from raftserver.common.json_logging import logger
 from raftserver.common.net.certificate_expiry import ExpiryMonitor
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
+from raftserver.common.net.handshakes import HandshakeQueue
 from raftserver.common.net.listener import Address, Listener, oldest_of_busiest_host
 from raftserver.common.net.threads import to_thread
 from raftserver.common.net.tls import (
@@ -58,6 +60,9 @@ from raftserver.node.transport.tls import require_certificate_for
 MAX_UNIDENTIFIED = 64
 """The most incoming connections whose sender is not yet verified, including those in a TLS handshake. A further one
 displaces the oldest from the host that has the most. A real server is identified within a few round trips."""
+
+MAX_TLS_HANDSHAKES = 24
+"""With TLS, the most unidentified connections that may run their handshake. The others wait for their turn."""
 
 MIN_CAPACITY_WAIT_S = 0.001
 """A full inbox usually has room again after one iteration. With a longer wait, a small inbox would accept messages more
@@ -109,9 +114,10 @@ class Acceptor:
         self._serve = serve
         self._tls = tls
         self._handshake_log = HandshakeLog("peer")
+        self._queue = HandshakeQueue(MAX_TLS_HANDSHAKES, MAX_UNIDENTIFIED - MAX_TLS_HANDSHAKES)
         self._listener = listener(self._accept, "cannot accept connections from other servers")
         self.start = self._listener.start
-        self._open: dict[asyncio.Task[None], None] = {}  # ordered, so that simulations repeat
+        self._open: dict[asyncio.Task[None], socket.socket] = {}  # ordered, so that simulations repeat
         self._unidentified: dict[asyncio.Task[None], str] = {}  # the remote host of each, the oldest first
 
     async def listen(self, addresses: Iterable[Address]) -> list[Address]:
@@ -125,9 +131,12 @@ class Acceptor:
 
     def identify(self, task: asyncio.Task[None]) -> None:
         self._unidentified.pop(task, None)
+        if task in self._open:
+            self._queue.finish(self._open[task])
 
     async def close(self) -> None:
         self._listener.close()
+        self._queue.close()
         await asyncio.sleep(0)  # a task that is cancelled before it starts does not close its connection
         tasks = list(self._open)
         for task in tasks:
@@ -135,14 +144,20 @@ class Acceptor:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     def _accept(self, connected: socket.socket, remote: Address) -> None:
+        if self._tls:
+            self._queue.add(connected, remote[0], partial(self._start, connected, remote))
+        else:
+            self._start(connected, remote)
+
+    def _start(self, connected: socket.socket, remote: Address) -> None:
         if len(self._unidentified) >= MAX_UNIDENTIFIED:
             oldest = oldest_of_busiest_host(self._unidentified)
             del self._unidentified[oldest]
-            oldest.cancel()
+            asyncio.get_running_loop().call_soon(oldest.cancel)  # it closes its connection only once it has started
         task = asyncio.get_running_loop().create_task(self._handle(connected, remote))
-        self._open[task] = None
+        self._open[task] = connected
         self._unidentified[task] = remote[0]
-        for done in (report_failure, self._open.pop, self.identify):
+        for done in (report_failure, self.identify, self._open.pop):
             task.add_done_callback(done)
 
     async def _handle(self, connected: socket.socket, remote: Address) -> None:

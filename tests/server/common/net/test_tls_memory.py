@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from raftserver.common.net import tls
+from raftserver.common.net import handshakes, tls
 from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2.frames import PREFACE
 from raftserver.etcd.proto import rpc_pb2 as rpc
@@ -70,8 +70,8 @@ def in_memory(monkeypatch: pytest.MonkeyPatch) -> Iterator[InMemory]:
     monkeypatch.setattr(budgets, "CLOSE_TIMEOUT_S", 1000.0)
     monkeypatch.setattr(protocol, "HANDSHAKE_TIMEOUT_S", 1000.0)
     monkeypatch.setattr(budgets, "MAX_RUNNING_HANDSHAKES", BUDGET)
-    monkeypatch.setattr(budgets, "HANDSHAKE_TURN_S", 0.01)
-    monkeypatch.setattr(tcp, "MAX_UNIDENTIFIED", BUDGET)
+    monkeypatch.setattr(handshakes, "TURN_S", 0.01)
+    monkeypatch.setattr(tcp, "MAX_TLS_HANDSHAKES", BUDGET)
     gc.disable()
     yield record
     gc.enable()
@@ -120,6 +120,8 @@ class SlowClient:
             received = self._plain.recv(10_000)
             assert received, "the server has dropped the connection"
             self._incoming.write(received)
+        self._tls.write(VERSION)
+        self._plain.sendall(self._outgoing.read())
 
     def _try_handshake(self) -> bool:
         try:
@@ -231,14 +233,17 @@ def test_a_flood_of_handshakes_is_bounded_and_displaces_no_other_host(
     run(scenario())
 
 
-def test_strangers_that_finish_tls_at_the_peer_port_and_then_ignore_it_are_freed(
-    certificates: Certificates, in_memory: InMemory, run: Run
+@each_port
+@pytest.mark.parametrize("data", [b"", b"junk\n"], ids=["silence", "junk"])
+def test_strangers_that_finish_tls_and_then_ignore_the_connection_are_freed(
+    listening: Port, data: bytes, certificates: Certificates, in_memory: InMemory, run: Run
 ) -> None:
     async def scenario() -> None:
-        async with peer_port(certificates["valid"]) as port:
+        async with listening(certificates["valid"]) as port:
             with ExitStack() as stack:
                 for _ in range(3 * BUDGET):
-                    stack.enter_context(await asyncio.to_thread(secure, connect(port), certificates["valid"]))
+                    stranger = await asyncio.to_thread(secure, connect(port), certificates["valid"])
+                    stack.enter_context(stranger).sendall(data)
                 await in_memory.wait_until(created=3 * BUDGET, most=BUDGET)
 
     run(scenario())
@@ -247,7 +252,7 @@ def test_strangers_that_finish_tls_at_the_peer_port_and_then_ignore_it_are_freed
 def test_honest_clients_beyond_the_budget_wait_for_their_turn(
     certificates: Certificates, in_memory: InMemory, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(budgets, "HANDSHAKE_TURN_S", 1000.0)
+    monkeypatch.setattr(handshakes, "TURN_S", 1000.0)
 
     async def scenario() -> None:
         async with served(certificates["valid"]) as one:
@@ -267,15 +272,14 @@ def test_honest_clients_beyond_the_budget_wait_for_their_turn(
 def test_a_flood_that_fills_the_queue_or_the_port_leaves_room_for_another_host(
     limit: str, certificates: Certificates, in_memory: InMemory, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(budgets, "HANDSHAKE_TURN_S", 1000.0)
+    if limit == "waiting handshakes":
+        monkeypatch.setattr(budgets, "MAX_WAITING_HANDSHAKES", 2 * BUDGET)
 
     async def scenario() -> None:
         async with served(certificates["valid"]) as one:
             connections = one.server._connections
             if limit == "connections":
                 connections.max_connections = 2 * BUDGET
-            else:
-                monkeypatch.setattr(budgets, "MAX_WAITING_HANDSHAKES", 2 * BUDGET)
             with ExitStack() as stack:
                 for _ in range(3 * BUDGET):
                     stack.enter_context(connect(one.port, FLOODING_HOST))
@@ -292,7 +296,7 @@ def test_a_flood_that_fills_the_queue_or_the_port_leaves_room_for_another_host(
 def test_another_host_does_not_wait_for_the_turns_of_a_flood_to_end(
     certificates: Certificates, in_memory: InMemory, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(budgets, "HANDSHAKE_TURN_S", 1000.0)
+    monkeypatch.setattr(handshakes, "TURN_S", 1000.0)
 
     async def scenario() -> None:
         async with client_port(certificates["valid"]) as port:
@@ -307,7 +311,7 @@ def test_another_host_does_not_wait_for_the_turns_of_a_flood_to_end(
 def test_a_silent_connection_is_closed_in_the_end(
     certificates: Certificates, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(budgets, "REQUEST_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(handshakes, "WAITING_TIMEOUT_S", 0.01)
 
     async def scenario() -> None:
         async with client_port(certificates["valid"]) as port:

@@ -186,7 +186,7 @@ def program_of(system: str) -> list[str]:
     if system == "etcd":
         return [str(toolchains.etcd()), "--log-level=error"]
     pytest.importorskip(
-        "raftserver.etcd.server.process", reason="the extra server is not installed", exc_type=ImportError
+        "raftserver.etcd.server.process", reason="the extra `all` is not installed", exc_type=ImportError
     )
     return [sys.executable, "-m", "raftserver", "serve", "--log-level=warn"]
 
