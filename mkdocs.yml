@@ -52,6 +52,7 @@ nav:
   - Home: README.md
   - Tutorials:
       - Check a cluster: tutorials/check.md
+      - Get a second opinion: tutorials/second-opinion.md
       - Step through a cluster: tutorials/explorer.md
       - Prove Election Safety: tutorials/prove.md
       - Judge a history: tutorials/judge.md

@@ -24,6 +24,8 @@ Each use has its own folder. Read the docstring of the one that you need first, 
     judging/      finds the bugs of other implementations, from adapters, traces and histories
     cli/          the command line of all three
 
+`second_opinion` is one file that confirms the smallest check without any of these folders.
+
 Users build on these:
 
     model/        processes, networks and properties; `clients` adds linearizability as a property

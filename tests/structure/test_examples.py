@@ -39,7 +39,7 @@ BLOCK = re.compile(
     r"(?:(?:(?!^```|^#).)*?^```text\n(?P<shown>.*?)^```\n)?",
     re.DOTALL | re.MULTILINE,
 )
-FAILED = re.compile(r"VIOLATED|REFUTED|REJECT|DEVIATES|UNAVAILABLE|INCONCLUSIVE|FAILED|violated")
+FAILED = re.compile(r"VIOLATED|REFUTED|REJECT|DEVIATES|UNAVAILABLE|INCONCLUSIVE|NOT CONFIRMED|FAILED|violated")
 INSTEAD = {
     "make run": "raftproof demo",
     "make test": "true",  # this is one of its tests
