@@ -27,7 +27,6 @@ from raftproof.checking.engine.runner import without_garbage_collection
 from raftproof.checking.engine.semantics import execute_step
 from raftproof.checking.engine.symmetry import AsymmetryError, Symmetry
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.liveness.rule_effects import differ
 from raftproof.checking.raft.liveness.survivors import (
     FAILED,
     Continuations,
@@ -40,6 +39,7 @@ from raftproof.checking.raft.liveness.survivors import (
 )
 from raftproof.checking.raft.properties.invariants import STATE_INVARIANTS
 from raftproof.checking.raft.property_views import entries_committed
+from raftproof.checking.raft.rule_effects import differ
 from raftproof.checking.raft.rules_loader import code_of, needs_full_audit, variant_named
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.system import raft_system

@@ -256,3 +256,22 @@ def test_the_first_forbidden_step_is_explained_before_the_next_exploration(capsy
     assert ("late transfer" in early) != ("crash points" in early), out
     assert "Raft forbids step" in early
     assert "Changed rule: AdoptsTheLeader.recognize_leader" in early
+
+
+EAGER_FOLLOWER = """
+from msgspec.structs import replace
+from raftimpl.core.raft import Raft
+
+class EagerFollower(Raft):
+    def handle_append_entries(self, state, leader, request):
+        last = request.prev_log_index + len(request.entries)
+        return super().handle_append_entries(state, leader, replace(request, leader_commit=last))
+"""
+
+
+@pytest.mark.slow
+def test_a_deviation_says_what_was_not_covered(write_module: Callable[[str, str], None], capsys: Capture) -> None:
+    write_module("eager", EAGER_FOLLOWER)
+    code, out, _ = run(f"check {SMALL} --rules eager:EagerFollower --verbose".split(), capsys)
+    assert code == 5
+    assert "entries" in out.partition("Not covered: ")[2].partition(".")[0]

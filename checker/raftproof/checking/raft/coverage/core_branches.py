@@ -22,7 +22,8 @@ from raftproof.checking.engine.result import Arc, Covered
 from raftproof.checking.engine.semantics import execute_step
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.situations import duplicates_among, situations_of
-from raftproof.checking.raft.process import ModelNode, RaftProcess, has_fixed_members
+from raftproof.checking.raft.process import ModelNode, RaftProcess, at_rest, has_fixed_members
+from raftproof.checking.raft.rule_effects import differ
 from raftproof.model import Property, Step, sometimes
 
 if TYPE_CHECKING:
@@ -83,14 +84,21 @@ class Coverage(NamedTuple):
 def differs_from_raft(bounds: Bounds, runs_own_timers: bool = False) -> Property:
     """Return the property that changed rules sometimes have an effect. Otherwise the verdict is about `Raft`.
 
-    A check that `runs_own_timers` is about changed rules, even if all steps of the core are Raft's.
+    Only Raft's own fields and outputs count, because a field that the rules add has no effect by itself. A check that
+    `runs_own_timers` is about changed rules, even if all steps of the core are Raft's.
     """
     original = RaftProcess(bounds.raft(), bounds)
 
     def differs(before: ModelNode, input: Any, step: Step) -> bool:
-        return runs_own_timers or execute_step(original, before, input) != step
+        standard = execute_step(original, before, input)
+        return runs_own_timers or differ(without_choices(step), without_choices(standard))
 
     return sometimes(DIFFERS, differs, "step", symmetric=True)
+
+
+def without_choices(step: Any) -> object:
+    """Drop the model's conditions for the next step, which survive only if the rules return the identical state."""
+    return step._replace(state=at_rest(step.state)) if hasattr(step, "state") else step
 
 
 def covered_by(

@@ -21,7 +21,6 @@ from raftimpl.timers import TimerState
 from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, RecoveryChains
 from raftproof.checking.raft.liveness.recovery_survey import HORIZON_IN_LIMITS
-from raftproof.checking.raft.liveness.rule_effects import differ
 from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS, SampledRun, sample_run
 from raftproof.checking.raft.liveness.timed_cluster import (
     MAX_EVENTS_PER_TICK,
@@ -36,6 +35,7 @@ from raftproof.checking.raft.liveness.timed_cluster import (
     TimedCluster,
     TimedEvent,
 )
+from raftproof.checking.raft.rule_effects import differ
 from raftproof.common.errors import ModelError
 from raftspec.properties import ELECTION_SAFETY, STATE_MACHINE_SAFETY
 

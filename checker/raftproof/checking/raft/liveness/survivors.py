@@ -21,7 +21,6 @@ from raftproof.checking.engine.result import Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, Successor, describe, execute_step
 from raftproof.checking.engine.symmetry import Symmetry
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.liveness.rule_effects import differ
 from raftproof.checking.raft.process import (
     HearsLeader,
     ModelInput,
@@ -31,6 +30,7 @@ from raftproof.checking.raft.process import (
     members_in,
 )
 from raftproof.checking.raft.property_views import log_of
+from raftproof.checking.raft.rule_effects import differ
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Step, System, Value
 
 MORE_TERMS = 2

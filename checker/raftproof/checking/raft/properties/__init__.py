@@ -7,7 +7,7 @@ Read `invariants` first.
 - `contract`: the outputs of every step are those that the driver needs.
 - `derived_state`: a server derives the same configuration from its log as it would after a restart.
 - `reachability`: situations that a check must reach.
-- `mistaken_types`: refuses a user's property that tests for the wrong class.
+- `user_defined`: shows a user's step property the inputs and outputs of the core.
 
 The properties that are checked only on request are in `raftproof.checking.raft.liveness`.
 """

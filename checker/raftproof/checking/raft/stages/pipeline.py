@@ -47,9 +47,9 @@ from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.liveness.recovery import RECOVERY, RecoveryMonitor
 from raftproof.checking.raft.process import ProcessWithRefusals, RaftProcess, has_fixed_members
 from raftproof.checking.raft.properties import on_request, raft_properties
-from raftproof.checking.raft.properties.mistaken_types import require_matching_types
 from raftproof.checking.raft.properties.reachability import reachability_of_changes
 from raftproof.checking.raft.properties.refinement import NAME
+from raftproof.checking.raft.properties.user_defined import with_core_classes
 from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules_loader import Variant, code_of, needs_full_audit, variant_named
 from raftproof.checking.raft.stages.cases import CaseConstraint, case_name, smaller_cases
@@ -173,8 +173,6 @@ def new_check(
     available = [*raft_properties(bounds, rules), *(on_request(bounds, rules) if only else ())]
     own = tuple(checked for checked in only if isinstance(checked, Property))
     for checked in own:
-        if checked.over == "step":
-            require_matching_types(checked)
         # The later stages and the reports recognize a built-in property by its name.
         if checked.name in (DIFFERS, *CATALOGUE, *(built_in.name for built_in in available)):
             raise UsageError(
@@ -496,7 +494,8 @@ def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Propert
     wanted = set(problem.properties)
     if has_fixed_members(rules):
         wanted -= {situation.property.name for situation in reachability_of_changes(bounds.servers)}
-    return [*problem.custom_properties, *(checked for checked in known if checked.name in wanted)]
+    own = (with_core_classes(checked) if checked.over == "step" else checked for checked in problem.custom_properties)
+    return [*own, *(checked for checked in known if checked.name in wanted)]
 
 
 # 5. Searches

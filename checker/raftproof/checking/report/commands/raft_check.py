@@ -121,7 +121,7 @@ def evidence_rows(
     rows = result_rows(result, bounds_text(result, bounds, options), qualifying, options.verbose)
     if isinstance(result, RaftResult) and result.coverage:
         rows += coverage_rows(result.coverage, situations_of(result, bounds), bounds, options.verbose)
-    if not (result.counterexample or result.deviation) and result.verdict != "inconclusive":
+    if not result.counterexample and result.verdict != "inconclusive":
         parts = (
             result.not_covered if isinstance(result, RaftResult) else uncovered_parts(result, bounds, options.variant)
         )
