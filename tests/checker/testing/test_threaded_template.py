@@ -105,3 +105,16 @@ def test_a_stall_shows_where_the_threads_wait() -> None:
 
     with pytest.raises(AssertionError, match=r"threads that wait at .*test_threaded_template\.py:\d+"):
         assert_follows_raft(Waits, script("timeout 1; recover"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("later_write", ["", "propose 1; {round}"], ids=["quiet", "another write"])
+def test_the_entry_of_another_write_does_not_excuse_a_dropped_one(later_write: str) -> None:
+    append = "            self.log.append("
+    drop = '            self.puts = getattr(self, "puts", 0) + 1\n            if self.puts == 2: return False\n'
+    server = template_server("python_threads", (append, drop + append))
+    round_trips = "AppendEntries 1->2; AppendEntriesResponse 2->1; AppendEntries 1->3; AppendEntriesResponse 3->1; "
+    events = "timeout 1; RequestVote 1->2; RequestVoteResponse 2->1; {round} propose 1; {round} propose 1; "
+    events += later_write + 4 * "heartbeat 1; {round}"
+    with pytest.warns(HarmlessDeviationWarning, match="append-writes"):
+        assert_follows_raft(server, script(events.format(round=round_trips)))

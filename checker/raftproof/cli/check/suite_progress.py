@@ -18,6 +18,8 @@ from raftproof.common.wording import counted, listed
 MAX_LINES_FOR_EXPLORATIONS = 3
 """If a suite has at most this many explorations, each gets a whole line instead of a check mark."""
 
+DURATION = "The whole suite takes about ten minutes of CPU. For one cluster, in seconds: raftproof check --servers 3"
+
 
 class SuitePrinter:
     """Prints each exploration when it ends. As in pytest, a passing one gets only a mark, unless `verbose`."""
@@ -44,6 +46,8 @@ class SuitePrinter:
             print(f"check: {self._finished} of {len(self._suite)} explored ({seconds:.0f} s)", file=sys.stderr)
 
     def start(self) -> None:
+        if len(self._suite) > MAX_LINES_FOR_EXPLORATIONS:
+            self._write("\n".join(wrapped(DURATION)) + "\n")
         legend = " (* = with restricted elections or links)" if self._has_line_for_each else ""
         clusters = sum(not exploration.seeds for exploration in self._suite)
         runs = sum(len(exploration.seeds or ()) for exploration in self._suite)

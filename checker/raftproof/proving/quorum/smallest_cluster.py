@@ -18,7 +18,7 @@ from raftproof.common.wording import counted, listed
 from raftproof.proving.quorum.domain_hierarchy import Loss, of_losses, read_loss
 from raftproof.proving.quorum.overlaps import WITHOUT_ELECTIONS, QuorumKind, required_overlaps, rules_by_kind
 from raftproof.proving.quorum.size_rule_forms import QuorumRule, least_size, n, require_defined, sizes_of
-from raftproof.proving.quorum.zone_survival import CRASH_FAULTS, FIXED_MEMBERS
+from raftproof.proving.quorum.zone_survival import CRASH_FAULTS, FIXED_MEMBERS, ONE_GROUP
 from raftproof.proving.results import ProofResult
 from raftproof.proving.smtlib import recording
 from raftproof.proving.z3_queries import Query, ask
@@ -142,7 +142,7 @@ def smallest_deployment(
         Placement(zones, "inconclusive") if is_unsure else smallest_in(zones, formulas, losses)
         for zones in range(1, max_zones + 1)
     ]
-    assumptions = [ONLY_EQUAL_VOTERS, FIXED_MEMBERS, CRASH_FAULTS]
+    assumptions = [ONLY_EQUAL_VOTERS, FIXED_MEMBERS, CRASH_FAULTS, ONE_GROUP]
     return SmallestResult(losses, tuple(placements), (*assumptions, *[WITHOUT_ELECTIONS] * ("write" in rules)))
 
 

@@ -34,6 +34,7 @@ ABILITY_OF: dict[QuorumKind, Ability] = {"election": "elect", "commit": "commit"
 USUAL_LOSSES = (Loss(servers=1), Loss(racks=1), Loss(zones=1), Loss(regions=1), Loss(zones=1, servers=1))
 
 FIXED_MEMBERS = "the members do not change"
+ONE_GROUP = "all servers form one Raft group; for a sharded store, give only the replicas of one shard"
 CRASH_FAULTS = "a lost server stops and loses its disk, but is not Byzantine; the other servers can reach each other"
 INDEPENDENT_FAILURES = "zones and servers fail independently"
 NO_SERVER_DOWN = "every server is running before the loss"
@@ -156,12 +157,13 @@ class DeploymentResult(ProofResult):
 
 def assumptions_of(deployment: Deployment) -> Iterator[str]:
     yield CRASH_FAULTS
+    yield ONE_GROUP
     if deployment.down:
         yield f"{down_text(deployment)} permanently; only further failures are counted"
     if "write" in deployment.quorums:
         yield WITHOUT_ELECTIONS
     if deployment.witnesses:
-        yield "a witness stores no data and never leads"
+        yield "a witness stores no data and never leads, but counts towards a commit, unlike an arbiter"
         yield "during an election, no witness is ahead of all the servers that store data"
     if deployment.learners:
         yield "a learner does not count as a copy of the data"

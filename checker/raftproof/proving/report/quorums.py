@@ -38,6 +38,7 @@ from raftproof.proving.quorum.zone_survival import (
     FIXED_MEMBERS,
     INDEPENDENT_FAILURES,
     NO_SERVER_DOWN,
+    ONE_GROUP,
     DeploymentResult,
     SplitQuorums,
     SurvivalResult,
@@ -67,6 +68,7 @@ NOT_COVERED = {
     FIXED_MEMBERS: "membership changes",
     SINGLE_CHANGES: "multi-server membership changes",
     CRASH_FAULTS: "network partitions, Byzantine servers",
+    ONE_GROUP: "more than one Raft group",
     NOT_BYZANTINE: "Byzantine servers",
     INDEPENDENT_FAILURES: "correlated failures",
     EQUAL_VOTES: "weighted votes",
@@ -375,7 +377,9 @@ def plan_report(result: PlanResult, weaker: PlanResult | None, verbose: bool) ->
         report.add_section(*script_lines(best))
     next_steps = [*risk_warning(best), *script_advice(best, verbose), *advice(result, has_plan=bool(best.plan))]
     report.add_section(*map(Paragraph, next_steps))
-    report.add_section(*assumption_blocks(result.assumptions, verbose))
+    # A plan lists the members of its group, and the short report has no line to spare.
+    assumptions = [text for text in result.assumptions if verbose or text != ONE_GROUP]
+    report.add_section(*assumption_blocks(assumptions, verbose))
     return report
 
 

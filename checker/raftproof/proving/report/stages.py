@@ -97,7 +97,9 @@ class Reporter:
     # While the proof runs
 
     def opening_lines(self) -> list[str]:
-        return []
+        if self.run.subject != "all":
+            return []
+        return wrapped("Proving everything takes about ten minutes of CPU. `raftproof prove raft` takes seconds.")
 
     def theorem_lines(self, outcome: TheoremResult) -> list[str]:
         """Describe a finished theorem. Without --verbose, only a theorem that is not proved needs lines of its own."""

@@ -386,3 +386,10 @@ def test_a_question_about_a_deployment_loads_no_prover_of_the_code() -> None:
     code = "import sys, raftproof.cli; raftproof.cli.main(['prove', 'quorum', '--servers', '3']); print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     assert {"raftproof.proving.code", "raftproof.proving.liveness", "raftserver.node", "structlog"}.isdisjoint(loaded)
+
+
+@pytest.mark.parametrize("verbose", ["", "--verbose"])
+def test_the_report_says_who_counts(verbose: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert "counts towards a commit" in " ".join(run(f"--servers p,s,a --witness a {verbose}", capsys)[1].split())
+    for options in ("--zones 3,3,3", "--servers 5", "--smallest --survive 1"):
+        assert "one Raft group" in " ".join(run(f"{options} {verbose}", capsys)[1].split()), options
