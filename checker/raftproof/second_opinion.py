@@ -8,13 +8,16 @@ with 2 for bad arguments, and with 3 for NOT CONFIRMED.
 THE CLAIM. Each server runs `Raft.step`, which takes the server's state and an input, and returns the next state and a
 list of outputs. The server executes these outputs in order. A message that was sent may arrive at any time, any number
 of times, or never. A server may crash at any time, even between two outputs, and then keeps only what it has written to
-its disk. In every such behaviour, the core raises no exception, and the five properties in Figure 3 of the Raft paper
-hold. An entry counts as committed once any server's commit index covers it.
+its disk. (If it crashes before the first output, nobody can notice the step, so the step does not count.) In every such
+behaviour, the core raises no exception, and the five properties in Figure 3 of the Raft paper hold. An entry counts as
+committed once any server's commit index covers it. A new leader appends a no-op, so there are entries without writes.
 
-THE BOUNDS. No server gets beyond term `--terms`, and each of the `--writes` commands is accepted at most once. The only
-inputs are messages and those in `local_inputs`. So there are no reads, snapshots, membership changes, leadership
-transfers, PreVote or leader stickiness, and without `--all-timers` there are no heartbeats either. Commands that a
-follower forwards are lost, and no leader sends entries before it has written them (`Raft.may_write_last`).
+THE BOUNDS. No server gets beyond term `--terms`. Clients submit each of the `--writes` commands to any server, again
+and again, until that has changed a log once. The only inputs are messages and those in `local_inputs`. So there are no
+reads, snapshots, membership changes or leadership transfers, and none of the extensions of elections in Ongaro's thesis
+(PreVote, leader stickiness). Without `--all-timers`, a leader sends no heartbeats, and does not step down when it hears
+from no majority. A command that a follower passes on to its leader is lost. Every server keeps the order of its
+outputs, although the core would let a leader send entries while it still writes them.
 
 THE ASSUMPTIONS. The core returns equal results for equal arguments, and changes nothing else. A write to the disk
 happens completely or not at all. Python and msgspec, which compares the core's records, work as documented.
@@ -28,10 +31,11 @@ THE ARGUMENT. There are too many states to visit one by one, so the search works
    stands for every combination of these states. Because the network may lose and repeat messages, only the set matters.
 3. `search` keeps one box for each history. It begins with the initial state. Then it gives every possible input to
    every state of every server in a box, and puts the outcome into the box of the resulting history. A step involves
-   only one server, so the other servers keep their sets. The search ends only when no box grows any more.
-4. By induction on its length, every behaviour then ends in the box of its own history: that is true before the first
-   step, and each further step is among those that the search has tried. So `check_history` has seen the history of
-   every behaviour, and `check_step` has seen each of its steps.
+   only one server, so the other servers keep their sets. Outcomes with the same facts go into the same box, so `moves`
+   merges them first. The search ends only when no box grows any more.
+4. By induction on its length, every behaviour then ends in the box of a history that contains all its facts: that is
+   true before the first step, and each further step is among those that the search has tried. Further facts only add
+   pairs to check. So `check_history` has seen every pair of every behaviour, and `check_step` each of its steps.
 
 A box also contains combinations that no behaviour reaches. Therefore CONFIRMED is reliable, but NOT CONFIRMED does not
 prove that the rules are unsafe: `raftproof check` looks for a real counterexample. If changed rules have infinitely
@@ -63,7 +67,7 @@ class Led(core.Value, frozen=True):
 
 
 class Stored(core.Value, frozen=True):
-    """In this term, the server's log began with these entries."""
+    """In this term, the server's log began with these entries. The term and the server only keep boxes apart."""
 
     term: int
     server: int
@@ -87,7 +91,7 @@ class Voted(core.Value, frozen=True):
 
 
 class Accepted(core.Value, frozen=True):
-    """A client's command changed the state of a server. Only the bound on writes needs this fact."""
+    """A client's command changed the log of a server. Only the bound on writes needs this fact."""
 
     command: bytes | None
 
@@ -235,7 +239,8 @@ def step(cluster: Cluster, server: int, node: Node, input: Input) -> Outcome:
     if input == "crash":
         nodes.add(restart(cluster, server, disk))
     else:
-        state, (*outputs,) = cluster.raft.step(node.state, input)
+        result = cluster.raft.step(node.state, input)
+        state, outputs = result.state, list(result.outputs)
         check_step(node.state, state, outputs)
         if state.current_term > cluster.terms:  # this step would leave the bounds, so it does not happen
             return Outcome(frozenset(), frozenset([node]), (frozenset(),) * cluster.servers)
@@ -246,9 +251,9 @@ def step(cluster: Cluster, server: int, node: Node, input: Input) -> Outcome:
                 sent[output.to].add(core.Receive(server, output.message))
             nodes.add(restart(cluster, server, disk))  # the server crashes after this output
         nodes.add(Node(state, disk))  # or it does not crash
-        if isinstance(input, core.ClientRequest) and state != node.state:
+        if isinstance(input, core.ClientRequest) and state.log != node.state.log:
             facts.add(Accepted(input.command))
-    # A crash shares the facts and messages of the whole step. Additional ones can only add behaviours and violations.
+    # All these nodes share the facts and messages of the whole step, although a crash may have prevented some of them.
     facts.update(fact for reached in nodes for fact in facts_about(server, reached.state))
     by_receiver = tuple(frozen(sent[receiver]) for receiver in range(cluster.servers))
     return shared(Outcome(frozen(facts), frozen(nodes), by_receiver))
@@ -367,7 +372,7 @@ def main() -> int:
     except BaseException as error:  # from the rules, for lack of memory, or Ctrl-C
         print(f"NOT CONFIRMED: the search ended with {error!r}")
         return 3
-    timers = "all timers" if cluster.all_timers else "no heartbeats"
+    timers = "all timers" if cluster.all_timers else "only election timers"
     print(
         f"CONFIRMED: {type(cluster.raft).__name__} keeps the five properties of Figure 3, in {histories:,} histories."
     )

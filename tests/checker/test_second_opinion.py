@@ -13,7 +13,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from raftimpl.core import Raft
 from raftimpl.core import types as core
@@ -159,6 +159,23 @@ class LeaderDeletesAnEntry(Raft):
         return core.Step(replace(state, log=state.log.up_to(state.commit_index)) if state.next_index else state)
 
 
+class Resentful(core.ServerState, frozen=True):
+    """The state of a server that has refused a write."""
+
+
+class BlanksARetriedWrite(Raft):
+    """A refusal changes its state, and must not use up the write."""
+
+    def to_leader(self, state: core.ServerState, request: Any) -> core.Step:
+        return super().to_leader(Resentful(**asdict(state)) if state.role is core.Role.CANDIDATE else state, request)
+
+    def send_append_or_snapshot(self, leader: core.ServerState, follower: int) -> core.Send:
+        message = super().send_append_or_snapshot(leader, follower).message
+        if isinstance(leader, Resentful):
+            message = replace(message, entries=tuple(replace(entry, command=None) for entry in message.entries))
+        return core.Send(follower, message)
+
+
 class NeverCampaigns(Raft):
     def may_campaign(self, state: core.ServerState) -> bool:
         return False
@@ -181,6 +198,7 @@ class Exits(Raft):
         (VotesForAnyLog, (3, 2, 0), "Leader Completeness"),
         (CommitsButNeverApplies, (2, 2, 0), "a server applies exactly"),
         (CandidateAppends, (3, 1, 1), "Log Matching"),
+        (BlanksARetriedWrite, (2, 1, 1), "Log Matching"),
         (SendsBeforeItWrites, (2, 1, 0), "Election Safety"),
         (LeaderDeletesAnEntry, (2, 1, 0, True), "Leader Append-Only"),
         (NeverCampaigns, (2, 1, 0), "some server becomes the leader"),
