@@ -9,8 +9,7 @@ and gets the earliest one that is left. That choice demands the least of the ser
 
 import re
 from collections import Counter, OrderedDict
-from collections.abc import Mapping
-from itertools import islice
+from collections.abc import Callable, Mapping
 
 import msgspec
 
@@ -63,13 +62,14 @@ class Writes(msgspec.Struct, gc=False):
             self.has_forgotten |= len(self.free) == MAX_COPIES
             self.free = (*self.free[1 - MAX_COPIES :], entry)
 
-    def take_committed(self, committed: SpecLog) -> None:
-        """Give the earliest committed entries to the waiting acknowledgements."""
+    def take_committed(self, committed: SpecLog) -> list[int]:
+        """Give the earliest committed entries to the waiting acknowledgements, and return their indexes."""
         indexes = sorted(entry.at for entry in self.free if committed.contains(entry.at, entry.term))
         if indexes := indexes[: len(self.waiting)]:
             self.waiting = self.waiting[len(indexes) :]
             self.taken = (*self.taken, *indexes)[-MAX_COPIES:]
             self.free = tuple(entry for entry in self.free if entry.at > indexes[-1])
+        return indexes
 
     def possible(self, committed: SpecLog) -> list[EntryId]:
         """Return the free entries that are committed, or may still be."""
@@ -98,6 +98,7 @@ class AcknowledgedWrites:
         self._is_recording = is_recording
         self._by_value = OrderedDict[str, Writes]()
         self._waiting: dict[str, Writes] = {}  # those with an acknowledgement that no commit index has reached
+        self._owners = OrderedDict[int, str]()  # the value whose acknowledgement has taken each index
         self._requests = Counter[str]()
         self._disks: dict[str, SpecLog] = {}
         self._has_data = False
@@ -121,8 +122,10 @@ class AcknowledgedWrites:
         if entry.data:
             self._has_data = True
             return [entry.data, *VALUE.findall(entry.data)]
-        # A no-op has no data either. It is what a leader appends without a request, in a trace that shows data.
-        may_be_write = step.event == "propose" or not (self._has_data or is_elected)
+        # A no-op has no data either. It is what a leader appends at its election, and its followers then store.
+        may_be_write = step.event == "propose" or (
+            not is_elected and (step.state.role == "leader" or not self._has_data)
+        )
         return [UNKNOWN_VALUE] if self._is_recording and may_be_write and not entry.configuration else []
 
     def check(
@@ -138,17 +141,17 @@ class AcknowledgedWrites:
         `before` is the state of the step's server before the step, and `servers` are all states after it.
         """
         newly_committed = range(before.commit_index + 1, servers[step.server].commit_index + 1)
+        logs = {name: self._disks.get(name, SpecLog()) if uses_disks else each.log for name, each in servers.items()}
+
+        def count_committed(writes: Writes) -> int:
+            return sum(is_committed(entry, step.server, servers, logs) for entry in writes.free)
+
         deviations = []
         for value, count in Counter(filter(None, step.acknowledged)).items():  # a no-op has no client
-            writes = self._writes_of(value)
+            writes = self._writes_of(value, count_committed)
             for _ in range(count - self._count_repetitions(value, count, writes, newly_committed, committed)):
                 self._add_acknowledgement(value, step.server, writes, committed)
-            if not writes.waiting:
-                continue
-            logs = {
-                name: self._disks.get(name, SpecLog()) if uses_disks else each.log for name, each in servers.items()
-            }
-            if sum(is_committed(entry, step.server, servers, logs) for entry in writes.free) < len(writes.waiting):
+            if writes.waiting and count_committed(writes) < len(writes.waiting):
                 why = (
                     "a leader without it can still be elected" if writes.free else "no entry's data contains that value"
                 )
@@ -156,16 +159,17 @@ class AcknowledgedWrites:
                 deviations.append(StepViolation(ANSWER_WRITE, reason, UNCOMMITTED_WRITE))
         return deviations
 
-    def _writes_of(self, value: str) -> Writes:
+    def _writes_of(self, value: str, count_committed: Callable[[Writes], int]) -> Writes:
         """Return the entries that may contain a value. Raises InconclusiveError if some may have been forgotten."""
         writes = self._by_value.get(value)
         if writes is None or not VALUE.fullmatch(value):  # a script may propose any value, which a library may wrap
             writes = self._with_wrapped_entries(value, writes or Writes())
-        if not (writes.free or writes.taken) and UNKNOWN_VALUE in self._by_value:
+        unknown = None if writes.taken or writes.waiting else self._by_value.get(UNKNOWN_VALUE)
+        if unknown and (not writes.free or (count_committed(unknown) and not count_committed(writes))):
             self.doubts.setdefault(
                 "data", f'write {value} is acknowledged, but the entry that may contain it has no "data"'
             )
-            writes = self._by_value[UNKNOWN_VALUE]
+            writes = unknown
         elif not (writes.free or writes.taken) and len(self._by_value) >= MAX_REMEMBERED:
             writes.has_forgotten = True
         if writes.has_forgotten or len(self._waiting) >= MAX_OPEN_WRITES or len(writes.waiting) >= MAX_OPEN_WRITES:
@@ -174,7 +178,9 @@ class AcknowledgedWrites:
 
     def _with_wrapped_entries(self, value: str, writes: Writes) -> Writes:
         if len(writes.free) <= len(writes.waiting):
-            for data, others in islice(reversed(self._by_value.items()), MAX_OPEN_WRITES):
+            for age, (data, others) in enumerate(reversed(self._by_value.items())):
+                if age >= MAX_OPEN_WRITES and (writes.free or writes.taken):
+                    break
                 for entry in others.free if data != value and contains_value(data, value) else ():
                     writes.add(entry)
         self._by_value[value] = writes
@@ -205,11 +211,20 @@ class AcknowledgedWrites:
 
     def _settle(self, value: str, writes: Writes, committed: SpecLog) -> None:
         """Match the waiting acknowledgements of a value with the committed entries, and update `last_index`."""
-        writes.take_committed(committed)
+        for index in writes.take_committed(committed):
+            self._note_owner(index, value)
         if not writes.waiting:
             del self._waiting[value]
         possible = sorted({entry.at for entry in writes.possible(committed)}) if writes.waiting else []
         self.last_index = max(self.last_index, *writes.taken[-1:], *possible[: len(writes.waiting)], 0)
+
+    def _note_owner(self, index: int, value: str) -> None:
+        """Doubt an entry that serves both a value and a part of that value. Different values may share a batch."""
+        other = self._owners.setdefault(index, value)
+        if self._is_recording and other != value and (contains_value(other, value) or contains_value(value, other)):
+            self.doubts.setdefault("repetition", f"writes {other} and {value} may both be meant by entry {index}")
+        if len(self._owners) > MAX_REMEMBERED:
+            self._owners.popitem(last=False)
 
     def check_losses(self, committed: SpecLog) -> None:
         """Raise StepViolation if the `committed` log leaves no room for an acknowledged write."""

@@ -72,7 +72,7 @@ class Run:
         self.then("read", read="r")
         return self.then(applied=log(0, *self.entries[:applied]), answers=[{"read": "r", "applied": applied}])
 
-    def fail_over(self, value: str, **more: Any) -> "Run":
+    def fail_over(self, value: str | None, **more: Any) -> "Run":
         """Let b lead term 2 with the vote of c, and commit a new entry after those that it has."""
         last = self.stored + 1
         asked = ask("bc", 2, self.stored, min(self.stored, 1))
@@ -185,3 +185,31 @@ def test_what_the_recorded_steps_prove_is_still_rejected() -> None:
     assert outcome(Run().propose(None).replicate(1, acknowledged=["w1"]).read(applied=0).judged()) == STALE
     assert outcome(Run().propose("w1").replicate(1, acknowledged=["w1"]).read(0).judged(without="b")) == STALE
     assert outcome(Run().propose("w1", acknowledged=["w1"]).fail_over("w2").judged(without="c")) == LOST
+
+
+def test_a_retry_without_data_may_be_the_acknowledged_write() -> None:
+    assert outcome(Run().propose("w1").fail_over(None, acknowledged=["w1"]).judged()) == ("inconclusive",)
+    assert outcome(Run().propose("w1").fail_over("w2", acknowledged=["w1"]).judged())[:2] == LOST
+
+
+def test_an_entry_without_data_may_be_a_write_whatever_the_event_is_called() -> None:
+    run = Run().propose("w0").propose(None)
+    run.steps[-1]["event"] = "other"
+    assert outcome(run.replicate(2, acknowledged=["w1"]).judged()) == ("inconclusive",)
+
+
+@pytest.mark.parametrize(
+    ("data", "values", "verdict"),
+    [
+        ("set x 1.5", ["set x 1", "set x 1.5"], "inconclusive"),
+        ("put row1", ["put row1", "w1"], "inconclusive"),
+        ("w1 w12", ["w1", "w12"], "accept"),
+    ],
+)
+def test_one_entry_serves_two_values_only_as_a_batch(data: str, values: list[str], verdict: str) -> None:
+    assert Run().propose(data).replicate(1, acknowledged=values).judged().verdict == verdict
+
+
+def test_a_wrapped_value_is_found_after_many_later_writes() -> None:
+    run = Run().propose(*(f"SET v{number}" for number in range(1_002)))
+    assert outcome(run.replicate(1_002, acknowledged=["v0"]).judged()) == ("accept",)
