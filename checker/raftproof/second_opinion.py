@@ -13,11 +13,12 @@ behaviour, the core raises no exception, and the five properties in Figure 3 of 
 committed once any server's commit index covers it. A new leader appends a no-op, so there are entries without writes.
 
 THE BOUNDS. No server gets beyond term `--terms`. Clients submit each of the `--writes` commands to any server, again
-and again, until that has changed a log once. The only inputs are messages and those in `local_inputs`. So there are no
-reads, snapshots, membership changes or leadership transfers, and none of the extensions of elections in Ongaro's thesis
-(PreVote, leader stickiness). Without `--all-timers`, a leader sends no heartbeats, and does not step down when it hears
-from no majority. A command that a follower passes on to its leader is lost. Every server keeps the order of its
-outputs, although the core would let a leader send entries while it still writes them.
+and again, until that has changed the entries of a log once. If a server passes a client's command on to another server,
+that message is lost. The only inputs are messages and those in `local_inputs`. So there are no reads, snapshots,
+membership changes or leadership transfers, and none of the extensions of elections in Ongaro's thesis (PreVote, leader
+stickiness). Without `--all-timers`, a leader's heartbeat timer never fires, and it does not step down when it hears
+from no majority. Every server keeps the order of its outputs, although the core would let a leader send entries while
+it still writes them.
 
 THE ASSUMPTIONS. The core returns equal results for equal arguments, and changes nothing else. A write to the disk
 happens completely or not at all. Python and msgspec, which compares the core's records, work as documented.
@@ -39,7 +40,7 @@ THE ARGUMENT. There are too many states to visit one by one, so the search works
 
 A box also contains combinations that no behaviour reaches. Therefore CONFIRMED is reliable, but NOT CONFIRMED does not
 prove that the rules are unsafe: `raftproof check` looks for a real counterexample. If changed rules have infinitely
-many states within the bounds, the search never ends.
+many states within the bounds, the search may never end.
 """
 
 import argparse
@@ -141,7 +142,7 @@ def check_history(history: History) -> None:
         if len(prefix) == len(other_prefix) and prefix[-1].term == other_prefix[-1].term:
             require(prefix == other_prefix, "Log Matching", prefix, other_prefix)
     for commit, leader in product(commits, leaders):
-        if leader.term > commit.term:
+        if leader.term > commit.term or leader.term == commit.term > commit.entry.term:  # an inherited entry
             has_entry = (commit.index, commit.entry) in enumerate(leader.log, start=1)
             require(has_entry, "Leader Completeness", commit, leader)
     for commit, other_commit in product(commits, commits):  # by `check_step`, servers apply only committed entries
@@ -229,6 +230,10 @@ def write_to_disk(disk: core.DurableState, write: core.Persist) -> core.DurableS
     return core.DurableState(write.current_term, write.voted_for, core.Log().extended(entries))
 
 
+def is_forwarded_command(input: Input, message: core.Message) -> bool:
+    return isinstance(input, core.ClientRequest) and isinstance(message, core.ForwardedRequest)
+
+
 @cache
 def step(cluster: Cluster, server: int, node: Node, input: Input) -> Outcome:
     """Give one input to one server, which may also crash after any of the outputs."""
@@ -247,11 +252,11 @@ def step(cluster: Cluster, server: int, node: Node, input: Input) -> Outcome:
         for output in outputs:
             if isinstance(output, core.Persist):
                 disk = write_to_disk(disk, output)
-            if isinstance(output, core.Send) and not isinstance(output.message, core.ForwardedRequest):
+            if isinstance(output, core.Send) and not is_forwarded_command(input, output.message):
                 sent[output.to].add(core.Receive(server, output.message))
             nodes.add(restart(cluster, server, disk))  # the server crashes after this output
         nodes.add(Node(state, disk))  # or it does not crash
-        if isinstance(input, core.ClientRequest) and state.log != node.state.log:
+        if isinstance(input, core.ClientRequest) and state.log.entries != node.state.log.entries:
             facts.add(Accepted(input.command))
     # All these nodes share the facts and messages of the whole step, although a crash may have prevented some of them.
     facts.update(fact for reached in nodes for fact in facts_about(server, reached.state))

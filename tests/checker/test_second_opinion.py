@@ -176,6 +176,34 @@ class BlanksARetriedWrite(Raft):
         return core.Send(follower, message)
 
 
+class CommitsWhenDeposed(Raft):
+    """It commits in the very step that raises its term, and the leader of that term lacks the entry."""
+
+    def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
+        request = input.message
+        if (
+            state.role is core.Role.LEADER
+            and isinstance(request, core.RequestVote)
+            and request.term > state.current_term
+        ):
+            voter = replace(self.follower_in_term(state, request.term, input.sender), commit_index=state.log.last_index)
+            return core.Step(voter, (core.Send(input.sender, core.RequestVoteResponse(request.term, True)),))
+        return super().handle_message(state, input)
+
+
+class CrownsByForwarding(Raft):
+    """It misuses a kind of message that the bounds exclude only for clients' commands."""
+
+    def become_leader(self, state: core.ServerState) -> core.Step:
+        leader, outputs = super().become_leader(state)
+        return core.Step(leader, (*outputs, core.Send(1 - state.id, core.ForwardedRequest(state.current_term, None))))
+
+    def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
+        if isinstance(input.message, core.ForwardedRequest) and input.message.term == state.current_term:
+            return super().become_leader(state)
+        return super().handle_message(state, input)
+
+
 class NeverCampaigns(Raft):
     def may_campaign(self, state: core.ServerState) -> bool:
         return False
@@ -199,6 +227,8 @@ class Exits(Raft):
         (CommitsButNeverApplies, (2, 2, 0), "a server applies exactly"),
         (CandidateAppends, (3, 1, 1), "Log Matching"),
         (BlanksARetriedWrite, (2, 1, 1), "Log Matching"),
+        (CommitsWhenDeposed, (2, 2, 0), "Leader Completeness"),
+        (CrownsByForwarding, (2, 1, 0), "Election Safety"),
         (SendsBeforeItWrites, (2, 1, 0), "Election Safety"),
         (LeaderDeletesAnEntry, (2, 1, 0, True), "Leader Append-Only"),
         (NeverCampaigns, (2, 1, 0), "some server becomes the leader"),
