@@ -151,8 +151,8 @@ def check_history(history: History) -> None:
 
 
 def check_step(before: core.ServerState, after: core.ServerState, outputs: list[core.Output]) -> None:
-    """Check the fifth property of Figure 3, and that State Machine Safety speaks of what is really applied."""
-    if before.role == after.role == core.Role.LEADER:
+    """Check Leader Append-Only on the log in memory, and that State Machine Safety speaks of what is applied."""
+    if before.role == core.Role.LEADER and (after.role == before.role or after.current_term == before.current_term):
         is_extended = after.log.entries[: len(before.log.entries)] == before.log.entries
         require(is_extended, "Leader Append-Only", before, after)
     applied = [output for output in outputs if isinstance(output, core.Apply | core.Restore)]
@@ -230,8 +230,10 @@ def write_to_disk(disk: core.DurableState, write: core.Persist) -> core.DurableS
     return core.DurableState(write.current_term, write.voted_for, core.Log().extended(entries))
 
 
-def is_forwarded_command(input: Input, message: core.Message) -> bool:
-    return isinstance(input, core.ClientRequest) and isinstance(message, core.ForwardedRequest)
+def is_forwarded_command(server: int, input: Input, send: core.Send) -> bool:
+    if isinstance(input, core.ClientRequest) and isinstance(send.message, core.ForwardedRequest):
+        return send.message.command == input.command and send.to != server
+    return False
 
 
 @cache
@@ -252,7 +254,7 @@ def step(cluster: Cluster, server: int, node: Node, input: Input) -> Outcome:
         for output in outputs:
             if isinstance(output, core.Persist):
                 disk = write_to_disk(disk, output)
-            if isinstance(output, core.Send) and not is_forwarded_command(input, output.message):
+            if isinstance(output, core.Send) and not is_forwarded_command(server, input, output):
                 sent[output.to].add(core.Receive(server, output.message))
             nodes.add(restart(cluster, server, disk))  # the server crashes after this output
         nodes.add(Node(state, disk))  # or it does not crash

@@ -204,6 +204,23 @@ class CrownsByForwarding(Raft):
         return super().handle_message(state, input)
 
 
+class CrownsOnAWrite(CrownsByForwarding):
+    def become_leader(self, state: core.ServerState) -> core.Step:
+        return Raft.become_leader(self, state)
+
+    def handle_client_request(self, state: core.ServerState, request: Any) -> core.Step:
+        after, outputs = super().handle_client_request(state, request)
+        crown = core.Send(1 - state.id, core.ForwardedRequest(state.current_term, None))
+        return core.Step(after, (*outputs, crown) if state.role is core.Role.LEADER else outputs)
+
+
+class StepsDownToDelete(Raft):
+    def handle_election_timeout(self, state: core.ServerState) -> core.Step:
+        if state.role is core.Role.LEADER:
+            return core.Step(replace(state, role=core.Role.FOLLOWER, log=state.log.up_to(state.commit_index)))
+        return super().handle_election_timeout(state)
+
+
 class NeverCampaigns(Raft):
     def may_campaign(self, state: core.ServerState) -> bool:
         return False
@@ -229,6 +246,8 @@ class Exits(Raft):
         (BlanksARetriedWrite, (2, 1, 1), "Log Matching"),
         (CommitsWhenDeposed, (2, 2, 0), "Leader Completeness"),
         (CrownsByForwarding, (2, 1, 0), "Election Safety"),
+        (CrownsOnAWrite, (2, 1, 1), "Election Safety"),
+        (StepsDownToDelete, (2, 1, 0), "Leader Append-Only"),
         (SendsBeforeItWrites, (2, 1, 0), "Election Safety"),
         (LeaderDeletesAnEntry, (2, 1, 0, True), "Leader Append-Only"),
         (NeverCampaigns, (2, 1, 0), "some server becomes the leader"),
