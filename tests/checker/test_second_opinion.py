@@ -279,7 +279,7 @@ def test_its_boxes_contain_every_state_of_random_runs_of_our_model(
     semantics = Semantics(with_fields(raft_system(bounds), permute=None))
     random = Random(0)
     seen = set()
-    for _ in range(sized(40, 300)):
+    for _ in range(300):
         state = semantics.initial()
         history = frozenset()
         for _ in range(60):
