@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple
 
 from raftproof.common.verdict import BaseResult, Conclusion, Verdict
-from raftproof.common.wording import counted, join_lines, requirement_text
+from raftproof.common.wording import counted, join_lines, name_the_server
 
 UNSAFE_MEANS = (
     "An unsafe deviation breaks an assumption of the safety proof, so a longer run may violate a property. "
@@ -32,7 +32,7 @@ class Violation:
         reason: Why the event violates the requirement, such as the guard that is false.
         before: The known state before the event.
         after: The state or result that the event reports.
-        precondition: The meaning of the false guard, if the reason is just a guard of the specification.
+        precondition: The meaning of the false guard, if the event breaks a guard of the specification.
     """
 
     where: str
@@ -44,25 +44,15 @@ class Violation:
     precondition: str = ""
 
 
-def unmet_requirement(violation: Violation) -> str | None:
-    """Return, for a report, the precondition of the specification that an event has broken, in everyday English.
-
-    Returns None if the violation is not about a precondition (a guard), but about a safety property, for example.
-    """
-    return requirement_text(violation.requirement, violation.precondition) if violation.precondition else None
-
-
 def deviation_text(violation: Violation, subject: str) -> str:
     """Return a sentence that says how `subject`, such as "server 2", deviates from the specification."""
-    if requirement := unmet_requirement(violation):
-        return f"{subject} deviates from the specification: {requirement}."
-    return f"{subject} deviates from the specification ({violation.requirement}): {violation.reason}."
+    return f"{subject} deviates from the specification: {violation.reason}."
 
 
 def violation_text(violation: Violation) -> str:
     """Return a sentence that says which requirement an event violates, and why."""
-    if requirement := unmet_requirement(violation):
-        return f"This violates the specification: {requirement}."
+    if violation.precondition:
+        return f"This violates the specification: {name_the_server(violation.reason)}."
     # Advice gets no parenthesis or full stop, because it may end with an option to copy, such as "--initial 0".
     reason, _, advice = violation.reason.partition("; ")
     if ": " in reason:
@@ -108,7 +98,7 @@ class Deviation:
         if self.is_neglect:
             yield f"  {first.reason[:1].upper()}{first.reason[1:]}."
         else:
-            yield f"  {deviation_text(first, 'The server' if unmet_requirement(first) else 'This')}"
+            yield f"  {deviation_text(first, 'The server')}"
 
 
 @dataclass(frozen=True)

@@ -73,22 +73,20 @@ def add_sentence(
     has_led = "leader" in (before.role, after.role) and before.term == after.term
     commits = after.commit > before.commit and (has_led or is_elected)
     if is_elected:
-        is_refused = getattr(step.message, "granted", True) is False
-        by = "after a refusal from" if is_refused else "after a vote from"
-        voter = f" {by} {server_phrase(step.message.sender)}" if step.message else ""
-        told.text = f"becomes leader of term {after.term}{voter}"
+        cause = f" after {message_text(step.message)} from {server_phrase(step.message.sender)}" if step.message else ""
+        told.text = f"becomes leader of term {after.term}{cause}"
         if step.event == "start":
             told.text = f"restarts as the leader of term {after.term}"
         told.badge = after.term
     elif step.message:
         told.text = received_text(before, after, step.message, step, log_view)
     else:
-        told.text = unprompted_text(step, applies_later) or told.text
+        told.text = unprompted_text(before, step, applies_later) or told.text
         if told.text == trace.EVENTS["other"] and step.sends:
             told.text = sent_text(step.sends)
     if after.commit > before.commit:
         entries = entries_text(before.commit + 1, after.commit)
-        if has_led and step.message and trace.acknowledged_index(step.message) is not None:
+        if has_led and not is_elected and step.message and trace.acknowledged_index(step.message) is not None:
             told.text = f"commits {entries} after an acknowledgement from {server_phrase(step.message.sender)}"
         else:
             effect = f"commits {entries}" if commits or applies_later else f"applies {entries}"
@@ -112,7 +110,7 @@ def ending_text(before: ShownState, step: trace.TraceStep, is_elected: bool) -> 
     return f"{text} (timer: {step.timer})" if step.timer and (step.event == "timeout" or not step.failed_call) else text
 
 
-def unprompted_text(step: trace.TraceStep, applies_later: bool) -> str:
+def unprompted_text(before: ShownState, step: trace.TraceStep, applies_later: bool) -> str:
     """Describe a step without a message, unless its input says more than its effect."""
     if step.failed_call and step.event != "timeout":
         return f"sees that {failed_call_text(step)}"
@@ -121,9 +119,12 @@ def unprompted_text(step: trace.TraceStep, applies_later: bool) -> str:
         return "asks for pre-votes"
     if step.event == "timeout":
         asks = any(isinstance(sent, trace.RequestVote) for sent in step.sends)
-        effects = {"candidate": f"starts an election for term {step.state.term}", "pre-candidate": "asks for pre-votes"}
-        otherwise = f"asks for votes as a {step.state.role}" if asks else "times out, but starts no election"
-        return effects.get(step.state.role, otherwise)
+        role, term = step.state.role, step.state.term
+        if role == "candidate" and (before.role, before.term) != (role, term):
+            return f"starts an election for term {term}"
+        if asks:
+            return f"asks again for votes in term {term}" if role == "candidate" else f"asks for votes as a {role}"
+        return "times out, but starts no election"
     if applies_later and is_timer and step.applied and step.applied.entries:
         return applied_text(step.applied)
     return ""
@@ -166,20 +167,20 @@ def received_text(
         case trace.PreVote(), trace.PreVoteResponse(granted=True):
             return f"grants {sender} a pre-vote for term {message.term}"
         case _ if has_term and message.term < before.term:
-            return f"gets {received}, sent in the old term {message.term}"
+            return effect_text(before, after, message, f"{received}, sent in the old term {message.term}")
         case trace.PreVote(), None:  # a pre-vote changes no state, so only an answer shows the decision
             return f"gets {received} for term {message.term}, but does not answer{' yet' if step.pending else ''}"
         case trace.PreVote(), _:
             return f"does not grant {sender} a pre-vote for term {message.term}"
         case trace.RequestVote(), _:
-            has_voted = after.vote not in ("", message.sender) and after.term == message.term
-            reason = f": it has already voted for {server_phrase(after.vote)}" if has_voted else ""
+            has_voted = before.vote not in ("", message.sender) and before.term == message.term
+            reason = f": it has already voted for {server_phrase(before.vote)}" if has_voted else ""
             return f"does not vote for {sender} in term {message.term}{reason}"
         case trace.AppendEntries(), trace.AppendEntriesResponse(success=False):
             previous = f"entry {message.prev_index} of term {message.prev_term}"
             is_lacking = log_view != "applied" and lacks(before, message.prev_index, message.prev_term)
             reason = f": it lacks {previous}" if is_lacking else ""
-            return f"refuses {received}{reason}"
+            return f"refuses {received}{deletion_text(before, after) if log_view == 'exact' else ''}{reason}"
     if log_view == "unrelated" and isinstance(message, trace.AppendEntries) and before.log != after.log:
         return f"gets {received}{deletion_text(before, after)}"
     return effect_text(before, after, message, received)
@@ -198,16 +199,23 @@ def effect_text(before: ShownState, after: ShownState, message: trace.Message, r
 def log_change_text(before: ShownState, after: ShownState, message: trace.Message, received: str) -> str:
     """Describe how a message has changed a log. Only entries and snapshots are said to be stored."""
     deletion = deletion_text(before, after)
-    if isinstance(message, trace.InstallSnapshot) or (isinstance(message, trace.AppendEntries) and message.entries):
+    if isinstance(message, trace.InstallSnapshot) or (
+        isinstance(message, trace.AppendEntries) and has_all(after, message)
+    ):
         return f"stores {received}{deletion}"
     addition = f", and appends {entries_text(before.last + 1, after.last)}" if after.last > before.last else ""
     return f"gets {received}{deletion}{addition}"
 
 
+def has_all(state: ShownState, request: trace.AppendEntries) -> bool:
+    """Return whether a request has entries, and a log lacks none of them."""
+    entries = enumerate(request.entries, request.prev_index + 1)
+    return bool(request.entries) and not any(lacks(state, index, entry.term) for index, entry in entries)
+
+
 def lacks(state: ShownState, index: int, term: int) -> bool:
     """Return whether a log is known to lack an entry. The terms of entries before its offset are not known."""
-    entry = state.entries().get(index)
-    return index > state.last or (entry is not None and entry.term != term)
+    return index > state.last or (index > state.offset and state.log[index - state.offset - 1].term not in (0, term))
 
 
 def deletion_text(before: ShownState, after: ShownState) -> str:

@@ -142,6 +142,7 @@ class Narration(Struct):
         violated: A property that the whole behaviour violates, and no single step.
         stay_down: The servers that take no part in the liveness test at the end, even if no step crashes them.
         liveness_test_start: The number of steps before that test. The messages that are then in flight are lost.
+        end: The final states, if omitted steps have changed them after the last step of a lane.
     """
 
     title: str
@@ -159,6 +160,7 @@ class Narration(Struct):
     stuck_run: list[str] = field(default_factory=list)
     stay_down: list[str] = field(default_factory=list)
     liveness_test_start: int | None = None
+    end: list[ShownState] = field(default_factory=list)
 
     @property
     def has_variables(self) -> bool:
@@ -175,9 +177,28 @@ class Narration(Struct):
             step.repeats = True
         self.steps[start].heading = heading
 
+    def grounds_of(self, position: int) -> set[int]:
+        """Return the earlier steps on which a step depends directly. Both count from 0, like the list `steps`.
+
+        They have sent its message, or given its server the term and vote, the role, the log or the commit index that it
+        has.
+        """
+        step = self.steps[position]
+        last_change = {}
+        before = self.start[step.lane]
+        for at, earlier in enumerate(self.steps[:position]):
+            if earlier.lane == step.lane:
+                after = earlier.state
+                for name in ("term", "vote", "role", "log", "commit"):
+                    if getattr(before, name) != getattr(after, name):
+                        last_change[name] = at
+                before = after
+        sent = 0 if step.message is None else self.messages[step.message].sent
+        return {*last_change.values(), *([sent - 1] if sent else [])}
+
     def final_states(self) -> list[ShownState]:
         """Return the state of each process after the last step."""
         states = list(self.start)
         for step in self.steps:
             states[step.lane] = step.state
-        return states
+        return self.end or states

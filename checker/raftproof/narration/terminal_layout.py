@@ -25,7 +25,8 @@ def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
 
 
 def narration_lines(narration: Narration, max_steps: int, columns: int, is_brief: bool) -> Iterator[str]:
-    """Yield the steps of a finding. A long run keeps its faulty steps, and those around each heading and the end.
+    """Yield the steps of a finding. A long run keeps its faulty steps with their grounds, and the steps around them,
+    each heading and the end.
 
     A brief narration only names the faults of a step, and omits its exact input.
     """
@@ -37,6 +38,7 @@ def narration_lines(narration: Narration, max_steps: int, columns: int, is_brief
         return nearest / 4 if steps[position].is_key else nearest
 
     shown = set(sorted(range(len(steps)), key=distance)[:max_steps]) | set(landmarks)
+    shown.update(*(narration.grounds_of(at) for at, step in enumerate(steps) if step.notes))
     previous = 0
     for position, step in enumerate(steps, 1):
         if position - 1 not in shown:

@@ -6,6 +6,7 @@ implementations. Read `action_inference` first.
 - `trace_format`: the record of a step, as it appears in a trace.
 - `log`, `server_state`: the known state of a server, in the specification's terms.
 - `action_compiler`, `actions`: the actions of `raftspec.raft` as functions on that state.
+- `guard_reasons`: why a guard is false, in the paper's words.
 - `action_sequence`: the actions of one step, taken one after another.
 - `action_inference`: guesses which actions a step consists of, and compares their result with the reported state.
 """

@@ -9,9 +9,9 @@ def Apply(cluster, n, server, received, m, arguments, deviate):
     log = server.log
     i = arguments['i']
     if not (server.applied < i):
-        deviate(GuardViolation('Apply', 'applied-goes-back'))
+        deviate(GuardViolation('Apply', 'applied-goes-back', server, arguments, m, received))
     if not (i <= server.commit_index):
-        deviate(GuardViolation('Apply', 'apply-what-is-not-committed'))
+        deviate(GuardViolation('Apply', 'apply-what-is-not-committed', server, arguments, m, received))
     return replace(server, applied=i), ()
 
 This is about ten times as fast as `raftspec.logic.evaluator`, against which the tests compare it.
@@ -128,7 +128,7 @@ class ActionCompiler:
         # Every false guard is reported, so that a waived guard cannot hide another false guard.
         for guard in self._action.guards:
             yield f"if not {self._value(guard.formula, self._parameters)}:"
-            yield f"    deviate(GuardViolation({name!r}, {guard.name!r}))"
+            yield f"    deviate(GuardViolation({name!r}, {guard.name!r}, server, arguments, m, received))"
         facts = []
         for function, assignment in self._updates.items():
             if assignment.function.kind is not FunctionKind.MESSAGE:

@@ -52,6 +52,21 @@ USUAL_ACTION_OF: dict[str, str] = {
 }
 """For each value, the action to blame if the value changed although no action of the step changes it."""
 
+RULES = {
+    ("Timeout", "term"): "an election begins by incrementing the term",
+    ("Timeout", "vote"): "a candidate votes for itself",
+    ("UpdateTerm", "vote"): "a server enters a newer term without a vote",
+    ("UpdateTerm", "role"): "a server that sees a newer term becomes a follower",
+    ("HandleRequestVote", "vote"): "a server must record the vote that it grants",
+    (
+        "HandleAppendEntries",
+        "log",
+    ): "a follower must store the request's entries, and may delete only from a conflict on",
+    ("HandleAppendEntries", "commit index"): "a request only raises it, to min(leaderCommit, index of last new entry)",
+    **{("Restart", name): f"the {name} must survive a restart" for name in ("term", "vote", "log")},
+}
+"""The rule of the paper's Figure 2 that a server breaks if an action leaves a wrong value."""
+
 
 class ActionSequence:
     """The actions of a server during one step.
@@ -124,18 +139,19 @@ class ActionSequence:
         action = changing[-1] if changing else USUAL_ACTION_OF[name]
         known = "none" if known is None else known
         reported = "none" if reported is None else reported
-        if not self.taken:
+        if not changing:
             return StepViolation(
                 action, f"nothing in this step lets the {name} change from {known} to {reported}", name
             )
-        reason = f"after {', '.join(self.taken)}, the {name} should be {known}, but it is {reported}"
-        return StepViolation(action, reason, name)
+        rule = RULES.get((action, "log" if name == "last index" else name))
+        reason = f"its {name} should be {known}, but it is {reported}"
+        return StepViolation(action, f"{reason}, although {rule}" if rule else reason, name)
 
     def require_sent(self, action: str, fact: Fact) -> None:
         """Check that an action of this step sends this message."""
         if fact not in self.sent_facts:
             allowed = ", ".join(str(sent) for sent in dict.fromkeys(self.sent_facts) if sent.name == fact.name)
-            reason = f"it sends {fact}, but its actions allow {allowed or 'none'}"
+            reason = f"it sends {fact}, but Raft allows {f'only {allowed}' if allowed else 'no such message here'}"
             self.deviate(StepViolation(action, reason, f"sent {fact.name}"))
 
     # Elections

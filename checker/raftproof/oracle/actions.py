@@ -14,7 +14,9 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from raftproof.common.wording import requirement_text
 from raftproof.oracle.action_compiler import source_of
+from raftproof.oracle.guard_reasons import reason_of
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server_state import SpecServer
 from raftproof.oracle.trace_format import TraceConfiguration
@@ -31,6 +33,16 @@ FIELD_NAMES = {
     "told": ("commit index", "commit term", "term"),
 }
 """The names of the arguments of each fact, for reports."""
+
+FIELDS_OF_A_REQUEST = {
+    "append_term": "the term",
+    "append_leader": "leaderId",
+    "append_prev": "prevLogIndex",
+    "append_prev_term": "prevLogTerm",
+    "append_last": "the last index",
+    "append_commit": "leaderCommit",
+}
+"""The paper's names for the fields of AppendEntries, by the specification's functions."""
 
 
 class Fact(msgspec.Struct, frozen=True, gc=False):
@@ -196,16 +208,28 @@ MEANINGS = {guard.name: guard.meaning for action in raft.ACTIONS for guard in ac
 
 
 class GuardViolation(StepViolation):
-    """Raised when one of an action's guards in the specification is false."""
+    """Raised when one of an action's guards in the specification is false.
 
-    def __init__(self, action: str, guard: str) -> None:
+    The further arguments are the server's state and the action's inputs, from which the reason takes its values.
+    """
+
+    def __init__(
+        self,
+        action: str,
+        guard: str,
+        server: SpecServer | None = None,
+        arguments: Mapping[str, Any] | None = None,
+        append: Append | None = None,
+        received: Fact | None = None,
+    ) -> None:
         self.precondition = MEANINGS[guard]
-        super().__init__(action, f'the guard "{self.precondition}" is false', guard)
+        reason = server and reason_of(guard, server, dict(arguments or {}, m=append, received=received))
+        super().__init__(action, reason or requirement_text("Raft", self.precondition), guard)
 
 
 def wrong_content(function: str, contained: Any, expected: Any, index: int | None = None) -> StepViolation:
-    field = function.removeprefix("append_").replace("_", " ") + ("" if index is None else f" at {index}")
-    reason = f"its {field} is {contained}, but the leader's is {expected}"
+    field = FIELDS_OF_A_REQUEST.get(function, f"entry {index}")
+    reason = f"in its request, {field} is {contained}, but by its own state it must be {expected}"
     return StepViolation(raft.APPEND_ENTRIES.name, reason, function)
 
 

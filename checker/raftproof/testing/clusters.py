@@ -24,7 +24,6 @@ from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import FinishedRun, replay
 from raftproof.judging.adapter.reproductions.reproduction import (
     deviation_symptoms,
-    explanation_of,
     find_turning_point,
     reproduction_of,
     schedule_showing,
@@ -46,8 +45,8 @@ from raftproof.testing.reports import advice_row, example_lines, report_columns
 
 Tested = type[Server] | Callable[[Host], Server] | type[Raft] | Cluster
 
-MAX_SHRINKING_REQUESTS = 30_000
-"""Shrinking ends after this many inputs to the servers, which take some seconds."""
+MAX_SHRINKING_REQUESTS = 100_000
+"""Shrinking ends after this many inputs to the servers, which take up to a minute."""
 
 RUNS_WITHOUT_TICKS = 50
 """After a failure in a run with ticks, this many runs without ticks look for the same symptom."""
@@ -289,7 +288,8 @@ def shrink_and_narrate(adapter: Cluster, run: FinishedRun, symptom: Symptom, sch
     is_alike = short_run.cluster.traceback[-1:] == run.cluster.traceback[-1:]
     if is_alike and schedule_showing(short_run, symptom):
         told = violation_symptom(short_run) or symptom  # shrinking a deviation may have turned it into a violation
-        return "\n".join([narrate(short_run, told), *example_lines(repr(example), RandomSchedule)])
+        limit = ["Shrinking has reached its limit, so a shorter run may fail too."] if found.can_shrink else []
+        return "\n".join([narrate(short_run, told), *limit, *example_lines(repr(example), RandomSchedule)])
     adapter.error = error
     warning = [] if found.is_repeated else ["A replay did not fail in the same way. Is the server deterministic?"]
     return "\n".join([narrate(run, symptom), *warning, *example_lines(repr(schedule), RandomSchedule)])
@@ -313,11 +313,13 @@ def narrate(run: FinishedRun, symptom: Symptom) -> str:
     threads = list(thread_rows(run))  # before further runs replace the servers
     found = reproduction_of(run, symptom, REPLAY, find_turning_point(run))
     shown = shown_reproduction(found, judgement_of_replay(run, ()))
-    shown = replace(shown, rows=[row for row in shown.rows if row.label not in ROWS_OF_A_SUITE] + threads, traceback=())
+    loop = [row for row in shown.rows if row.label in ("repeats", "and")]
+    others = [row for row in shown.rows if row not in loop and row.label not in ROWS_OF_A_SUITE]
+    shown = replace(shown, rows=[*loop, *threads, *others] if run.stall else [*others, *threads], traceback=())
     if symptom.kind == "deviation":
         deviation = next(cause.deviation for cause in found.causes if cause.deviation.guard == symptom.requirement)
         rows = [*shown.rows, advice_row(symptom.requirement, deviation.is_unsafe)]
-        shown = replace(shown, reason=explanation_of(deviation), rows=rows)
+        shown = replace(shown, rows=rows)
     return "\n".join(line.removesuffix(SEE_THE_PAGE) for line in narration_block("", shown, [], report_columns()))
 
 

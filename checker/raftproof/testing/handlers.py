@@ -11,7 +11,6 @@ from raftproof.common.errors import UsageError
 from raftproof.common.report.model import ReportRow
 from raftproof.common.report.wrapping import wrapped
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.adapter.reproductions.reproduction import explanation_of
 from raftproof.judging.report.text import INDENT, row_lines
 from raftproof.judging.trace.guards import allowed_guards
 from raftproof.judging.trace.spec_validator import TraceValidator
@@ -120,7 +119,7 @@ def objections_to(step: HandledMessage) -> Iterator[Objection]:
         yield Objection(f"{violation.requirement} is violated", violation.reason)
     for deviation in sorted(oracle.step_deviations, key=lambda deviation: not deviation.is_unsafe):
         title = f"{'unsafe' if deviation.is_unsafe else 'harmless'} deviation: {deviation.guard}"
-        yield Objection(title, explanation_of(deviation), deviation.guard, deviation.is_unsafe)
+        yield Objection(title, deviation.first.reason, deviation.guard, deviation.is_unsafe)
     for name, is_met in STEP_DUTIES.items():
         if not is_met(step):
             yield Objection(f"neglected duty: {name}", getdoc(is_met) or "", name)

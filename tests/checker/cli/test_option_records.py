@@ -55,7 +55,7 @@ SEARCH = "effort seed fail_fast max_seconds workers"
 @pytest.mark.parametrize(
     ("record", "function", "expected"),
     [
-        (adapter.AdapterOptions, adapter.replay_schedule, "baseline allow timeout"),
+        (adapter.AdapterOptions, adapter.replay_schedule, "baseline allow timeout shrink"),
         (
             adapter.AdapterOptions,
             adapter.judge_adapter,

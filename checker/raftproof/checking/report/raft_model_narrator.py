@@ -36,7 +36,7 @@ from raftproof.checking.report.evidence import EVIDENCE, FaultContext
 from raftproof.checking.report.labels import labels_for
 from raftproof.checking.report.model_narrator import Narrator, note_if_false
 from raftproof.common.errors import ModelError
-from raftproof.common.wording import listed, requirement_text, sentence
+from raftproof.common.wording import listed, name_the_server, requirement_text, sentence
 from raftproof.model import Property, Step, System, always_step
 from raftproof.narration.english_sentences import add_sentence, message_text
 from raftproof.narration.records import (
@@ -229,8 +229,8 @@ def deviation_text(violation: StepViolation) -> str:
     """Return a sentence that says how a step differs from the specification."""
     if violation.precondition:
         return f"{requirement_text(violation.action, violation.precondition)}."
-    if violation.guard in USUAL_ACTION_OF:  # the reason for a wrong value already names the actions
-        return sentence(violation.reason)
+    if violation.guard in USUAL_ACTION_OF:  # a wrong value
+        return sentence(name_the_server(violation.reason))
     return f"The server does not follow {violation.action}: {violation.reason}."
 
 

@@ -56,6 +56,7 @@ class AdapterOptions(OptionsRecord):
         "N", "The random seed. With the same seed and saved corpus, raftproof sends the same requests.", default=0
     )
     replay: Path | None = f.REPLAY
+    shrink: bool = f.SHRINK
     rules: str | None = SUITE.option(
         "FILE:CLASS", "Test your Python subclass of Raft, such as my_rules.py:MyRaft, instead of an adapter."
     )
@@ -133,16 +134,22 @@ def adapter(options: AdapterOptions) -> int:
     f.require_no_conflicts(options, CONFLICTS)
     files = {"--json": options.json, "--junit": options.junit, "--write-baseline": options.new_baseline}
     f.require_outputs(options.save, options.replay, files)
+    f.require_replay(options.shrink, options.replay)
     if options.new_baseline and options.new_baseline.is_file():
         read_baseline(options.new_baseline)  # refuse an invalid file before the long run
     f.keep_findings_on_sigterm()
     if options.replay is not None:
-        judgement = replay_schedule(program, options.replay, **options.keywords_for(replay_schedule))
+        with f.progress_line("adapter") as progress:
+            judgement = replay_schedule(
+                program, options.replay, progress=progress, **options.keywords_for(replay_schedule)
+            )
     else:
         judgement = run_suite(program, options)
     is_adapter_faulty = judgement.adapter_errors and judgement.verdict != "reject"
     code = USAGE_ERROR if is_adapter_faulty else exit_code(judgement.conclusion)
-    f.print_reports(adapter_report(judgement), options.save, options.json, options.junit, options.verbose)
+    report = adapter_report(judgement)
+    f.print_reports(report, options.save, options.json, options.junit, options.verbose)
+    f.keep_shrunk(report, options.replay)
     if options.save and judgement.corpus:
         write_corpus(judgement.corpus, options.save / CORPUS_NAME)
     if options.new_baseline:

@@ -11,6 +11,7 @@ from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
+from raftproof.judging.adapter.reproductions.saved_schedules import write_schedule
 from raftproof.judging.findings.budget import SuiteProgress
 from raftproof.judging.report.content import PAGE_NAME, FindingsReport
 from raftproof.judging.report.html_page import save_report
@@ -18,9 +19,14 @@ from raftproof.judging.report.json_and_junit import junit_report, report_documen
 from raftproof.judging.report.text import report_text
 
 SUITE = o.OptionGroup("The suite")
+ONE_RUN = o.OptionGroup("A saved schedule instead of the suite")
 
 FAIL_FAST = SUITE.flag("Stop at the first violation.", "--fail-fast")
-REPLAY = SUITE.option("FILE", "Replay one schedule that --save wrote, instead of running the suite.")
+REPLAY = ONE_RUN.option("FILE", "Replay one schedule that --save wrote.")
+SHRINK = ONE_RUN.flag(
+    "With --replay, go on shrinking the schedule, and replace FILE by the result. Ctrl-C keeps the shortest so far.",
+    "--shrink",
+)
 JUNIT = o.OUTPUT.option("FILE", "Write the result as JUnit XML.")
 
 
@@ -43,6 +49,20 @@ def require_no_conflicts(options: OptionsRecord, conflicts: dict[str, list[str]]
         for other in conflicts.get(name, ()):
             if other in options.given:
                 raise UsageError(f"--{name} cannot be combined with --{other}".replace("_", "-"))
+
+
+def require_replay(shrink: bool, replay: Path | None) -> None:
+    """Raise UsageError unless --shrink has a file that it can replace."""
+    if shrink and replay is None:
+        raise UsageError("--shrink needs a saved schedule: add --replay FILE")
+    require_writable(replay if shrink else None)
+
+
+def keep_shrunk(report: FindingsReport, file: Path | None) -> None:
+    """Replace a replayed file by its shrunk schedule, if there is one."""
+    for shown in report.reproductions:
+        if file and shown.saved and shown.was_shrunk:
+            write_schedule(shown.saved, file)
 
 
 def require_outputs(save: Path | None, replay: Path | None, files: dict[str, Path | str | None]) -> None:

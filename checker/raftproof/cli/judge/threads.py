@@ -62,6 +62,7 @@ class LabOptions(OptionsRecord):
         "up to 2 s.",
     )
     replay: Path | None = f.REPLAY
+    shrink: bool = f.SHRINK
     field: list[str] | None = o.OUTPUT.option(
         "VAR=NAME",
         "Tell raftproof which struct field holds your term, vote, commit index or log (repeatable). For example, "
@@ -186,6 +187,7 @@ def prepare(options: LabOptions) -> None:
     if options.log and not is_single:
         raise UsageError("--log is for a single run: add --replay FILE, or --course --test NAME --runs 1")
     f.require_outputs(options.save, options.replay, {"--json": options.json, "--junit": options.junit})
+    f.require_replay(options.shrink, options.replay)
     f.keep_findings_on_sigterm()
 
 
@@ -196,13 +198,14 @@ def simulate(name: str, build: Builder, options: LabOptions) -> int:
             keywords = options.keywords_for(judge_program, without=options.without or (), progress=progress)
             judgement = judge_program(build, options.folder, **keywords)
         else:
-            judgement = replay_program(build, options.folder, options.replay, progress)
+            judgement = replay_program(build, options.folder, options.replay, progress, options.shrink)
     code = exit_code(judgement.conclusion)
     if options.log:
         print_log(log_lines(judgement.log), options.json)
     report = threads_report(judgement, ["raftproof", "judge", name, str(options.folder)], is_lab=name == "lab")
     command = [*report.command, *(f"--field={text}" for text in options.field or ())]
     f.print_reports(replace(report, command=command), options.save, options.json, options.junit, options.verbose)
+    f.keep_shrunk(report, options.replay)
     return code
 
 

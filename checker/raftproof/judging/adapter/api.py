@@ -35,6 +35,9 @@ from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
 from raftproof.judging.adapter.replay import FinishedRun, impossible_events, replay
 from raftproof.judging.adapter.reproductions.reproduction import (
+    FIRST_FINDING_REQUESTS,
+    Reproduction,
+    Shrinking,
     deviation_symptoms,
     find_turning_point,
     reproduction_of,
@@ -54,6 +57,9 @@ from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
 
 NEEDS_LOCAL_PROCESS = "the adapter must be a command that runs on this machine, without --ray"
+
+MAX_SHRINK_REQUESTS = 10 * FIRST_FINDING_REQUESTS
+"""The limit for shrinking a saved schedule on request."""
 
 
 @checks_arguments
@@ -201,6 +207,8 @@ def replay_schedule(
     baseline: str | Path | None = None,
     allow: Collection[str] = (),
     timeout: float = RESPONSE_TIMEOUT_S,
+    shrink: bool = False,
+    progress: Callable[[SuiteProgress], None] = lambda _: None,
 ) -> AdapterJudgement:
     """Replay a saved schedule (a sequence of events, such as timeouts and message deliveries) on a Raft library.
 
@@ -216,6 +224,9 @@ def replay_schedule(
         allow: The deviations from the specification to accept, such as "campaign-as-learner", in addition to those in
             `baseline`. docs/reference/guards.md lists the names.
         timeout: How long to wait for each response from the adapter, in seconds.
+        shrink: If the schedule still fails, shrink it further, and judge the result. Ctrl-C ends the shrinking, and
+            you get the shortest schedule so far.
+        progress: Called with a status line while the schedule is shrunk.
 
     Returns:
         The judgement. If the library could replay only some of the events, and nothing went wrong, the verdict is
@@ -244,6 +255,17 @@ def replay_schedule(
         except InconclusiveError as error:
             return without_response(adapter, str(error))
         judgement = judgement_of_replay(run, reviewed.accept, entries)
+        if shrink and judgement.findings:
+            alike = (found for found in judgement.reproductions if found.saved.requirement == saved.requirement)
+            found = next(alike, judgement.findings[0].main)
+            shrinking = Shrinking(
+                adapter, found, MAX_SHRINK_REQUESTS, lambda: False, patterns_of(entries), progress=progress
+            )
+            with suppress(KeyboardInterrupt):
+                shrinking.run()
+            if (shrunk := shrinking.result()).original_length is not None:
+                saved, run = shrunk.saved, replay(adapter, shrunk.saved.schedule)
+                judgement = judgement_of_replay(run, reviewed.accept, entries, shrunk)
     impossible = impossible_events(saved.schedule, run)
     if impossible and judgement.verdict == "accept":
         reason = f"{impossible} of the schedule's {len(saved.events)} requests were not possible"
@@ -297,14 +319,21 @@ def write_baseline(
 
 
 def judgement_of_replay(
-    run: FinishedRun, accepted: tuple[AcceptedDeviation, ...], entries: Sequence[CheckedEntry] = ()
+    run: FinishedRun,
+    accepted: tuple[AcceptedDeviation, ...],
+    entries: Sequence[CheckedEntry] = (),
+    shrunk: Reproduction | None = None,
 ) -> AdapterJudgement:
+    """Judge a single run. If shrinking has produced that run, `shrunk` is its result."""
     cluster = run.cluster
     counts = Counter(symptom.deviation for symptom, _ in deviation_symptoms(cluster) if symptom.deviation)
     reproductions = []
     for failure in new_failures_in(run, accepted, patterns_of(entries)):
-        turning_point = None if failure.symptom.deviation else find_turning_point(failure.run)
-        reproductions.append(reproduction_of(failure.run, failure.symptom, REPLAY, turning_point))
+        if shrunk and shrunk.symptom == failure.symptom:
+            reproductions.append(shrunk)
+        else:
+            turning_point = None if failure.symptom.deviation else find_turning_point(failure.run)
+            reproductions.append(reproduction_of(failure.run, failure.symptom, REPLAY, turning_point))
     findings = merge_findings(reproductions)
     errors = tuple(finding.main.violation.reason for finding in findings if finding.kind == "adapter")
     return AdapterJudgement(

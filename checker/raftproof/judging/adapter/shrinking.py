@@ -1,65 +1,152 @@
-"""Shrink a failing schedule to fewer events, faults and servers, by rerunning it on the same adapter."""
+"""Shrink a failing schedule to fewer events, faults and servers, by rerunning it on the same adapter.
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+Few single events of a distributed run can be removed: a vote is needed by its election, and a tick by the other clocks.
+So the first passes remove what belongs together: a server with all its events, and an input or a moment of time with
+the deliveries that follow from it (Scott et al., "Minimizing Faulty Executions of Distributed Systems", NSDI 2016).
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterator, Sequence
+from itertools import chain, combinations, islice
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from raftproof.common.delta_debugging import shrink
+from raftproof.common.delta_debugging import shrink_once
 from raftproof.judging.adapter.cluster import PAUSE_EVENTS, Executed
-from raftproof.judging.adapter.protocol import MODES, ClusterEvent
+from raftproof.judging.adapter.protocol import BEGIN, MODES, ClusterEvent, DeclaredClock
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.findings.budget import LimitReachedError
+from raftproof.judging.adapter.reproductions.ingredients import ingredients_of, without_ingredient
+from raftproof.oracle.action_inference import FROM_LEADER
+from raftproof.oracle.trace_format import PreVote, RequestVote
 
-Attempt = Callable[[Schedule], Schedule | None]
-"""Replays a schedule. If it still fails, returns the events that were possible, up to the failure."""
+Part = set[int]
+"""The numbers of some events that are kept or removed together."""
+
+
+class FailingSchedule(NamedTuple):
+    """The events that were possible in a replay, up to the failure, and what each of them did."""
+
+    schedule: Schedule
+    executed: Sequence[Executed]
+    recovery_steps: int
+    """For a stall, the steps of the liveness test before those that repeat."""
+
+
+Attempt = Callable[[Schedule], FailingSchedule | None]
+"""Replays a schedule, and returns None if it no longer fails. Raises LimitReachedError when the budget is spent."""
 
 MIN_MEMBERS = 3
+"""Even and tiny clusters have bugs of their own, for which a shrunk schedule must not give up the original one."""
 
-BASIC_EVENTS = ("timeout", "heartbeat", "tick", "deliver", "propose", "complete")
+EVENTS_PER_CLUSTER_SIZE = 5_000
+"""The most events that one pass replays in its attempts to reach one smaller cluster size."""
+
+OTHER_SEEDS = 6
 
 SUFFIX_GROWTH = 1.25
 """Each suffix is this much longer than the previous one, because trying all of them would take quadratic time."""
 
 MAX_WINDOW = 4
-"""An election with one voter, or a write with its acknowledgement, has three or four events."""
-
-
-def shrunk(schedule: Schedule, attempt: Attempt) -> Schedule:
-    """Simplify a failing schedule as far as possible. If the budget runs out, return the simplest version so far."""
-    shrinker = ScheduleShrinker(schedule, attempt)
-    with suppress(LimitReachedError):
-        shrinker.run()
-    return shrinker.best
+"""The most consecutive parts to remove at once. An election with one voter has three or four."""
 
 
 class ScheduleShrinker:
-    """Tries simplifications of a failing schedule, and keeps the simplest version that still fails in `best`."""
+    """Tries simplifications of a failing schedule, and continues from each one that still fails."""
 
-    def __init__(self, schedule: Schedule, attempt: Attempt) -> None:
-        self.best = schedule
+    def __init__(self, failing: FailingSchedule, attempt: Attempt, clock: DeclaredClock | None) -> None:
+        """`clock` describes the library's own timers, or is None if the judge fires them."""
+        self._failing = failing
+        self._clock = clock
         self._attempt = attempt
-        self._tried: set[Schedule] = set()
+        self._tried = {self._best}
 
-    def run(self) -> None:
+    @property
+    def _best(self) -> Schedule:
+        return self._failing.schedule
+
+    @property
+    def _executed(self) -> Sequence[Executed]:
+        return self._failing.executed
+
+    def run(self) -> Schedule:
+        """Return the simplest schedule that is found. Raises LimitReachedError if the budget is spent before."""
+        self._improve_by(self._without_ticks)
         before = None
-        while self.best != before:
-            before = self.best
+        while self._best != before:
+            before = self._best
+            self._improve_by(self._without_ingredients)
             self._improve_by(suffixes)
-            self._improve_by(without_kinds)
-            if self.best.setup.options.ticks:  # few ticks can be removed, and trying them may use up the budget
-                self._improve_by(simpler_setups)
-            for _ in shrink(self.best, lambda schedule: schedule.events, self._try_events):
-                pass
+            self._improve_by(with_fewer_members)
+            self._improve_by(self._effective_parts)
+            self._remove_parts(self._inputs, self._with_consequences)
+            self._improve_by(self._effective_parts)
+            self._improve_by(with_fewer_members)
             self._improve_by(simpler_setups)
-            self._improve_by(without_windows)
-            self._improve_by(simpler_events)
+            self._remove_parts(lambda: parts_of(self._executed), set)
+            if self._best == before:  # these passes take many attempts, and gain little
+                self._improve_by(self._without_windows)
+                self._improve_by(simpler_events)
+                self._improve_by(lambda best: chain(*map(with_fewer_members, self._with_other_seeds(best))))
+        failing = filter(None, map(self._attempt, self._with_other_seeds(self._best)))
+        return min([self._failing, *failing], key=lambda each: each.recovery_steps).schedule
 
-    def _try_events(self, events: Sequence[ClusterEvent]) -> Schedule | None:
-        return self.best if self._improves(self.best._replace(events=tuple(events))) else None
+    def _with_other_seeds(self, schedule: Schedule) -> list[Schedule]:
+        """Return copies of a stall's schedule in which the library's own timers draw other timeouts.
+
+        These decide who wins the elections of the liveness test, and after how many attempts.
+        """
+        seeds = range(OTHER_SEEDS if self._clock and schedule.down is not None else 0)
+        return [schedule._replace(setup=schedule.setup._replace(seed=seed)) for seed in seeds]
+
+    def _remove_parts(self, parts: Callable[[], list[Part]], completed: Callable[[set[int]], set[int]]) -> None:
+        """Remove halves of the `parts`, then quarters, and so on. `completed` adds the events that the rest needs."""
+
+        def attempt(kept: Sequence[Part]) -> Schedule | None:
+            return self._best if self._improves(self._only(completed(set().union(*kept)))) else None
+
+        for _ in shrink_once(self._best, lambda _: parts(), attempt):
+            pass
+
+    def _only(self, numbers: Collection[int]) -> Schedule:
+        return self._best._replace(events=tuple(event for event in self._best.events if event.number in numbers))
+
+    def _inputs(self) -> list[Part]:
+        return parts_of([each for each in self._executed if each.event.do != "deliver" and not is_silence(each)])
+
+    def _with_consequences(self, inputs: set[int]) -> set[int]:
+        """Add the deliveries that follow from some inputs, and the silence before each of these events."""
+        kept = {BEGIN, *inputs}
+        for event in self._best.events:
+            if event.do == "deliver" and event.source in kept:
+                kept.add(event.number)
+        return with_silences(kept, self._executed)
+
+    def _without_windows(self, schedule: Schedule) -> Iterator[Schedule]:
+        """Yield versions without a few consecutive parts. Halving cuts only at the boundaries of its chunks."""
+        parts = parts_of(self._executed)
+        for size in range(MAX_WINDOW, 1, -1):
+            for start in range(len(parts) - size + 1):
+                yield self._only(set().union(*parts[:start], *parts[start + size :]))
+
+    def _without_ticks(self, schedule: Schedule) -> Iterator[Schedule]:
+        if self._clock and (schedule.setup.options.ticks or any(event.do == "tick" for event in schedule.events)):
+            plain = without_clocks(schedule, self._executed)
+            yield plain
+            events = [*plain.events, *silences_before_votes(self._executed, self._clock.heartbeat_ticks)]
+            yield plain._replace(events=tuple(sorted(events, key=lambda event: event.number)))
+
+    def _without_ingredients(self, schedule: Schedule) -> Iterator[Schedule]:
+        """Yield versions without a whole category, such as all restarts or all snapshots."""
+        for ingredient in sorted(ingredients_of(schedule.setup, self._executed, schedule.down)):
+            yield without_ingredient(schedule, self._executed, ingredient) or schedule
+
+    def _effective_parts(self, schedule: Schedule) -> Iterator[Schedule]:
+        for keeps_responses in (False, True):
+            yield self._only(with_silences(effective_events(self._executed, keeps_responses), self._executed))
 
     def _improve_by(self, candidates: Callable[[Schedule], Iterator[Schedule]]) -> None:
-        while any(map(self._improves, candidates(self.best))):
+        while any(map(self._improves, candidates(self._best))):
             pass
 
     def _improves(self, candidate: Schedule) -> bool:
@@ -67,9 +154,11 @@ class ScheduleShrinker:
             return False
         self._tried.add(candidate)
         result = self._attempt(candidate)
-        if result is None or complexity(result) >= complexity(self.best):
+        if result is None or complexity(result.schedule) >= complexity(self._best):
             return False
-        self.best = result
+        self._failing = result
+        self._tried.add(self._best)
+        self._improve_by(self._without_ticks)  # it may succeed only now, and saves more than any other pass
         return True
 
 
@@ -77,7 +166,83 @@ def complexity(schedule: Schedule) -> tuple[int, ...]:
     setup = schedule.setup
     faults = sum((event.crash_after is not None) + event.hears_leader for event in schedule.events)
     options = sum(getattr(setup.options, mode) for mode in MODES) + len(setup.options.library)
-    return len(schedule.events), len(setup.servers), len(schedule.down or ()), options, faults
+    timeouts = sum(event.do == "timeout" for event in schedule.events)
+    return len(schedule.events), len(setup.servers), len(schedule.down or ()), options, faults, timeouts
+
+
+def is_silence(executed: Executed) -> bool:
+    """Return whether an event only lets a heartbeat interval pass at a server that does not lead."""
+    return executed.is_idle and executed.event.do == "heartbeat" and executed.before.role != "leader"
+
+
+def parts_of(run: Sequence[Executed]) -> list[Part]:
+    """Divide a run into single events, moments (one tick of each server), and the silences of one server."""
+    parts: list[Part] = []
+    ticked: set[str] = set()
+    moment: Part = set()
+    silences: dict[str, Part] = {}
+    for executed in run:
+        server = executed.event.server
+        if executed.event.do == "tick":
+            if server in ticked:
+                ticked, moment = set(), set()
+            ticked.add(server)
+            part = moment
+        elif is_silence(executed):
+            part = silences.setdefault(server, set())
+        else:
+            silences.pop(server, None)
+            part = set()
+        if not part:
+            parts.append(part)
+        part.add(executed.event.number)
+    return parts
+
+
+def with_silences(kept: set[int], run: Sequence[Executed]) -> set[int]:
+    """Add each silence whose server's next event is kept."""
+    is_next_kept: dict[str, bool] = {}
+    for executed in reversed(run):
+        event = executed.event
+        if not is_silence(executed):
+            is_next_kept[event.server] = event.number in kept
+        elif is_next_kept.get(event.server, True):
+            kept.add(event.number)
+    return kept
+
+
+def effective_events(run: Sequence[Executed], keeps_responses: bool) -> set[int]:
+    """Omit each delivery or heartbeat that changes no reported state, and sends nothing that a kept event receives.
+
+    A response may change what no adapter reports, such as a count of votes, so it can be worth keeping.
+    """
+    needed = {executed.event.number for executed in run[-1:]}
+    for executed in reversed(run):
+        event = executed.event
+        is_response = keeps_responses and (event.message_type or "").endswith("Response")
+        has_effect = any(step.state != executed.before or step.log for step in executed.steps)
+        if event.number in needed or event.do not in ("deliver", "heartbeat") or has_effect or is_response:
+            needed |= {event.number, event.source}
+    return needed
+
+
+def with_fewer_members(schedule: Schedule) -> Iterator[Schedule]:
+    """Yield versions for smaller clusters, the smallest first. The least active servers are the first to go."""
+    members, events = schedule.setup.members, schedule.events
+    activity = Counter(event.server for event in events)
+    by_activity = sorted(members, key=lambda server: (activity[server], -members.index(server)))
+    choices = 1 + EVENTS_PER_CLUSTER_SIZE // (1 + len(events))
+    for size in range(MIN_MEMBERS, len(members)):
+        if size % 2 == 1 or len(members) % 2 == 0:
+            removals = list(combinations(by_activity, len(members) - size))
+            dropped = (without_servers(schedule, removed) for removed in removals)
+            merged = (
+                without_servers(schedule, removed, heir)
+                for removed in removals
+                for heir in members
+                if heir not in removed
+            )
+            yield from islice(chain(dropped, merged), choices)
 
 
 def suffixes(schedule: Schedule) -> Iterator[Schedule]:
@@ -108,39 +273,37 @@ def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
     return Schedule(setup, tuple(event for event in events if event.do not in ("tick", *PAUSE_EVENTS)), schedule.down)
 
 
-def without_kinds(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield shorter versions of the schedule that omit all events of one kind (such as reads) or of one server.
+def silences_before_votes(run: Sequence[Executed], heartbeat_ticks: int) -> Iterator[ClusterEvent]:
+    """Yield "heartbeat" events that stand for the time between a leader's last message and a vote request.
 
-    Most bugs need only basic events, such as timeouts, proposals and deliveries. So we first try to omit all other
-    kinds at once.
+    A follower may refuse to vote soon after hearing its leader, so this time matters although nothing happens in it.
+    Rounding is always down, because one tick too many could fire an election timer.
     """
-    events = schedule.events
-    for kept in (BASIC_EVENTS, (*BASIC_EVENTS, "crash", "restart", *(event.do for event in events[-1:]))):
-        if any(event.do not in kept for event in events):
-            yield schedule._replace(events=tuple(event for event in events if event.do in kept))
-    for do in dict.fromkeys(event.do for event in events):
-        yield schedule._replace(events=tuple(event for event in events if event.do != do))
-    for server in dict.fromkeys(event.server for event in events):
-        yield schedule._replace(events=tuple(event for event in events if event.server != server))
-
-
-def without_windows(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield every version of the schedule that omits a few consecutive events.
-
-    This complements delta debugging, which cuts only at the boundaries of its chunks.
-    """
-    events = schedule.events
-    for size in range(MAX_WINDOW, 1, -1):
-        for start in range(len(events) - size + 1):
-            yield schedule._replace(events=events[:start] + events[start + size :])
+    silences: dict[str, list[ClusterEvent]] = defaultdict(list)
+    for executed in run:
+        message, before = executed.message, executed.before
+        silence = silences[executed.event.server]
+        if executed.is_idle:
+            silence.append(executed.event)
+        elif isinstance(message, PreVote | RequestVote):
+            intervals = silence[heartbeat_ticks - 1 :: heartbeat_ticks] if before.role == "follower" else []
+            yield from (replace(tick, do="heartbeat") for tick in intervals)
+            del silence[: len(intervals) * heartbeat_ticks]
+        is_from_leader = message is not None and type(message) in FROM_LEADER and message.term >= before.term
+        if is_from_leader or executed.event.do == "crash" or any(step.state != before for step in executed.steps):
+            silence.clear()
 
 
 def simpler_events(schedule: Schedule) -> Iterator[Schedule]:
     events = schedule.events
     for position, event in enumerate(events):
+        before, after = events[:position], events[position + 1 :]
         if event.crash_after is not None or event.hears_leader:
-            plain = replace(event, crash_after=None, hears_leader=False)
-            yield schedule._replace(events=(*events[:position], plain, *events[position + 1 :]))
+            yield schedule._replace(events=(*before, replace(event, crash_after=None, hears_leader=False), *after))
+        if event.do == "timeout":  # at a leader that counts ticks, it stands for many heartbeats
+            yield schedule._replace(events=(*before, replace(event, do="heartbeat"), *after))
+        if event.do == "heartbeat":  # a silence may be longer than it needs to be
+            yield schedule._replace(events=(*before, *after))
 
 
 def simpler_setups(schedule: Schedule) -> Iterator[Schedule]:
@@ -157,19 +320,20 @@ def simpler_setups(schedule: Schedule) -> Iterator[Schedule]:
     named = {name for event in schedule.events for name in (event.server, event.member, *event.add, *event.remove)}
     unused = [server for server in setup.servers if server not in named]
     yield from (without_servers(schedule, [server]) for server in unused if server in setup.spares)
-    # Even and tiny clusters have bugs of their own, for which a shrunk schedule must not give up the original one.
-    members = [server for server in unused if server in setup.members]
-    if len(members) >= 2 and len(setup.members) >= MIN_MEMBERS + 2:
-        yield without_servers(schedule, members[-2:])
 
 
-def without_servers(schedule: Schedule, removed: Sequence[str]) -> Schedule:
-    """Return the schedule for a cluster without the given servers. The remaining servers are renumbered."""
+def without_servers(schedule: Schedule, removed: Sequence[str], heir: str | None = None) -> Schedule:
+    """Return the schedule for a cluster without the given servers. The others are renumbered.
+
+    The events of the removed servers happen at `heir`, which may stand in for a voter. Without an heir, they are
+    dropped.
+    """
     old = schedule.setup
     kept = [server for server in old.servers if server not in removed]
     members = sum(server in old.members for server in kept)
     setup = old.resized(members, len(kept) - members)
     names = dict(zip(kept, setup.servers, strict=True))
+    actors = names | dict.fromkeys(removed, names[heir]) if heir else names
 
     def renamed(servers: Sequence[str]) -> tuple[str, ...]:
         return tuple(names[server] for server in servers if server in names)
@@ -177,12 +341,13 @@ def without_servers(schedule: Schedule, removed: Sequence[str]) -> Schedule:
     events = tuple(
         replace(
             event,
-            server=names[event.server],
-            sender=names.get(event.sender or ""),
-            member=names.get(event.member or ""),
+            server=actors[event.server],
+            sender=actors.get(event.sender or ""),
+            member=actors.get(event.member or ""),
             add=renamed(event.add),
             remove=renamed(event.remove),
         )
         for event in schedule.events
+        if heir or {event.server, event.sender, event.member}.isdisjoint(removed)
     )
     return Schedule(setup, events, None if schedule.down is None else renamed(schedule.down))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from raftproof.common.report.junit import JunitCase
 from raftproof.common.report.model import ReportRow
-from raftproof.common.wording import counted, listed, listed_briefly, server_phrase
+from raftproof.common.wording import counted, listed, listed_briefly, name_the_server, server_phrase
 from raftproof.judging.adapter.baseline.file_format import is_accepted, severity_of
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.protocol import StackFrame
@@ -23,6 +23,7 @@ from raftproof.judging.report.content import (
     ShownReproduction,
     describe_cluster_sizes,
     not_covered_summary,
+    repeating_rows,
     shown_findings,
     skipped_sections,
     statistics_remark,
@@ -80,14 +81,15 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
 
 def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> ShownReproduction:
     saved = found.saved
+    narration = narrate_schedule(saved)
     return ShownReproduction(
         found,
         title=found.title,
         reason=reason_of(found),
         summary=variant_text(found),
         size=counted(len(saved.numbered_steps), "step"),
-        rows=list(reproduction_facts(found, judgement)),
-        narration=narrate_schedule(saved),
+        rows=[*repeating_rows(narration, {}), *reproduction_facts(found, judgement)],
+        narration=narration,
         traceback=list(traceback_lines(found.traceback)),
         saved=saved,
         details={
@@ -99,6 +101,8 @@ def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> Show
             "turning_point": found.turning_point,
             "traceback": found.traceback,
         },
+        was_shrunk=found.original_length is not None,
+        is_unfinished=found.can_shrink and (found.found_by != REPLAY or found.original_length is not None),
     )
 
 
@@ -145,12 +149,10 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
     setup = found.saved.schedule.setup
     limit = ", one entry per message" if setup.options.batch == 1 else ""
     yield ReportRow("cluster", f"{setup}{limit}, {setup.network} network")
-    shrunk = "; not shrunk" if found.original_length is None and found.found_by != REPLAY else ""
-    if (found.original_length or 0) > found.length:
-        shrunk = f"; shrunk from {found.original_length:,} requests"
-    if shrunk and not found.is_minimal:
-        shrunk += "; a larger --effort shrinks more"
-    yield ReportRow("found by", found.found_by + shrunk)
+    is_shorter = (found.original_length or 0) > found.length
+    yield ReportRow(
+        "found by", found.found_by + (f"; shrunk from {found.original_length:,} requests" if is_shorter else "")
+    )
     if not found.is_repeated:
         yield ReportRow("warning", "a replay did not reproduce this; is the adapter deterministic?")
 
@@ -214,7 +216,7 @@ def reason_of(found: Reproduction) -> str:
     if found.symptom.kind == "stall":
         down = listed([server_phrase(server) for server in found.saved.down or ()]) or "no server"
         return f"{violation.requirement} is violated: with {down} down, {violation.reason}"
-    return f"{violation.requirement}: {violation.reason}" if is_guard(found) else violation.reason
+    return name_the_server(violation.reason) if is_guard(found) else violation.reason
 
 
 def is_guard(found: Reproduction) -> bool:

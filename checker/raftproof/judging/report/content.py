@@ -19,6 +19,11 @@ from raftproof.narration.records import Narration
 
 PAGE_NAME = "report.html"
 
+UNFINISHED = ReportRow(
+    "shrinking", "is unfinished. To go on, pass the file that --save writes to --replay, with --shrink."
+)
+
+MAX_REPEATING_STEPS = 2
 MAX_NAMED_PARTS = 4
 MAX_BRIEF_REASON_LENGTH = 26
 
@@ -61,6 +66,8 @@ class ShownReproduction:
         saved: The schedule to save, which `--replay` can read.
         command: The command that repeats the run, if there is no schedule to save.
         details: Additional JSON fields that are specific to this judge.
+        was_shrunk: Whether the judge has tried to shrink the schedule.
+        is_unfinished: Whether it has stopped, or not begun, although a shorter schedule may exist.
     """
 
     found: AnyReproduction
@@ -74,10 +81,12 @@ class ShownReproduction:
     saved: msgspec.Struct | None = None
     command: str = ""
     details: Mapping[str, Any] = field(default_factory=dict)
+    was_shrunk: bool = False
+    is_unfinished: bool = False
 
     @property
     def sentences(self) -> list[str]:
-        """One sentence for each step. For a very long run, the first steps are omitted."""
+        """One sentence for each step."""
         return [self.narration.sentence(step) for step in self.narration.steps] if self.narration else []
 
     @property
@@ -147,8 +156,25 @@ class FindingsReport:
     checks: Sequence[JunitCase] = ()
     details: Mapping[str, Any] = field(default_factory=dict)
 
-    def replay_command(self, file: Path | str) -> str:
-        return shlex.join([*self.command, "--replay", str(file)])
+    @property
+    def reproductions(self) -> list[ShownReproduction]:
+        return [shown for finding in self.findings for shown in finding.reproductions.values()]
+
+    def replay_command(self, file: Path | str, *options: str) -> str:
+        return shlex.join([*self.command, "--replay", str(file), *options])
+
+
+def repeating_rows(narration: Narration, shorter_texts: Mapping[int, str]) -> list[ReportRow]:
+    """Return the rows with which a stall opens: the key steps of its loop, or else the first ones."""
+    loop = {number: step for number, step in enumerate(narration.steps, 1) if step.repeats}
+    telling = [number for number, step in loop.items() if step.is_key] or list(loop)
+    return [
+        ReportRow(
+            "and" if position else "repeats",
+            f"step {number}: {narration.sentence(loop[number], shorter_texts.get(number))}",
+        )
+        for position, number in enumerate(telling[:MAX_REPEATING_STEPS])
+    ]
 
 
 def describe_cluster_sizes(judgement: SuiteJudgement[Any]) -> str:

@@ -128,6 +128,8 @@ def reproduction_section(finding: ShownFinding, label: str, report: FindingsRepo
         name = shown.file_name(label)
         command = text(report.replay_command(name))
         yield f'<p class="quiet">To repeat <a href="{name}">this schedule</a>: <code>{command}</code></p>'
+        if shown.is_unfinished:
+            yield f"<p>Shrinking is unfinished. To go on: <code>{command} --shrink</code></p>"
     elif shown.command:
         yield f'<p class="quiet">To repeat it: <code>{text(shown.command)}</code></p>'
     if shown.narration and shown is finding.main:  # many CI systems show their artifacts without scripts

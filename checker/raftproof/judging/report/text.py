@@ -11,7 +11,14 @@ from raftproof.common.report.wrapping import text_columns, wrapped
 from raftproof.common.wording import counted, join_lines
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE
 from raftproof.judging.findings.symptoms import VIOLATIONS
-from raftproof.judging.report.content import PAGE_NAME, CoverageSection, FindingsReport, ShownFinding, ShownReproduction
+from raftproof.judging.report.content import (
+    PAGE_NAME,
+    UNFINISHED,
+    CoverageSection,
+    FindingsReport,
+    ShownFinding,
+    ShownReproduction,
+)
 from raftproof.judging.report.judgements import VERBOSE_HINT, hanging_lines, verdict_lines
 from raftproof.narration.terminal_layout import narration_lines, server_lines
 
@@ -159,7 +166,7 @@ def narration_block(
     is_brief = brief_steps is not None
     yield from wrapped(shown.title, name and f"{name}. ", columns=columns)
     yield from wrapped(shown.reason, INDENT, columns=columns)
-    yield from row_lines([*shown.rows, *variants], columns)
+    yield from row_lines([*shown.rows, *([UNFINISHED] if shown.is_unfinished else []), *variants], columns)
     if shown.narration:
         yield from narration_lines(shown.narration, brief_steps or FULL_STEPS, columns, is_brief)
     if shown.traceback:  # unwrapped, so that a terminal can open the files
@@ -177,5 +184,7 @@ def next_steps(report: FindingsReport, directory: Path | None) -> Iterator[str]:
         yield f"To see the report: open {directory / PAGE_NAME}"
     if first and first.saved and directory is not None:
         yield f"To repeat finding 1: {report.replay_command(directory / first.file_name('1'))}"
+        if first.is_unfinished:
+            yield f"To shrink it further: {report.replay_command(directory / first.file_name('1'), '--shrink')}"
     elif first and first.saved:
         yield "To step through the findings in a browser, and to replay them, add --save DIR."

@@ -14,6 +14,7 @@ from raftproof.judging.report.content import (
     ShownReproduction,
     describe_cluster_sizes,
     not_covered_summary,
+    repeating_rows,
     shown_findings,
     skipped_sections,
     statistics_remark,
@@ -59,7 +60,12 @@ def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_l
     guards = [{"guard": deviation.guard, "step": narrator.numbers[number]} for number, deviation in found.causes]
     title = title_of(found)
     size = counted(len(narration.steps), "step")
-    rows = [*cause_rows(found, narrator), *circumstance_rows(found, is_lab), *origin_rows(found, judgement)]
+    rows = [
+        *stall_rows(found, narrator),
+        *cause_rows(found, narrator),
+        *circumstance_rows(found, is_lab),
+        *origin_rows(found, judgement),
+    ]
     return ShownReproduction(
         found,
         title=title,
@@ -76,6 +82,8 @@ def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_l
             "schedule": found.schedule,
             **({"course_faults_suffice": not found.harsh_needs} if is_lab else {}),
         },
+        was_shrunk=found.original_size is not None,
+        is_unfinished=not found.is_minimal and (found.found_by != REPLAY or found.original_size is not None),
     )
 
 
@@ -90,6 +98,15 @@ def title_of(found: RunReproduction) -> str:
     )
 
 
+def stall_rows(found: RunReproduction, narrator: ThreadsNarrator) -> Iterator[ReportRow]:
+    """Yield what a stalled cluster keeps doing, and where its first suspicious goroutine waits."""
+    narration = narrator.narration
+    waiters = (narrator.numbers[at] for at, step in enumerate(found.shown_steps, 1) if step.event.kind == "waiter")
+    yield from repeating_rows(narration, narrator.without_fields)
+    if number := next(waiters, None):
+        yield ReportRow("waits", f"step {number}: {narration.sentence(narration.steps[number - 1])}")
+
+
 def cause_rows(found: RunReproduction, narrator: ThreadsNarrator) -> Iterator[ReportRow]:
     is_safety = found.symptom.kind == "safety"
     if is_safety:
@@ -100,7 +117,7 @@ def cause_rows(found: RunReproduction, narrator: ThreadsNarrator) -> Iterator[Re
         place = step.place and f", {'in the code leading up to' if step.input else 'at'} {step.place}"
         where = f"in step {narrator.numbers[number]}{place}"
         reason = name_the_server(deviation.first.reason)
-        yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}: {reason}. This happens {where}.")
+        yield ReportRow("cause" if is_safety else "suspect", f"{deviation.guard}: {reason}. This happens {where}.")
     if is_safety and not found.causes:
         yield ReportRow("cause", "unknown: the violation could not be traced to a single step")
     for event in found.events:
@@ -124,7 +141,7 @@ def origin_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator
     if found.found_by == REPLAY:
         return
     share = f"{judgement.occurrences[found.symptom]:,} of {counted(judgement.checked, 'run')} failed this way"
-    yield ReportRow("found by", f"{found.found_by}; {share}{'' if found.original_size else '; not shrunk'}")
+    yield ReportRow("found by", f"{found.found_by}; {share}")
 
 
 def advice_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator[ReportRow]:

@@ -18,10 +18,10 @@ from raftproof.judging.findings.symptoms import REPLAY
 from raftproof.judging.threads.generator import FAULT_KINDS, FaultKind
 from raftproof.judging.threads.monitor import violations_in
 from raftproof.judging.threads.program import Program, build_simulation
-from raftproof.judging.threads.reproductions import detailed_run, read_saved_run, reproduction_of
+from raftproof.judging.threads.reproductions import detailed_run, read_saved_run, reproduction_of, shrunk_further
 from raftproof.judging.threads.schedules import MAX_SERVERS, FaultSchedule
-from raftproof.judging.threads.suite import NOT_REPEATED, ThreadsPlan, ThreadsSuite
-from raftproof.judging.threads.verdict import AGAINST, ASSUMPTIONS, ThreadsJudgement, judgement_of
+from raftproof.judging.threads.suite import FIRST_FINDING_WORK, NOT_REPEATED, ThreadsPlan, ThreadsSuite
+from raftproof.judging.threads.verdict import AGAINST, ASSUMPTIONS, ThreadsJudgement, findings_of, judgement_of
 
 MAX_RUNS = 10_000_000
 
@@ -123,6 +123,8 @@ def judge_program(
         plan = ThreadsPlan(fault_kinds, seed, runs, effort, servers, fail_fast, deadline, "indexes" in library.features)
         suite = ThreadsSuite(program, plan, progress)
         suite.run(tasks)
+        for first in findings_of(suite)[:1]:
+            suite.shrink_to_the_end(first.main)
     skipped = list(program.skipped)
     if "snapshots" in lacking and "snapshots" not in (*without, *(part.name for part in skipped)):
         skipped.append(SkippedPart("snapshots", "the simulation does not support them"))
@@ -181,17 +183,24 @@ def replay_threads(
     return replay_program(build_simulation, folder, schedule, progress)
 
 
-def replay_program(build: Builder, folder: str | Path, schedule: str | Path, progress: Progress) -> ThreadsJudgement:
+def replay_program(
+    build: Builder, folder: str | Path, schedule: str | Path, progress: Progress, shrink: bool = False
+) -> ThreadsJudgement:
     """Implement `replay_threads` and `replay_lab`, which differ in how they build the folder."""
     saved = read_saved_run(Path(schedule))
     with built(Path(folder), build, progress) as program:
         started = time.monotonic()
         run = detailed_run(program, saved.schedule)
+        failures = [reproduction_of(run, violation, REPLAY) for violation in violations_in(run)] if run else []
+        if shrink and failures:
+            found = next((found for found in failures if found.symptom.requirement == saved.requirement), failures[0])
+            failures = [shrunk_further(program, found, 10 * FIRST_FINDING_WORK, progress)]
+            run = detailed_run(program, failures[0].schedule)
     skipped = (SkippedPart("all other schedules", "after changing the code, run without --replay"),)
     judgement = ThreadsJudgement(f"{folder} (replay)", 1, "runs", AGAINST, ASSUMPTIONS, skipped=skipped)
     if run is None:
         return replace(judgement, open_conditions=(NOT_REPEATED,))
-    findings = tuple(merge_findings(reproduction_of(run, violation, REPLAY) for violation in violations_in(run)))
+    findings = tuple(merge_findings(failures))
     reason = (
         f"this run does not violate {saved.requirement}; either the bug is fixed, or the changed code ran differently"
     )

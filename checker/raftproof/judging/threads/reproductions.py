@@ -1,6 +1,7 @@
 """Turns a violation into a reproduction: a short schedule that fails reliably, its key steps, and the cause."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
@@ -10,6 +11,7 @@ import msgspec
 
 from raftproof.common.errors import FormatError
 from raftproof.common.saved_files import FileKind, read_saved
+from raftproof.judging.findings.budget import SuiteProgress
 from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.findings.symptoms import Symptom
 from raftproof.judging.judgement import Violation
@@ -86,6 +88,7 @@ class RunReproduction:
         is_readable: Whether the servers' states could be read. If not, fewer causes can be named.
         found_by: The part of the suite, and the seed.
         original_size: The number of steps and faults before shrinking.
+        is_minimal: Whether shrinking has ended before its budget was spent.
     """
 
     found: RunViolation
@@ -98,6 +101,7 @@ class RunReproduction:
     is_readable: bool
     found_by: str
     original_size: int | None = None
+    is_minimal: bool = False
 
     is_repeated = True
     obstacle = ""
@@ -205,6 +209,29 @@ def shrunk_reproduction(program: Program, candidate: Candidate, max_work: int) -
     """
     shrinker = FaultShrinker(program, candidate.schedule, candidate.symptom, max_work)
     shrinker.shrink()
+    return best_reproduction(program, shrinker, candidate, max_work)
+
+
+def shrunk_further(
+    program: Program, found: RunReproduction, max_work: int, progress: Callable[[SuiteProgress], None]
+) -> RunReproduction:
+    """Go on shrinking a reproduction. Ctrl-C only ends the shrinking, and the result is the best one so far."""
+    candidate = Candidate((), found.symptom, found.schedule, found.found_by, found.features)
+    shrinker = FaultShrinker(program, found.schedule, found.symptom, max_work, progress)
+    with suppress(KeyboardInterrupt):
+        shrinker.shrink()
+    best = best_reproduction(program, shrinker, candidate, max_work if shrinker.is_finished else 0) or found
+    shortest = min(best, found, key=simplicity)
+    return replace(shortest, original_size=found.original_size or found.schedule.size, is_minimal=shrinker.is_finished)
+
+
+def simplicity(found: RunReproduction) -> tuple[int, int]:
+    return len(found.harsh_needs), found.length
+
+
+def best_reproduction(
+    program: Program, shrinker: FaultShrinker, candidate: Candidate, max_work: int
+) -> RunReproduction | None:
     # The smallest may be a liveness test that is only slow. Then go back, in ever larger steps.
     smaller = list(shrinker.found)
     earlier = [smaller[-(2**power)] for power in range(len(smaller).bit_length())] + smaller[:1]
@@ -213,5 +240,5 @@ def shrunk_reproduction(program: Program, candidate: Candidate, max_work: int) -
         others = shrinker.with_other_seeds(SEEDS_FOR_A_SHORT_NARRATION, max_work // 8)
         count = 1 if candidate.symptom.kind == "stall" else MAX_NARRATIONS  # its run is long
         found = filter(None, (repeated(program, schedule, candidate) for schedule in islice(others, count)))
-        best = min([best, *found], key=lambda reproduction: (len(reproduction.harsh_needs), reproduction.length))
-    return best and replace(best, original_size=candidate.schedule.size)
+        best = min([best, *found], key=simplicity)
+    return best and replace(best, original_size=candidate.schedule.size, is_minimal=shrinker.is_finished)

@@ -10,7 +10,7 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from raftproof.common.delta_debugging import shrink
-from raftproof.judging.findings.budget import LimitReachedError
+from raftproof.judging.findings.budget import LimitReachedError, SuiteProgress
 from raftproof.judging.findings.symptoms import Symptom
 from raftproof.judging.threads.generator import USUAL_TIMEOUT
 from raftproof.judging.threads.monitor import violations_in
@@ -56,10 +56,19 @@ def pinned(run: SimulatedRun, end: int) -> FaultSchedule:
 class FaultShrinker:
     """Searches for smaller schedules that fail in the same way, until its budget is spent.
 
-    `found` collects these schedules, with the smallest last.
+    `found` collects these schedules, with the smallest last. `is_finished` becomes true if the budget was enough.
     """
 
-    def __init__(self, program: Program, schedule: FaultSchedule, symptom: Symptom, max_work: int) -> None:
+    def __init__(
+        self,
+        program: Program,
+        schedule: FaultSchedule,
+        symptom: Symptom,
+        max_work: int,
+        progress: Callable[[SuiteProgress], None] = lambda _: None,
+    ) -> None:
+        self.is_finished = False
+        self._progress = progress
         self.found = [schedule]
         self._program = program
         self._symptom = symptom
@@ -75,6 +84,7 @@ class FaultShrinker:
         self._work_left += reserve
         self._current, self._is_pinned = self.found[-1], True
         self._repeat(self._drop_faults, self._drop_steps, self._simplify)
+        self.is_finished = self._work_left > 0
 
     def with_other_seeds(self, count: int, max_work: int) -> Iterator[FaultSchedule]:
         """Yield copies of the smallest schedule that still fail with a different seed.
@@ -105,6 +115,9 @@ class FaultShrinker:
             found = with_liveness_limit(pinned(run, violation.position), LIVENESS_TEST_TIME)
             self.found.append(found)
             self._current = found if self._is_pinned else replace(schedule, steps=schedule.steps[: len(found.steps)])
+        self._progress(
+            SuiteProgress(f"shrinking: {self.found[-1].size:,} steps and faults so far; Ctrl-C reports them")
+        )
         return violation is not None
 
     def _try_steps(self, steps: Iterable[ScheduleStep], other_seeds: int = OTHER_SEEDS) -> bool:

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
-from itertools import groupby
+from itertools import groupby, islice
 
 from raftproof.judging.threads.events import server_name
 from raftproof.judging.threads.monitor import DEADLOCK, NO_LEADER, RunViolation
@@ -32,8 +32,9 @@ def select_steps(
     steps = [step for step in steps if step.position <= violation.position]
     violating_steps = [step for step in steps if step.position in violation.positions and not step.input]
     if violation.symptom.kind == "stall":
-        shown = list(steps_of_stall(steps, violation, causes, is_readable))
-        return summarized(with_timeouts(shown, steps), causes, steps)
+        marked = with_grounds(causes, steps)
+        shown = list(steps_of_stall(steps, violation, marked, is_readable))
+        return summarized(with_timeouts(shown, steps), marked, steps)
     chosen = {*notable(steps, is_readable), *causes, *(last_commit(steps, violating) for violating in violating_steps)}
     chosen |= {shown_as(steps, violating) for violating in violating_steps}
     # A reply means little without its request. Without the state, the last reply is the best hint at a commit.
@@ -44,7 +45,22 @@ def select_steps(
     # A lost write is about all disks. Without the state, the chains of messages that matter are unknown.
     if is_readable and violation.symptom.requirement != properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name:
         shown = causal_past(shown, [*violating_steps, *causes])
-    return summarized(with_timeouts(shown, steps), {*violating_steps, *causes}, steps)
+    marked = with_grounds([*causes, *(shown_as(steps, violating) for violating in violating_steps)], steps)
+    return summarized(with_timeouts([*shown, *marked], steps), {*violating_steps, *marked}, steps)
+
+
+def with_grounds(marked: Collection[ServerStep], steps: Sequence[ServerStep]) -> set[ServerStep]:
+    """Add the steps that gave the server of each marked step its term, vote, role, log and commit index.
+
+    Without them, a reader could not see what is wrong: a second vote needs the first.
+    """
+    grounds = set(marked)
+    for step in marked:
+        earlier = [other for other in earlier_steps(steps, step) if other is not step and other.event.time > 0]
+        for name in ("term", "vote", "role", "log", "commit"):
+            changes = (other for other in earlier if getattr(other.before, name) != getattr(other.after, name))
+            grounds.update(islice(changes, 1))
+    return grounds
 
 
 def proposals_of(steps: Sequence[ServerStep], violating_steps: Sequence[ServerStep]) -> Iterator[ServerStep]:
@@ -258,6 +274,12 @@ def is_setback(step: ServerStep) -> bool:
     return any(map(is_refusal, step.sends)) or isinstance(step.message, trace.InstallSnapshot)
 
 
+def loop_start(steps: Sequence[ServerStep], stall: RunViolation) -> int:
+    """Return the time in the middle of a failed liveness test. Whatever happens later is taken to repeat forever."""
+    began = next(step.event.time for step in steps if step.position == stall.positions[0])
+    return (began + steps[-1].event.time) // 2
+
+
 def repeating(steps: Sequence[ServerStep], violation: RunViolation) -> list[ServerStep]:
     """Mark and return a few examples of the RPCs that keep repeating during a stall.
 
@@ -266,8 +288,8 @@ def repeating(steps: Sequence[ServerStep], violation: RunViolation) -> list[Serv
     """
     if violation.symptom.detail == DEADLOCK:
         return []
-    began = next(step.event.time for step in steps if step.position == violation.positions[0])
-    late = [step for step in steps if step.call and 2 * step.event.time > began + steps[-1].event.time]
+    start = loop_start(steps, violation)
+    late = [step for step in steps if step.call and step.event.time > start]
     returned = {step.call for step in late if step.event.kind == "return"}
     stuck = set(map(server_name, violation.servers))
     requests = [step for step in late if step.event.kind != "return" and step.call in returned]

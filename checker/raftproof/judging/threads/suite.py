@@ -25,6 +25,7 @@ from raftproof.judging.threads.reproductions import (
     Candidate,
     RunReproduction,
     repeated,
+    shrunk_further,
     shrunk_reproduction,
 )
 from raftproof.judging.threads.schedules import FaultSchedule
@@ -35,6 +36,7 @@ SEARCH_WORK = 50_000_000
 SEARCH_WORK_WITH_FINDINGS = 40_000_000
 SHRINK_WORK = 6_000_000
 MIN_SHRINK_WORK = 500_000
+FIRST_FINDING_WORK = 20_000_000
 BATCH_WORK = 200_000
 
 BATCHES_PER_PASS = 24
@@ -231,6 +233,12 @@ class ThreadsSuite:
             if symptom not in self.reproductions:
                 found = (repeated(self._program, run.schedule, run) for run in candidates[:MAX_ATTEMPTS])
                 self.reproductions[symptom] = list(islice(filter(None, found), 1))
+
+    def shrink_to_the_end(self, found: RunReproduction) -> None:
+        """Give one of the `reproductions` a budget of its own, however low the effort is."""
+        if not (found.is_minimal or self.plan.is_late or self.early_end == "interrupted"):
+            alike = self.reproductions[found.symptom]
+            alike[alike.index(found)] = shrunk_further(self._program, found, FIRST_FINDING_WORK, self._progress)
 
     def candidates(self) -> dict[Symptom, list[Candidate]]:
         """Group the failing runs by symptom, with the best candidates for shrinking first."""

@@ -51,11 +51,14 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
         return findings_text(threads_report(self, command=(), is_lab=False))
 
 
+def findings_of(suite: ThreadsSuite) -> tuple[Finding[RunReproduction], ...]:
+    reproductions = [reproduction for found in suite.reproductions.values() for reproduction in found]
+    return short_first(merge_findings(distinct(reproductions)))
+
+
 def judgement_of(suite: ThreadsSuite, subject: str, skipped: list[SkippedPart], seconds: float) -> ThreadsJudgement:
     totals = suite.totals
-    findings = short_first(
-        merge_findings(distinct([reproduction for found in suite.reproductions.values() for reproduction in found]))
-    )
+    findings = findings_of(suite)
     untested = [part.name for part in (*skipped, *not_observed(suite))]
     is_unconfirmed = VIOLATION_NOT_REPEATED in totals.open_conditions.values() or not all(suite.reproductions.values())
     return ThreadsJudgement(

@@ -305,7 +305,7 @@ class ObservedStep(ActionSequence):
 
     def time_out(self) -> None:
         if self.now.leader:
-            violation = GuardViolation("Timeout", "time-out-while-leading")
+            violation = GuardViolation("Timeout", "time-out-while-leading", self.now)
             violation.guard = "campaign-as-leader"  # unlike the guard itself, this is harmless: it steps aside first
             self.deviate(violation)
             self.take("StepAside")
@@ -345,7 +345,9 @@ class ObservedStep(ActionSequence):
         deviation, because the request could also have been lost.
         """
         if last == self.now.log.last and not self.allows(lambda trial: trial.refuse_entries(append, last)):
-            reason = "it rejects entries although its log contains the preceding entry"
+            reason = (
+                f"it refuses a request that follows entry {append.entries.start}, although its log matches up to there"
+            )
             self.deviate(StepViolation("RefuseAppendEntries", reason, "refuse-and-keep-entries"))
         else:
             deletes = last < self.now.log.last

@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from raftproof.common.wording import counted
 from raftproof.judging.trace.network import MAX_REMEMBERED
 from raftproof.oracle import trace_format as msg
-from raftproof.oracle.action_inference import FROM_LEADER
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import LogEntry, SpecLog
@@ -149,8 +148,6 @@ class SafetyProperties:
             kind = type(message)
             if kind is msg.AppendEntriesResponse or kind is msg.Fetch:
                 acknowledges = True
-            elif kind in FROM_LEADER:
-                self._check_leader(server, message.term)
             elif kind is msg.RequestVote and after.voted_for and message.term == after.current_term:
                 self._check_vote(server, message.term, after.voted_for)
             elif type(message) is msg.RequestVoteResponse and message.granted:

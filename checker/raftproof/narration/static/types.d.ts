@@ -53,6 +53,7 @@ interface Page {
   skipped: number;
   properties: Record<string, string>;
   violated: string;
+  end: ShownState[];
   stay_down: string[];
   liveness_test_start: number | null;
   drawing: string;

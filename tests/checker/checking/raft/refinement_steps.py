@@ -71,20 +71,20 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a timeout that asks for no votes": (follower(), ElectionTimeout(), candidate(), (), None),
     "a leader does not time out": (
         leader(1, (NO_OP,), (1, 0, 0)), ElectionTimeout(), candidate(2, (NO_OP,)), (),
-        'Timeout is violated: the guard "it does not lead" is false',
+        "Timeout is violated: it starts an election, although it leads term 1",
     ),
     "a timeout that skips a term": (
         follower(), ElectionTimeout(), candidate(2), to_all(RequestVote(2, 0, 0)),
-        'UpdateTerm is violated: the guard "some server has started an election in that term" is false',
+        "UpdateTerm is violated: it moves from term 0 to term 1, in which no server has started an election",
     ),
     "a timeout that votes for another": (
         follower(), ElectionTimeout(), replace(candidate(), voted_for=1), (),
-        'UpdateTerm is violated: the guard "some server has started an election in that term" is false',
+        "UpdateTerm is violated: it moves from term 0 to term 1, in which no server has started an election",
     ),
     "a request that shows a longer log": (
         follower(), ElectionTimeout(), candidate(), to_all(RequestVote(1, 1, 1)),
-        "RequestVote is violated: it sends request_vote(candidate s0, term 1, last index 1, last term 1), "
-        "but its actions allow request_vote(candidate s0, term 1, last index 0, last term 0)",
+        "RequestVote is violated: it sends request_vote(candidate s0, term 1, last index 1, last term 1), but "
+        "Raft allows only request_vote(candidate s0, term 1, last index 0, last term 0)",
     ),
     "a vote in a newer term": (
         follower(), from_1(RequestVote(1, 0, 0)), follower(1, voted_for=1), (Send(1, VOTE),), None,
@@ -96,26 +96,27 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a message that is ignored": (follower(), from_1(RequestVote(1, 0, 0)), follower(), (), None),
     "a vote for another candidate": (
         follower(1, voted_for=2), from_1(RequestVote(1, 0, 0)), follower(1, voted_for=1), (Send(1, VOTE),),
-        'HandleRequestVote is violated: the guard "the server has not voted for another candidate" is false',
+        "HandleRequestVote is violated: it votes for s1 in term 1, in which it has already voted for s2",
     ),
     "a vote for a stale log": (
         follower(1, (NO_OP,)), from_1(RequestVote(2, 0, 0)), follower(2, (NO_OP,), voted_for=1),
         (Send(1, RequestVoteResponse(2, True)),),
-        "HandleRequestVote is violated: "
-        'the guard "the candidate\'s log is at least as up to date as the server\'s" is false',
+        "HandleRequestVote is violated: it grants a vote to s1, whose log is empty, although its own log ends "
+        "with entry 1 of term 1, which is more up to date",
     ),
     "a vote that is not recorded": (
         follower(1), from_1(RequestVote(1, 0, 0)), follower(1), (Send(1, VOTE),),
-        "HandleRequestVote is violated: after HandleRequestVote, the vote should be s1, but it is none",
+        "HandleRequestVote is violated: its vote should be s1, but it is none, although a server must record the "
+        "vote that it grants",
     ),
     "a vote that goes to another": (
         follower(1), from_1(RequestVote(1, 0, 0)), follower(1, voted_for=1), (Send(2, VOTE),),
-        "HandleRequestVote is violated: it sends vote(voter s0, term 1, candidate s2), "
-        "but its actions allow vote(voter s0, term 1, candidate s1)",
+        "HandleRequestVote is violated: it sends vote(voter s0, term 1, candidate s2), but Raft allows only "
+        "vote(voter s0, term 1, candidate s1)",
     ),
     "a vote in the past": (
         follower(2), from_1(RequestVote(1, 0, 0)), follower(2, voted_for=1), (Send(1, VOTE),),
-        'HandleRequestVote is violated: the guard "the request is for the server\'s current term" is false',
+        "HandleRequestVote is violated: it votes for s1, which asks in term 1, but its own term is 2",
     ),
     "a vote that is taken back": (
         follower(1, voted_for=1), HeartbeatTimeout(), follower(1), (),
@@ -139,15 +140,16 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a follower that counts a vote": (
         follower(1), from_1(VOTE), leader(1, (NO_OP,), (1, 0, 0)), (),
-        'BecomeLeader is violated: the guard "it is a candidate" is false',
+        "BecomeLeader is violated: it becomes the leader of term 1, although it is a follower and not a candidate",
     ),
     "a leader that nobody elected": (
         follower(1), HeartbeatTimeout(), leader(1, (), (0, 0, 0)), (),
-        'BecomeLeader is violated: the guard "it is a candidate" is false',
+        "BecomeLeader is violated: it becomes the leader of term 1, although it is a follower and not a candidate",
     ),
     "a leader without a quorum": (
         candidate(), HeartbeatTimeout(), leader(1, (), (0, 0, 0)), (),
-        'BecomeLeader is violated: the guard "a quorum of its configuration agrees" is false',
+        "BecomeLeader is violated: it becomes the leader of term 1 with the votes of only s0, which is no quorum "
+        "of {s0, s1, s2}",
     ),
     "a new leader that knows too much": (
         candidate(), from_1(VOTE), leader(1, (), (0, 0, 1)), (),
@@ -162,7 +164,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a leader that steps down in its term and clears its vote": (
         leader(1, (NO_OP,), (1, 0, 0)), CheckQuorum(), follower(1, (NO_OP,)), (),
-        "HandleRequestVote is violated: after StepAside, the vote should be s0, but it is none",
+        "HandleRequestVote is violated: nothing in this step lets the vote change from s0 to none",
     ),
     "a candidate that gives up by itself": (
         candidate(), CheckQuorum(), follower(1, voted_for=0), (),
@@ -171,7 +173,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a leader that stays through a newer term": (
         leader(1, (NO_OP,), (1, 0, 0)), from_1(RequestVoteResponse(2, False)),
         replace(leader(2, (NO_OP,), (1, 0, 0)), voted_for=None), (),
-        'BecomeLeader is violated: the guard "it is a candidate" is false',
+        "BecomeLeader is violated: it becomes the leader of term 2, although it is a follower and not a candidate",
     ),
     # The leader
     "a client's request": (
@@ -187,7 +189,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "an entry of another term": (
         leader(1, (NO_OP,), (1, 0, 0)), ClientRequest(b"w1"), leader(1, (NO_OP, OF_TERM_2), (2, 0, 0)), (),
-        'ClientRequest is violated: the guard "the entry is from the current term" is false',
+        "ClientRequest is violated: it appends an entry of term 2 as the leader of term 1",
     ),
     "a follower's own entry": (
         follower(1), ClientRequest(b"w1"), follower(1, (W1,)), (),
@@ -200,7 +202,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "entries that are not in the log": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0)),
         to_all(AppendEntries(1, 0, 0, (NO_OP, W1))),
-        'AppendEntries is violated: the guard "the entries are a part of its log" is false',
+        "AppendEntries is violated: it sends a request that ends at index 2, but its log ends at index 1",
     ),
     "entries other than in the log": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0)),
@@ -210,16 +212,17 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a previous term that is not the log's": (
         leader(2, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(2, (NO_OP,), (1, 0, 0)),
         to_all(AppendEntries(2, 1, 2)),
-        "AppendEntries is violated: its prev term is 2, but the leader's is 1",
+        "AppendEntries is violated: in its request, prevLogTerm is 2, but by its own state it must be 1",
     ),
     "a commit index that the leader does not know": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0)),
         to_all(AppendEntries(1, 0, 0, (NO_OP,), 1)),
-        'AppendEntries is violated: the guard "the index is at most its commit index" is false',
+        "AppendEntries is violated: it sends leaderCommit 1, but its own commit index is 0",
     ),
     "a follower that sends entries": (
         follower(1), HeartbeatTimeout(), follower(1), to_all(HEARTBEAT),
-        'AppendEntries is violated: the guard "it leads" is false',
+        "AppendEntries is violated: it sends AppendEntries in term 1, although it is a follower and not the "
+        "leader",
     ),
     "an acknowledgement that commits": (
         leader(1, (NO_OP,), (1, 0, 0)), from_1(ACK), leader(1, (NO_OP,), (1, 1, 0), 1),
@@ -243,15 +246,17 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "an entry that no quorum has": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0), 1), (),
-        'AdvanceCommitIndex is violated: the guard "a quorum of its configuration agrees" is false',
+        "AdvanceCommitIndex is violated: it commits entry 1, which in term 1 it knows to be only on s0, and that "
+        "is no quorum of {s0, s1, s2}",
     ),
     "an entry of an earlier term that a quorum has": (
         leader(2, (NO_OP,), (1, 0, 0)), from_1(AppendEntriesResponse(2, True, 1)), leader(2, (NO_OP,), (1, 1, 0), 1),
-        (), 'AdvanceCommitIndex is violated: the guard "the entry is from the leader\'s current term" is false',
+        (), "AdvanceCommitIndex is violated: it commits entry 1 of term 1 by counting replicas, but the leader of "
+        "term 2 may do that only for an entry of its own term (Figure 8)",
     ),
     "a leader that commits what it has not": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0), 2), (),
-        'AdvanceCommitIndex is violated: the guard "the leader has the entry" is false',
+        "AdvanceCommitIndex is violated: it commits entry 2, but its log ends with entry 1 of term 1",
     ),
     "a leader's commit index that goes back": (
         leader(1, (NO_OP,), (1, 1, 1), 1), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 1, 1)), (),
@@ -280,7 +285,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a candidate that gives up its vote": (
         candidate(), from_1(HEARTBEAT), follower(1), (Send(1, AppendEntriesResponse(1, True)),),
-        "HandleRequestVote is violated: after StepDown, AcknowledgeCommitted, the vote should be s0, but it is none",
+        "HandleRequestVote is violated: nothing in this step lets the vote change from s0 to none",
     ),
     "a candidate that takes entries": (
         candidate(), from_1(AppendEntries(1, 0, 0, (NO_OP,))), candidate(log=(NO_OP,)), (Send(1, ACK),),
@@ -289,7 +294,8 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "entries after an entry of another term": (
         follower(2, (NO_OP,)), from_1(AppendEntries(2, 1, 2, (OF_TERM_2,))), follower(2, (NO_OP, OF_TERM_2)),
         (Send(1, AppendEntriesResponse(2, True, 2)),),
-        'HandleAppendEntries is violated: the guard "its log has the entry before the new ones" is false',
+        "HandleAppendEntries is violated: it accepts a request that follows entry 1 of term 2, but its log has "
+        "term 1 there",
     ),
     "entries of an old leader": (
         follower(2), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(2, (NO_OP,)),
@@ -298,30 +304,36 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a heartbeat that truncates": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 1, 1)), follower(1, (NO_OP,)), (Send(1, ACK),),
-        "HandleAppendEntries is violated: after HandleAppendEntries, the last index should be 2, but it is 1",
+        "HandleAppendEntries is violated: its last index should be 2, but it is 1, although a follower must store"
+        " the request's entries, and may delete only from a conflict on",
     ),
     "entries that are appended twice": (
         follower(1), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(1, (NO_OP, NO_OP)), (Send(1, ACK),),
-        "HandleAppendEntries is violated: after HandleAppendEntries, the last index should be 1, but it is 2",
+        "HandleAppendEntries is violated: its last index should be 1, but it is 2, although a follower must store"
+        " the request's entries, and may delete only from a conflict on",
     ),
     "an acknowledgement of more than the message has": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(1, (NO_OP, W1)),
         (Send(1, AppendEntriesResponse(1, True, 2)),),
-        'AcknowledgeCommitted is violated: the guard "it knows that those entries are committed" is false',
+        "AcknowledgeCommitted is violated: it acknowledges index 2, but the request ends at index 1, so its later"
+        " entries may differ from the leader's",
     ),
     "an acknowledgement that nobody asked for": (
         follower(1, (NO_OP,)), HeartbeatTimeout(), follower(1, (NO_OP,)), (Send(1, ACK),),
-        "HandleAppendEntries is violated: it acknowledges index 1, but its log matches up to 0",
+        "HandleAppendEntries is violated: it acknowledges index 1, but its log is known to match only up to index"
+        " 0",
     ),
     "a commit index beyond what matches": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 1, 1, (), 2)), follower(1, (NO_OP, W1), commit_index=2),
         (Send(1, ACK),),
-        "HandleAppendEntries is violated: after HandleAppendEntries, the commit index should be 1, but it is 2",
+        "HandleAppendEntries is violated: its commit index should be 1, but it is 2, although a request only "
+        "raises it, to min(leaderCommit, index of last new entry)",
     ),
     "a commit index that goes back": (
         follower(1, (NO_OP,), commit_index=1), from_1(HEARTBEAT), follower(1, (NO_OP,)),
         (Send(1, AppendEntriesResponse(1, True)),),
-        "HandleAppendEntries is violated: after HandleAppendEntries, the commit index should be 1, but it is 0",
+        "HandleAppendEntries is violated: its commit index should be 1, but it is 0, although a request only "
+        "raises it, to min(leaderCommit, index of last new entry)",
     ),
     # What the specification does not see
     "a request handed on": (
@@ -343,15 +355,15 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a crash that costs an entry": (
         follower(1, (NO_OP,)), Crash(), follower(1), (),
-        "Restart is violated: after Restart, the last index should be 1, but it is 0",
+        "Restart is violated: its last index should be 1, but it is 0, although the log must survive a restart",
     ),
     "a crash that costs a vote": (
         follower(1, voted_for=1), Crash(), follower(1), (),
-        "Restart is violated: after Restart, the vote should be s1, but it is none",
+        "Restart is violated: its vote should be s1, but it is none, although the vote must survive a restart",
     ),
     "a crash that leaves a leader with less": (
         leader(1, (NO_OP,), (1, 1, 0), 1), Crash(), leader(1, (NO_OP,), (1, 0, 0)), (),
-        "Restart is violated: after Restart, the role should be follower, but it is leader",
+        "Restart is violated: its role should be follower, but it is leader",
     ),
     "a crash that nobody notices": (follower(1, (NO_OP,)), Crash(), follower(1, (NO_OP,)), (), None),
     "a crash that leaves a commit index": (
@@ -359,7 +371,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a crash that leaves more of a commit index than there was": (
         follower(1, (NO_OP, W1), commit_index=1), Crash(), follower(1, (NO_OP, W1), commit_index=2), (),
-        'Restart is violated: the guard "the new commit index is at most the old one" is false',
+        "Restart is violated: it restarts with the commit index 2, but had only reached 1",
     ),
 }  # fmt: skip
 """Steps of server 0: from a state, by an input, to a state, with messages; and why it is none of Raft."""

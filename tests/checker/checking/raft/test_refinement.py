@@ -120,19 +120,19 @@ def test_a_step_with_a_crash_point_refines_its_visible_prefix_and_a_restart(name
 LOST: dict[str, tuple[ServerState, int, Any, str]] = {
     "a vote": (
         follower(), 1, from_1(RequestVote(1, 0, 0)),
-        "Restart is violated: after UpdateTerm, HandleRequestVote, Restart, the term should be 1, but it is 0",
+        "Restart is violated: its term should be 1, but it is 0, although the term must survive a restart",
     ),
     "requests for votes": (
         follower(), 1, ElectionTimeout(),
-        "Restart is violated: after Timeout, RequestVote, Restart, the term should be 1, but it is 0",
+        "Restart is violated: its term should be 1, but it is 0, although the term must survive a restart",
     ),
     "an acknowledgement": (
         follower(1), 1, from_1(AppendEntries(1, 0, 0, (NO_OP,))),
-        "Restart is violated: after HandleAppendEntries, Restart, the last index should be 1, but it is 0",
+        "Restart is violated: its last index should be 1, but it is 0, although the log must survive a restart",
     ),
     "an entry": (
         leader(1, (NO_OP,), (1, 0, 0)), 1, ClientRequest(b"w1"),
-        "Restart is violated: after ClientRequest, AppendEntries, Restart, the last index should be 2, but it is 1",
+        "Restart is violated: its last index should be 2, but it is 1, although the log must survive a restart",
     ),
 }  # fmt: skip
 

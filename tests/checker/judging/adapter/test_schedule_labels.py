@@ -35,6 +35,7 @@ def test_a_long_schedule_is_cut_in_the_report_only() -> None:
     report = adapter_report(judgement_of_replay(FinishedRun(run), ()))
     for is_brief, shown in ((True, BRIEF_STEPS), (False, FULL_STEPS)):
         text = report_text(report, is_brief=is_brief)
-        assert list(map(int, re.findall(r"^ *(\d+)\. server", text, re.MULTILINE))) == [*range(101 - shown, 101)]
-        assert f"... {100 - shown} steps" in text
+        numbers = list(map(int, re.findall(r"^ *(\d+)\. server", text, re.MULTILINE)))
+        assert numbers == [1, *range(101 - shown, 101)]  # the marked restart loses the vote of step 1
+        assert f"... {99 - shown} steps" in text
     assert len(report.findings[0].main.sentences) == 100

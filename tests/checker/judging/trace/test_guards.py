@@ -154,7 +154,7 @@ def test_a_guard_that_is_not_true(requirement: str, guard: str, records: list[Re
     judgement = judge_trace(file, strict=True)
     assert judgement.violation is not None, str(judgement)
     assert judgement.violation.requirement == requirement, str(judgement)
-    assert guard in judgement.violation.reason
+    assert guard in (judgement.violation.precondition or judgement.violation.reason)
     assert judgement.checked == len(records) - 1
 
 
@@ -180,4 +180,4 @@ def test_a_change_is_not_applied_before_it_is_committed(tmp_path: Path) -> None:
     judgement = judge_trace(file, "etcd")
     assert judgement.violation is not None, str(judgement)
     assert (judgement.violation.requirement, judgement.checked) == ("Apply", place - 1), str(judgement)
-    assert "it knows them to be committed" in judgement.violation.reason
+    assert "knows them to be committed" in judgement.violation.reason

@@ -213,12 +213,12 @@ MORE = {
         [step("b", "propose", state(1, "a", "follower", 1, 2), log=log(1, entry(1)))],
         UNCHANGED, "deviates"),
     "entries of no leader": (
-        [step("b", "other", FOLLOWS, append("bc", 1, (0, 0), [FIRST], 1))], "AppendEntries", "Election Safety"),
+        [step("b", "other", FOLLOWS, append("bc", 1, (0, 0), [FIRST], 1))], "AppendEntries", "deviates"),
     "a heartbeat of no leader": ([step("b", "other", FOLLOWS, message("Heartbeat", "bc", 1, commit=0))],
-        "AppendEntries", "Election Safety"),
+        "AppendEntries", "deviates"),
     "a snapshot of no leader": (
         [step("b", "other", FOLLOWS, message("InstallSnapshot", "bc", 1, index=1, index_term=1))],
-        "AppendEntries", "Election Safety"),
+        "AppendEntries", "deviates"),
     "a snapshot of what is not committed": (
         [step("a", "propose", state(1, "a", "leader", 1, 2), log=log(1, entry(1))),
          step("a", "other", state(1, "a", "leader", 1, 2),

@@ -38,11 +38,13 @@ class Due(NamedTuple):
         peer: The other server that is concerned, if there is one.
         is_met_later: Set if the server may also act a little later. For the next few heartbeat rounds, this function is
             called after each input to see whether it has.
+        values: The numbers that the text of a neglect shows, as "{0}", "{1}" and so on.
     """
 
     is_met: bool
     peer: str | None = None
     is_met_later: Callable[[Turn], bool] | None = None
+    values: tuple[int, ...] = ()
 
 
 DutyCheck = Callable[[Turn], Iterator[Due]]
@@ -60,7 +62,7 @@ class Duty:
             its description from this function.
         subject: The servers that have the duty.
         inputs: The inputs after which the duty is checked. If empty, it is checked after every input.
-        neglect: The text that reports a neglect, completing "Server 1 ...". It may contain "{peer}".
+        neglect: The text that reports a neglect, completing "Server 1 ...". It may contain "{peer}" and `Due.values`.
         source: Where the Raft paper or the thesis demands the duty.
         step_lemmas: The lemmas of our liveness proof that state the same requirement for our own Raft.
         waits_for_disk: False if the duty is judged right after the input, even if writes are still pending.

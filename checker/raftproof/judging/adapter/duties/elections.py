@@ -87,7 +87,7 @@ def ask_all_voters(turn: Turn) -> Iterator[Due]:
 @duty(
     "other",
     *VOTES,
-    neglect="does not advance, although a quorum has granted its requests",
+    neglect="does not advance, although it has {0} votes including its own, which is a quorum",
     source="Figure 2",
     step_lemmas=("counts_votes",),
 )
@@ -97,7 +97,7 @@ def win_with_a_quorum(turn: Turn) -> Iterator[Due]:
     if campaign and turn.input is AWAITED_VOTE.get(turn.before.role) and campaign.is_granted_by(turn.delivery):
         granted = {*campaign.granted, turn.message.sender}
         if turn.before.is_voter(turn.server) and turn.before.is_quorum(granted):
-            yield Due(turn.after.role not in (turn.before.role, "follower"), turn.sender)
+            yield Due(turn.after.role not in (turn.before.role, "follower"), turn.sender, values=(len(granted),))
 
 
 @duty(
@@ -163,7 +163,10 @@ def grants_vote(turn: Turn) -> bool:
 @duty(
     "other",
     *VOTE_REQUESTS,
-    neglect="does not grant the request of server {peer}, although its vote is free and it has no leader",
+    neglect=(
+        "does not grant the request of server {peer} for term {0}, although its own term is only {1}, it has no "
+        "leader, and the candidate's log is up to date"
+    ),
     source="Figure 2",
     step_lemmas=("grants_its_vote",),
 )
@@ -171,7 +174,7 @@ def grant_a_free_vote(turn: Turn) -> Iterator[Due]:
     """A voter that has no leader and has not voted grants its vote or pre-vote to a voter with an up-to-date log."""
     are_voters = turn.before.is_voter(turn.server) and turn.before.is_voter(turn.message.sender)
     if are_voters and deserves_vote(turn) and not may_hear_leader(turn):
-        yield Due(grants_vote(turn), turn.sender)
+        yield Due(grants_vote(turn), turn.sender, values=(turn.message.term, turn.before.term))
 
 
 @duty(
@@ -227,7 +230,7 @@ def ignore_disruptive_servers(turn: Turn) -> Iterator[Due]:
     *FROM_LEADER,
     *TO_LEADER,
     *VOTES,
-    neglect="does not adopt the newer term of server {peer}",
+    neglect="stays in term {0}, although a message of server {peer} has term {1}",
     source="Figure 2",
     step_lemmas=("adopts_newer_term",),
 )
@@ -238,21 +241,21 @@ def adopt_a_newer_term(turn: Turn) -> Iterator[Due]:
     if message.term > server.term and server.is_member(message.sender) and server.is_member(turn.server):
         is_refusal = is_awaited and not is_grant(message)
         if turn.input in FROM_LEADER or (is_refusal and turn.answered_request):
-            yield Due(turn.after.term >= message.term, turn.sender)
+            yield Due(turn.after.term >= message.term, turn.sender, values=(turn.after.term, message.term))
 
 
 @duty(
     "any",
     msg.AppendEntries,
     msg.Heartbeat,
-    neglect="does not tell server {peer}, a leader of an older term, that it is deposed",
+    neglect="does not tell server {peer}, a leader of the old term {0}, that term {1} has begun",
     source="Figure 2",
     step_lemmas=("follows_its_leader",),
 )
 def answer_an_old_leader(turn: Turn) -> Iterator[Due]:
     """A server replies to a leader of an older term, so that this leader learns the newer term."""
     if turn.message.term < turn.before.term and turn.before.is_member(turn.message.sender):
-        yield Due(tells_its_term(turn), turn.sender)
+        yield Due(tells_its_term(turn), turn.sender, values=(turn.message.term, turn.before.term))
 
 
 @duty(

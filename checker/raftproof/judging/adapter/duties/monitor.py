@@ -39,9 +39,10 @@ class Neglect(NamedTuple):
     peer: str | None
     position: int
     is_promised: bool
+    values: tuple[int, ...] = ()
 
     def __str__(self) -> str:
-        return f"server {self.event.server} {self.duty.neglect.format(peer=self.peer)}"
+        return f"server {self.event.server} {self.duty.neglect.format(*self.values, peer=self.peer)}"
 
 
 @dataclass
@@ -211,7 +212,7 @@ class DutyMonitor:
         is_promised = duty.name in self._promises
         self.counts[duty.name, is_promised, due.is_met] += 1
         if not due.is_met:
-            self.neglects.append(Neglect(duty, turn.event, due.peer, self._position, is_promised))
+            self.neglects.append(Neglect(duty, turn.event, due.peer, self._position, is_promised, due.values))
 
     def _link_messages_to_input(self, turn: Turn) -> None:
         """Link each message that the server has just sent to the input that caused it, and mark that input as handled.

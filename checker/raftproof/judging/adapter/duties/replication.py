@@ -16,7 +16,7 @@ STUCK_ROUNDS = 4
     "other",
     msg.AppendEntries,
     msg.Heartbeat,
-    neglect="does not follow and answer its leader, server {peer}",
+    neglect="does not follow and answer server {peer}, the leader of term {0}",
     source="Figure 2",
     step_lemmas=("follows_its_leader",),
 )
@@ -24,7 +24,8 @@ def follow_the_leader(turn: Turn) -> Iterator[Due]:
     """A member that hears the leader of its term, or of a newer one, becomes its follower and answers."""
     are_members = turn.before.is_member(turn.server) and turn.before.is_member(turn.message.sender)
     if turn.message.term >= turn.before.term and are_members:
-        yield Due(turn.after.role == "follower" and turn.sends_to(turn.sender), turn.sender)
+        is_following = turn.after.role == "follower" and turn.sends_to(turn.sender)
+        yield Due(is_following, turn.sender, values=(turn.message.term,))
 
 
 @duty(
@@ -44,7 +45,7 @@ def follow_an_unknown_leader(turn: Turn) -> Iterator[Due]:
 @duty(
     "other",
     msg.AppendEntries,
-    neglect="acknowledges less than server {peer} has sent",
+    neglect="acknowledges only index {0}, although it has stored the entries of server {peer} up to index {1}",
     source="Figure 2",
     step_lemmas=("responses_answer_entries",),
 )
@@ -58,7 +59,7 @@ def acknowledge_all_entries(turn: Turn) -> Iterator[Due]:
     # A follower may answer a request that begins among its committed entries with just its commit index.
     is_new = request.term == turn.after.term and request.prev_index >= turn.before.state.commit
     if is_stored and is_new and responses and responses[-1].success:
-        yield Due(responses[-1].index >= end, turn.sender)
+        yield Due(responses[-1].index >= end, turn.sender, values=(responses[-1].index, end))
 
 
 # Leaders
@@ -88,7 +89,7 @@ def begin_with_a_no_op(turn: Turn) -> Iterator[Due]:
 
 @duty(
     "leader",
-    neglect="sends server {peer} the same or later entries again, although it has rejected them",
+    neglect="sends server {peer} a request with prevLogIndex {0}, although that server has rejected prevLogIndex {1}",
     source="Figure 2",
     step_lemmas=("rejections_back_off", "keeps_backing_off", "heartbeats_probe"),
 )
@@ -98,7 +99,8 @@ def back_off(turn: Turn) -> Iterator[Due]:
         rejected = link.rejected_after(turn) if peer in turn.replicates_to and not link.has_snapshot else None
         if rejected and rejected > max(link.confirmed, turn.leadership.match_index(turn.after, peer)):
             requests = [sent for sent in turn.sends if sent.to == peer and isinstance(sent, msg.AppendEntries)]
-            yield from (Due(request.prev_index < rejected, peer) for request in requests[:1])
+            for request in requests[:1]:
+                yield Due(request.prev_index < rejected, peer, values=(request.prev_index, rejected))
 
 
 @duty(
@@ -122,7 +124,7 @@ def replicate_in_time(turn: Turn) -> Iterator[Due]:
     "leader",
     "heartbeat",
     "tick",
-    neglect="does not commit an entry of its term that a quorum has acknowledged",
+    neglect="leaves its commit index at {0}, although a quorum has acknowledged entry {1}, which is of its own term",
     source="Figure 2",
     step_lemmas=("commits_in_time", "tracks_match_index"),
 )
@@ -134,7 +136,7 @@ def commit_in_time(turn: Turn) -> Iterator[Due]:
         matches[turn.server] = leader.state.last
         for index in sorted(set(matches.values()), reverse=True):
             if index > leadership.inherited and leader.is_quorum([peer for peer in matches if matches[peer] >= index]):
-                yield Due(turn.after.state.commit >= index)
+                yield Due(turn.after.state.commit >= index, values=(turn.after.state.commit, index))
                 return
 
 

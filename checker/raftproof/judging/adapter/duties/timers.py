@@ -14,7 +14,7 @@ QUORUM_CHECK_TIMEOUTS = 2
 @duty(
     "other",
     "tick",
-    neglect="does not campaign, although its longest election timeout has passed without a leader",
+    neglect="does not campaign, although its longest election timeout of {0} ticks has passed without a leader",
     source="Figure 2",
     step_lemmas=("keeps_the_timer",),
 )
@@ -22,19 +22,20 @@ def time_out(turn: Turn) -> Iterator[Due]:
     """A voter campaigns when the election timeout has passed without a leader's message, a vote or a new term."""
     is_overdue = turn.ends_period(turn.memory.timer_tick, turn.history.clock.max_election_ticks + 1)
     if turn.before.may_campaign and (turn.begins_campaign or is_overdue):
-        yield Due(turn.begins_campaign or turn.is_elected)
+        yield Due(turn.begins_campaign or turn.is_elected, values=(turn.history.clock.max_election_ticks,))
 
 
 def waits_since(reset: RunTime | None, turn: Turn) -> Iterator[Due]:
     """Check that the server does not campaign within the shortest election timeout after its timer was reset."""
-    if reset and turn.at.tick - reset.tick < turn.history.clock.min_election_ticks and not turn.may_be_sole_voter:
-        yield Due(not turn.begins_campaign, turn.memory.leader)
+    shortest = turn.history.clock.min_election_ticks
+    if reset and (waited := turn.at.tick - reset.tick) < shortest and not turn.may_be_sole_voter:
+        yield Due(not turn.begins_campaign, turn.memory.leader, values=(waited, shortest))
 
 
 @duty(
     "other",
     "tick",
-    neglect="campaigns, although it has heard its leader, server {peer}, within the shortest election timeout",
+    neglect="campaigns at tick {0} after hearing its leader, server {peer}, but the shortest election timeout is {1}",
     source="Figure 2",
     step_lemmas=("follows_its_leader",),
 )
@@ -46,7 +47,7 @@ def wait_after_a_heartbeat(turn: Turn) -> Iterator[Due]:
 @duty(
     "other",
     "tick",
-    neglect="campaigns, although it has voted or campaigned within the shortest election timeout",
+    neglect="campaigns at tick {0} after it has voted or campaigned, but the shortest election timeout is {1}",
     source="Figure 2",
 )
 def wait_after_a_vote(turn: Turn) -> Iterator[Due]:

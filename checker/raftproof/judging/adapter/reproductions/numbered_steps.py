@@ -1,8 +1,7 @@
 """Number the steps of a run, so that all reports refer to a step by the same number.
 
 A step is one thing that happens at one server, such as handling a message or crashing. To keep reports short, some
-steps get no number: each server's initial startup, ticks at which nothing happens, and heartbeat timeouts at which
-nothing happens after the faults have ended.
+steps get no number: each server's initial startup, and ticks or heartbeat timeouts that only let time pass.
 """
 
 from collections import Counter
@@ -28,6 +27,7 @@ class NumberedStep(NamedTuple):
         before: The server's state before the step.
         old_log: The server's log before the step, and `log` is its log after the step.
         idle_ticks: The server's ticks without a visible effect since its previous step.
+        silence: Likewise, the ticks of "heartbeat" events, by which a shrunk schedule lets time pass at one server.
     """
 
     number: int
@@ -39,6 +39,7 @@ class NumberedStep(NamedTuple):
     log: Log
     deviations: Sequence[Deviation]
     idle_ticks: int = 0
+    silence: int = 0
 
     @property
     def server(self) -> str:
@@ -82,14 +83,15 @@ def number_steps(cluster: AdapterCluster, requests: int, stall: Stall | None = N
     states: dict[str, TraceState] = {}
     logs: dict[str, Log] = {}
     idle_ticks: Counter[str] = Counter()
+    silences: Counter[str] = Counter()
     numbers = count(1)
     cause = stall.cause if stall else None
 
     def add(request: int, executed: Executed, step: TraceStep | None, log: Log, guards: Sequence[Deviation]) -> None:
         server = step.server if step else executed.event.server
         number = next(numbers) if server in states else 0
-        before, ticks = states.get(server, NEW_SERVER), idle_ticks.pop(server, 0)
-        steps.append(NumberedStep(number, request, executed, step, before, logs.get(server, ()), log, guards, ticks))
+        before, waits = states.get(server, NEW_SERVER), (idle_ticks.pop(server, 0), silences.pop(server, 0))
+        steps.append(NumberedStep(number, request, executed, step, before, logs.get(server, ()), log, guards, *waits))
         states[server], logs[server] = step.state if step else before, log
 
     for request, executed in enumerate([cluster.start, *cluster.executed[:requests]]):
@@ -102,10 +104,14 @@ def number_steps(cluster: AdapterCluster, requests: int, stall: Stall | None = N
             neglects.append(cluster.deviation_of(cause))
         if not executed.steps:
             is_in_liveness_test = stall is not None and request > stall.start
-            if executed.event.do == "tick" and not neglects and request < requests:
+            if executed.event.do == "tick" and not neglects and (request < requests or stall):
                 idle_ticks[server] += 1
                 continue
             if executed.event.do == "heartbeat" and is_in_liveness_test and not neglects:
+                continue
+            is_silence = executed.event.do == "heartbeat" and "heartbeat" in cluster.made_of_ticks
+            if is_silence and not neglects and request < requests and executed.event.crash_after is None:
+                silences[server] += cluster.clock.heartbeat_ticks
                 continue
             add(request, executed, None, logs[server], ())
         steps[-1] = steps[-1]._replace(deviations=[*steps[-1].deviations, *neglects])

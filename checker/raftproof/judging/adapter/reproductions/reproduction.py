@@ -3,12 +3,13 @@
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 import msgspec
 
-from raftproof.judging.adapter.cluster import AdapterCluster, Checks, Executed
+from raftproof.common.wording import counted
+from raftproof.judging.adapter.cluster import AdapterCluster, Checks
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER, Stall
 from raftproof.judging.adapter.protocol import Adapter, StackFrame, panic_name
@@ -18,15 +19,19 @@ from raftproof.judging.adapter.reproductions.ingredients import ingredients_of, 
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
 from raftproof.judging.adapter.reproductions.saved_schedules import Mark, SavedSchedule, saved_schedule
-from raftproof.judging.adapter.shrinking import complexity, shrunk, without_clocks
-from raftproof.judging.findings.budget import LimitReachedError
+from raftproof.judging.adapter.shrinking import FailingSchedule, ScheduleShrinker, complexity
+from raftproof.judging.findings.budget import LimitReachedError, SuiteProgress
 from raftproof.judging.findings.deduplication import Finding
-from raftproof.judging.findings.proof_layers import DeviatingStep, may_affect
+from raftproof.judging.findings.proof_layers import DeviatingStep, ProofLayer, layer_of, may_affect
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom
-from raftproof.judging.judgement import Deviation, Violation, unmet_requirement
+from raftproof.judging.judgement import Deviation, Violation
 from raftspec import properties
 
 FALLBACKS = 6
+"""How many ever longer schedules get a replay with all checks, if the shortest one fails only the quick checks."""
+
+FIRST_FINDING_REQUESTS = 200_000
+"""The limit for shrinking the first finding of a report. A fast adapter answers this many requests within a minute."""
 
 TURNING_POINT = Mark("This step triggers the stall", "if the faults end before this step, the cluster does not stall")
 
@@ -40,7 +45,7 @@ class Reproduction:
     Attributes:
         violation: The violated property; for a deviation, the broken precondition of the specification.
         causes: The deviations that a safety violation depends on, or the neglected duty that explains a stall.
-            Unless the failure is a safety violation, this also includes earlier deviations that may be unrelated.
+            For other failures, the deviations that are connected with them, which is only a suspicion.
         needs: The unusual events and settings of the schedule, such as "a restart".
         saved: The schedule and its steps. For a stall, the steps include the liveness test.
         pattern: What identifies the failure.
@@ -74,6 +79,11 @@ class Reproduction:
     @property
     def is_repeated(self) -> bool:
         return self.saved.is_repeated
+
+    @property
+    def can_shrink(self) -> bool:
+        """Whether shrinking may give a shorter schedule. A hang is never shrunk: each attempt would wait as long."""
+        return self.is_repeated and not self.is_minimal and self.symptom.requirement != TIMELY_RESPONSES
 
     def server_of(self, step: int) -> str:
         return self.saved.numbered_steps[step - 1].server
@@ -173,59 +183,81 @@ def shrunk_reproduction(
     known: Collection[FailurePattern] = (),
     keeps_pattern: bool = False,
 ) -> Reproduction:
-    """Shrink the schedule of a reproduction, and confirm the result by replaying it with all checks.
-
-    Removing events can accidentally turn a schedule for a rare bug into one for a common bug with the same symptom. To
-    prevent that, a shorter schedule is rejected if it shows a bug in `known` that the original did not show.
-
-    `keeps_pattern` is stricter: the failure must keep its cause, and the schedule must gain no new kind of unusual
-    event, such as a duplicated message. Stalls are always shrunk in this way.
-    """
-    if found.symptom.requirement == TIMELY_RESPONSES:  # each attempt would wait as long
-        return found
-    avoided = [
-        other for other in known if other.symptom == found.pattern.symptom and not found.pattern.find_match([other])
-    ]
-    keeps_pattern |= found.symptom.kind == "stall"
-    attempts = ShrinkAttempts(adapter, found, max_requests, must_stop, avoided, keeps_pattern)
-    original = found.saved.schedule
-    with suppress(*END_OF_RUN):
-        shrunk(attempts.without_needless_ingredients(original), attempts)
-        # The attempts used short liveness tests, which a slow library may fail, so confirm the result with a full one.
-        for schedule in attempts.fallbacks(original):
-            repeated = replay(adapter, schedule)
-            if attempts.schedule_with_failure(repeated):
-                is_minimal = not attempts.is_spent()
-                turning_point = find_turning_point(repeated) if is_minimal else None
-                result = reproduction_of(repeated, found.symptom, found.found_by, turning_point)
-                return replace(result, original_length=found.original_length or found.length, is_minimal=is_minimal)
-    return replace(found, saved=msgspec.structs.replace(found.saved, is_repeated=False))
+    """Shrink the schedule of a reproduction; see `Shrinking` for the arguments."""
+    shrinking = Shrinking(adapter, found, max_requests, must_stop, known, keeps_pattern)
+    shrinking.run()
+    return shrinking.result()
 
 
 @dataclass
-class ShrinkAttempts:
-    """The shrinker's test function: replays a candidate schedule to see whether it still shows the failure.
+class Shrinking:
+    """Replays ever simpler schedules, to find the simplest one that still shows a failure.
 
     To save time, steps are checked against the specification only if that is needed to recognize the failure.
+
+    Attributes:
+        known: The bugs that were found before. Removing events can turn a schedule for a rare bug into one for a common
+            bug with the same symptom, so a schedule is rejected if it shows one of these that the original did not.
+        keeps_pattern: Whether the failure must keep its cause, and the schedule must gain no new kind of unusual event,
+            such as a duplicated message. Stalls are always shrunk in this way.
+        progress: Called with a status line after each replay.
     """
 
     adapter: Adapter
     found: Reproduction
     max_requests: int
     must_stop: Callable[[], bool]
-    avoided: Collection[FailurePattern]
-    keeps_pattern: bool
-    requests: int = 0
-    successes: list[Schedule] = field(default_factory=list)
-    executed: Sequence[Executed] = ()
-    """The events of the last schedule that has shown the failure, with their results."""
+    known: Collection[FailurePattern] = ()
+    keeps_pattern: bool = False
+    progress: Callable[[SuiteProgress], None] = lambda _: None
 
-    def __call__(self, schedule: Schedule) -> Schedule | None:
-        if self.is_spent():
+    def __post_init__(self) -> None:
+        pattern = self.found.pattern
+        alike = (other for other in self.known if other.symptom == pattern.symptom)
+        self._avoided = [other for other in alike if not pattern.find_match([other])]
+        self.keeps_pattern |= self.found.symptom.kind == "stall"
+        self.requests = 0
+        self._successes = [self.found.saved.schedule]
+        self._simplest: Schedule | None = None  # until shrinking has finished
+
+    def run(self) -> None:
+        """Shrink until nothing more can be removed, or the budget is spent."""
+        if self.found.symptom.requirement != TIMELY_RESPONSES:
+            with suppress(LimitReachedError, *END_OF_RUN):
+                schedule = self.found.saved.schedule
+                cluster = replay(self.adapter, schedule._replace(down=None), "nothing").cluster
+                failing = FailingSchedule(schedule, cluster.executed, len(self.found.saved.numbered_steps))
+                self._simplest = ScheduleShrinker(
+                    failing, self._attempt, cluster.clock if cluster.has_ticks else None
+                ).run()
+
+    def result(self) -> Reproduction:
+        """Return the simplest reproduction so far. This also works after `run` was interrupted.
+
+        The attempts use quick checks, such as a short liveness test that a slow library may fail. So the result is the
+        simplest schedule that also fails a replay with all checks.
+        """
+        found = self.found
+        if found.symptom.requirement == TIMELY_RESPONSES:
+            return found
+        simplest_first = sorted(self._successes, key=complexity)
+        candidates = [self._simplest, *simplest_first[:: 1 + len(simplest_first) // FALLBACKS], found.saved.schedule]
+        with suppress(*END_OF_RUN):
+            for schedule in dict.fromkeys(filter(None, candidates)):
+                repeated = replay(self.adapter, schedule)
+                if self._schedule_with_failure(repeated):
+                    turning_point = find_turning_point(repeated) if self._simplest else None
+                    result = reproduction_of(repeated, found.symptom, found.found_by, turning_point)
+                    length = found.original_length or found.length
+                    return replace(result, original_length=length, is_minimal=self._simplest is not None)
+        return replace(found, saved=msgspec.structs.replace(found.saved, is_repeated=False))
+
+    def _attempt(self, schedule: Schedule) -> FailingSchedule | None:
+        if self.requests >= self.max_requests or self.must_stop():
             raise LimitReachedError
         symptom = self.found.symptom
         has_guards = symptom.kind != "stall" and symptom.requirement not in DUTIES
-        needs_guards = has_guards and (symptom.deviation or self.avoided or self.keeps_pattern)
+        needs_guards = has_guards and (symptom.deviation or self._avoided or self.keeps_pattern)
         checks: Checks = "specification" if needs_guards else "properties"
         try:
             run = replay(self.adapter, schedule, checks, patience=1, tests_leader=symptom.detail in GOALS_OF_A_LEADER)
@@ -235,48 +267,27 @@ class ShrinkAttempts:
         self.requests += len(run.cluster.requests)
         if run.cluster.violation is not None and run.cluster.violation.requirement == TIMELY_RESPONSES:
             raise LimitReachedError
-        if showing := self.schedule_with_failure(run):
-            self.successes.append(showing)
-            self.executed = run.cluster.executed
-        return showing
+        showing = self._schedule_with_failure(run)
+        if showing:
+            self._successes.append(showing)
+        shortest = min(self._successes, key=lambda success: len(success.events))
+        size = f"{counted(len(shortest.events), 'request')} on {counted(len(shortest.setup.servers), 'server')}"
+        self.progress(SuiteProgress(f"shrinking: {size} so far; Ctrl-C reports them"))
+        executed = run.cluster.executed
+        recovery = executed[run.stall.start : run.stall.loop.start] if run.stall else ()
+        return showing and FailingSchedule(
+            showing, executed[: len(showing.events)], sum(not each.is_idle for each in recovery)
+        )
 
-    def is_spent(self) -> bool:
-        return self.requests >= self.max_requests or self.must_stop()
-
-    def schedule_with_failure(self, run: FinishedRun) -> Schedule | None:
+    def _schedule_with_failure(self, run: FinishedRun) -> Schedule | None:
         """Return the run's schedule up to the failure being shrunk, or None if the run does not show the same bug."""
         showing = schedule_showing(run, self.found.symptom)
-        if showing and (self.avoided or self.keeps_pattern):
+        if showing and (self._avoided or self.keeps_pattern):
             pattern = pattern_of(run, self.found.symptom, len(showing.events))
-            if pattern.find_match(self.avoided) or (
-                self.keeps_pattern and not self.found.pattern.find_match([pattern])
-            ):
+            is_changed = self.keeps_pattern and not self.found.pattern.find_match([pattern])
+            if is_changed or pattern.find_match(self._avoided):
                 return None
         return showing
-
-    def without_needless_ingredients(self, schedule: Schedule) -> Schedule:
-        """Simplify a schedule by removing whole categories at once: all ticks, all restarts, all snapshots and so on.
-
-        A removal is kept if the failure persists. This takes few replays, so it is done before single events are
-        removed.
-        """
-        self.executed = replay(self.adapter, schedule._replace(down=None), "nothing").cluster.executed
-        with suppress(LimitReachedError):
-            if schedule.setup.options.ticks or any(event.do == "tick" for event in schedule.events):
-                schedule = self(without_clocks(schedule, self.executed)) or schedule
-            for ingredient in sorted(self.found.pattern.needs):
-                plainer = without_ingredient(schedule, self.executed, ingredient)
-                schedule = (plainer and self(plainer)) or schedule
-        return schedule
-
-    def fallbacks(self, original: Schedule) -> list[Schedule]:
-        """Return the candidates for the final result of shrinking, from the simplest schedule back to the original.
-
-        Shrinking uses quick checks, which can be wrong. The caller takes the first candidate that also fails a full
-        replay.
-        """
-        simplest_first = sorted(self.successes, key=complexity)
-        return list(dict.fromkeys([*simplest_first[:: 1 + len(simplest_first) // FALLBACKS], original]))
 
 
 def find_turning_point(run: FinishedRun) -> int | None:
@@ -332,8 +343,8 @@ def reproduction_of(
     causes = causes_of(symptom.requirement, steps, cluster.can) if is_safety else suspects_in(steps, symptom, stall)
     marks = marks_in(steps, symptom, causes)
     turning_point = None
-    if turning_request:  # after idle ticks, the next step shows their effect
-        turning_point = next((step.number for step in steps if step.request >= turning_request), None)
+    if stall and turning_request:  # after idle ticks, the next step shows their effect
+        turning_point = next((step.number for step in steps if turning_request <= step.request <= stall.start), None)
         marks[turning_point or 0].append(TURNING_POINT)
     length = stall.start if stall else end
     return Reproduction(
@@ -354,22 +365,29 @@ def reproduction_of(
 
 
 def suspects_in(steps: Sequence[NumberedStep], symptom: Symptom, stall: Stall | None) -> tuple[DeviatingStep, ...]:
-    """Return the deviations from the specification that may have caused a failure other than a safety violation.
+    """Return the deviations that something connects with a failure other than a safety violation.
 
-    These are only hints for the report. A deviation that occurs repeatedly is listed once.
+    That a deviation happened earlier is not enough. For a stall, it must be among the steps that repeat. For a panic,
+    it must have given the failing server its entries, or the message on which it fails. A repeated one is listed once.
     """
     neglect = stall.cause if stall else None
+    last = steps[-1]
+    received = {step.executed.message for step in steps if step.server == last.server}
 
     def is_suspect(step: NumberedStep, deviation: Deviation) -> bool:
         if not may_affect(deviation, symptom.requirement):
             return False
         if symptom.kind == "deviation":
-            return step is steps[-1] or (deviation.is_unsafe and step.server == steps[-1].server)
+            return step is last or (deviation.is_unsafe and step.server == last.server)
         if deviation.is_neglect:
             return neglect is not None and (neglect.duty.name, neglect.position + 1) == (deviation.guard, step.request)
         if stall:  # even a step that is harmless for safety can keep a cluster from recovering
-            return step.request > stall.start and neglect is None
-        return symptom.kind != "adapter" and deviation.is_unsafe
+            return neglect is None and (
+                step.request > stall.loop.start or (step is last and step.request > stall.start)
+            )
+        is_near = step.server == last.server or not received.isdisjoint(step.sends)
+        is_connected = last.executed.message in step.sends or (is_near and layer_of(deviation) > ProofLayer.ELECTIONS)
+        return symptom.kind == "panic" and deviation.is_unsafe and (is_connected or step.request == last.request)
 
     first: dict[str, DeviatingStep] = {}
     for step in steps:
@@ -400,15 +418,11 @@ def marks_in(steps: Sequence[NumberedStep], symptom: Symptom, causes: Sequence[D
                 title = (
                     f"This step neglects the duty {guard}" if deviation.is_neglect else f"Raft forbids this ({guard})"
                 )
-                marks[step.number].append(Mark(title, explanation_of(deviation)))
+                marks[step.number].append(Mark(title, deviation.first.reason))
             elif not deviation.is_neglect and (is_last or (deviation.is_unsafe and guard not in marked)):
                 others.append(deviation)
             marked.add(guard)
         if others:
             title = f"This step also deviates ({', '.join(deviation.guard for deviation in others)})"
-            marks[step.number].append(Mark(title, "; ".join(map(explanation_of, others))))
+            marks[step.number].append(Mark(title, "; ".join(other.first.reason for other in others)))
     return marks
-
-
-def explanation_of(deviation: Deviation) -> str:
-    return unmet_requirement(deviation.first) or deviation.first.reason

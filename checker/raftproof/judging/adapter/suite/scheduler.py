@@ -30,7 +30,7 @@ from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.coverage.recording import CoverageRecording
 from raftproof.judging.adapter.duties.monitor import DutyCounts
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
-from raftproof.judging.adapter.reproductions.reproduction import Reproduction
+from raftproof.judging.adapter.reproductions.reproduction import FIRST_FINDING_REQUESTS, Reproduction, Shrinking
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.self_check import QuestionResult, run_self_check
 from raftproof.judging.adapter.suite.batch_kinds import (
@@ -84,7 +84,7 @@ MIN_SHRINKING_BUDGET = 15_000
 
 MIN_SHRINK_REQUESTS = 3_000
 MAX_SHRINK_REQUESTS = 40_000
-"""The limits for shrinking one schedule."""
+"""The limits for shrinking one schedule during the search."""
 
 FAIL_FAST = "--fail-fast"
 
@@ -193,10 +193,11 @@ class AdapterSuite:
                 self._check_adapter()
             self._search(tasks, checkpoint)
             self._shrink_last_failures(tasks)
+            self._shrink_first_finding()
         except NoResponseError as error:
             self.early_end = str(error)
         except KeyboardInterrupt:
-            self.early_end = "interrupted"
+            self.early_end = self.early_end or "interrupted"
         with suppress(KeyboardInterrupt):
             self._confirm_last_stalls()
 
@@ -240,7 +241,7 @@ class AdapterSuite:
             self.questions.append(answer)
             if answer.answer == "no":
                 self._progress(SuiteProgress(f"self-check failed: {answer.question}", is_news=True))
-            if self.plan.deadline is not None and time.time() > self.plan.deadline:
+            if self._is_late():
                 self.early_end = OUT_OF_TIME
                 return
 
@@ -269,18 +270,33 @@ class AdapterSuite:
         """Use up the shrinking budget: first on failing runs not yet shrunk, then on those not yet minimal."""
         while self._shrink_waiting_failures(tasks, self._left_for_shrinking // 2):
             pass
-        if self.early_end == FAIL_FAST:
-            self._shrink(tasks, self.triage.choose_for_shrinking(1, only_violations=True), MAX_SHRINK_REQUESTS)
-            return
         tried: list[Reproduction] = []
         while not self.early_end and (left := self._left_for_shrinking) > 0:
             mains = (finding.main for finding in self.findings())
-            long = [found for found in mains if found.is_repeated and not found.is_minimal and found not in tried]
+            long = [found for found in mains if found.can_shrink and found not in tried]
             if not long:
                 return
             chosen = long[: max(1, left // MIN_SHRINK_REQUESTS)]
             tried += chosen
             self._shrink(tasks, chosen, left)
+
+    def _shrink_first_finding(self) -> None:
+        """Shrink the finding with which the report opens to the end, however low the effort is."""
+        left = FIRST_FINDING_REQUESTS
+        while left > 0 and self.early_end in ("", FAIL_FAST) and not self._is_late():
+            first = next((finding.main for finding in self.findings()), None)  # shrinking may change their order
+            if first is None or not first.can_shrink:
+                return
+            known = (*patterns_of(self.entries), *self.triage.shrunk_patterns)
+            shrinking = Shrinking(self._adapter, first, left, self._is_late, known, progress=self._progress)
+            try:
+                shrinking.run()
+            finally:  # Ctrl-C must not lose the shortest schedule so far
+                self.triage.take_shrunk(first, shrunk := shrinking.result())
+            left = left - shrinking.requests if shrunk.is_minimal else 0
+
+    def _is_late(self) -> bool:
+        return self.plan.deadline is not None and time.time() > self.plan.deadline
 
     def _shrink(self, tasks: Tasks, failures: Sequence[Reproduction], requests: int) -> None:
         parts = [(ShrinkingPart(found), min(MAX_SHRINK_REQUESTS, requests // len(failures))) for found in failures]
@@ -421,5 +437,5 @@ class AdapterSuite:
             self.early_end = self.early_end or result.error or "the adapter did not respond in time"
         elif self.plan.fail_fast and any(finding.kind in VIOLATIONS for finding in findings):
             self.early_end = self.early_end or FAIL_FAST
-        elif self.plan.deadline is not None and time.time() > self.plan.deadline:
+        elif self._is_late():
             self.early_end = self.early_end or OUT_OF_TIME

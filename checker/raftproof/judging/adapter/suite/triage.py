@@ -9,7 +9,7 @@ from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.suite.batch_kinds import ConfirmingPart
 from raftproof.judging.adapter.suite.results import BatchResult
 from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall
-from raftproof.judging.findings.symptoms import VIOLATIONS, FailureClass
+from raftproof.judging.findings.symptoms import FailureClass
 
 MAX_VARIANTS = 4
 """The maximum number of runs to shrink for one symptom and cause. It also limits the runs that wait their turn."""
@@ -55,12 +55,16 @@ class FailureTriage:
     def shrunk_patterns(self) -> tuple[FailurePattern, ...]:
         return tuple(found.pattern for found in self.shrunk if found.is_repeated)
 
+    def take_shrunk(self, original: Reproduction, shrunk: Reproduction) -> None:
+        """Replace a run by its shrunk version, and forget the waiting runs that show the same bug."""
+        self.shrunk = [*(found for found in self.shrunk if found != original), shrunk]
+        patterns = self.shrunk_patterns
+        self.waiting = [found for found in self.waiting if found != original and not found.pattern.find_match(patterns)]
+
     def take_failures(self, result: BatchResult) -> None:
         """Move the failing runs out of a finished batch's `result` into this collection, dropping duplicates."""
         if result.shrunk:
-            original, shrunk = result.shrunk
-            self.shrunk = [*(found for found in self.shrunk if found != original), shrunk]
-            self.waiting = [found for found in self.waiting if found != original]
+            self.take_shrunk(*result.shrunk)
         patterns = list(self.shrunk_patterns)
         candidates = sorted([*self.waiting, *result.failures], key=lambda found: found.length)
         self.waiting = []
@@ -85,7 +89,7 @@ class FailureTriage:
                 groups[stall.pattern.signature].append(stall)
         return [ConfirmingPart(tuple(stalls)) for stalls in groups.values()]
 
-    def choose_for_shrinking(self, most: int, only_violations: bool = False) -> list[Reproduction]:
+    def choose_for_shrinking(self, most: int) -> list[Reproduction]:
         """Choose up to `most` failing runs to shrink next, with at most one for each distinct bug.
 
         Bugs that have had the fewest attempts at shrinking come first. Ties go to the more severe bug, and then to a
@@ -97,8 +101,7 @@ class FailureTriage:
             is_seen = self._chosen[found.symptom.requirement, found.symptom.detail] > 0
             return self._chosen[group_of(found)], severity, is_seen, found.length
 
-        candidates = [found for found in self.waiting if found.symptom.kind in VIOLATIONS or not only_violations]
-        candidates = list(filter(self._wants_variant, candidates))
+        candidates = list(filter(self._wants_variant, self.waiting))
         chosen: list[Reproduction] = []
         while candidates and len(chosen) < most:
             best = min(candidates, key=rank)

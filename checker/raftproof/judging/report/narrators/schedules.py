@@ -4,25 +4,32 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from raftproof.common.wording import counted, listed, server_phrase
+from raftproof.common.wording import counted, listed, name_the_server, sentence, server_phrase
 from raftproof.judging.adapter.reproductions.numbered_steps import Log, logs_after
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule, SavedStep
 from raftproof.judging.adapter.schedule_labels import describe_result, short_data
-from raftproof.judging.report.narrators.traces import MAX_ENTRIES, MAX_STEPS, NEW_SERVER, MessageMatcher, add_violation
+from raftproof.judging.report.narrators.traces import MAX_ENTRIES, NEW_SERVER, MessageMatcher, add_violation
+from raftproof.judging.trace.guards import GUARDS
 from raftproof.narration.english_sentences import add_sentence, message_text
 from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownState
-from raftproof.oracle.trace_format import Message, TraceState, TraceStep
-from raftspec.properties import NO_PANIC
+from raftproof.oracle.action_inference import is_refusal
+from raftproof.oracle.trace_format import Message, PreVote, RequestVote, TraceState, TraceStep
+from raftspec.properties import CATALOGUE, NO_PANIC
+
+ACTIONS_WITH_GUARDS = {guard.action for guard in GUARDS.values()} - CATALOGUE.keys()
 
 
 def narrate_schedule(saved: SavedSchedule) -> Narration:
-    """Describe the steps of a saved schedule and the failure that they lead to. A very long run keeps only its end."""
+    """Describe the steps of a saved schedule and the failure that they lead to."""
     footer = ", ".join([saved.implementation, *saved.options.describe(), f"seed {saved.seed}, network {saved.network}"])
     narration = ScheduleNarrator(saved).narrate(footer)
     if saved.down is not None:
         add_stall(narration, saved)
     elif saved.requirement == NO_PANIC.name:
         add_failure(narration, saved.reason)
+    elif saved.requirement in ACTIONS_WITH_GUARDS:  # the last step has its mark already
+        narration.title = f"Step {len(narration.steps)} deviates from the specification"
+        narration.explanation = sentence(name_the_server(saved.reason))
     else:
         add_violation(narration, saved.requirement, saved.reason)
     return narration
@@ -47,20 +54,21 @@ class ScheduleNarrator:
 
     def narrate(self, footer: str) -> Narration:
         saved = self._saved
-        skipped = max(0, len(saved.numbered_steps) - MAX_STEPS)
-        narration = Narration("", list(saved.servers), [], footer=footer, skipped=skipped)
+        narration = Narration("", list(saved.servers), [], footer=footer)
         matcher = MessageMatcher(narration, has_ids=True)
         for number, (step, reported, log) in enumerate(self._steps_with_logs(matcher), 1):
-            if number == skipped + 1:
-                narration.start = list(map(self._state_of, saved.servers))
+            narration.start = narration.start or list(map(self._state_of, saved.servers))
             told = self._tell(step, reported, log)
-            if number > skipped:
-                narration.steps.append(told)
-                if received := (reported.message if reported else self._sent.get(step.message_id)):
-                    told.kind = "receive" if told.kind == "input" else told.kind
-                    told.message = matcher.receive(received)
-                for message in reported.sends if reported else ():
-                    matcher.send(message, number - skipped)
+            if reported and saved.loop_start is not None and number > saved.loop_start:
+                told.is_key = any(
+                    isinstance(sent, RequestVote | PreVote) or is_refusal(sent) for sent in reported.sends
+                )
+            narration.steps.append(told)
+            if received := (reported.message if reported else self._sent.get(step.message_id)):
+                told.kind = "receive" if told.kind == "input" else told.kind
+                told.message = matcher.receive(received)
+            for message in reported.sends if reported else ():
+                matcher.send(message, number)
         narration.start = narration.start or list(map(self._state_of, saved.servers))
         return narration
 
@@ -120,7 +128,7 @@ def client_results(step: TraceStep) -> str:
 
 
 def add_failure(narration: Narration, reason: str) -> None:
-    narration.title = f"Step {narration.skipped + len(narration.steps)} fails"
+    narration.title = f"Step {len(narration.steps)} fails"
     narration.explanation = reason
     for step in narration.steps[-1:]:
         step.notes.insert(0, Note(NO_PANIC.name, "This step fails", reason))
@@ -137,13 +145,13 @@ def add_stall(narration: Narration, saved: SavedSchedule) -> None:
     down = [server_phrase(server) for server in saved.down or ()]
     stay = f", but {listed(down)} {'stays' if len(down) == 1 else 'stay'} down" if down else ""
     end_of_faults = f"Messages in flight are lost. Then the faults end{stay}"
-    for number, step in enumerate(narration.steps, narration.skipped):
+    for number, step in enumerate(narration.steps):
         headings = [end_of_faults] * (number == liveness_test_start) + ["These steps repeat"] * (number == loop_start)
         step.heading = ". ".join(headings)
         step.repeats = number >= loop_start
     narration.title = f"The cluster stalls: {saved.requirement} is violated"
     narration.violated = saved.requirement
     narration.stay_down = list(saved.down or ())
-    narration.liveness_test_start = liveness_test_start - narration.skipped
+    narration.liveness_test_start = liveness_test_start
     ending = f"Steps {loop_start + 1} to {last} repeat" if loop_start < last else "Nothing more happens"
     narration.explanation = f"{ending}: {saved.reason}."

@@ -85,6 +85,8 @@ class ThreadsNarrator:
         self._is_about_sends = found.symptom.requirement in STATE_MACHINE_DIAGNOSES
         self.numbers: dict[int, int] = {}
         """The number of each step in the narration, by its number in `shown_steps`."""
+        self.without_fields: dict[int, str] = {}
+        """For each step that shows the raw fields of an RPC, its text without them."""
         servers = found.schedule.servers
         self.narration = Narration("", list(map(server_name, range(servers))), [NEW_SERVER] * servers)
         heading = ""
@@ -96,6 +98,10 @@ class ThreadsNarrator:
                 self.numbers[number] = len(self._told)
                 heading = ""
         self._add_faults()
+        self.narration.end = [
+            shown if shown.role == DOWN else shown_state(observed)
+            for shown, observed in zip(self.narration.final_states(), found.end, strict=True)
+        ]
 
     def _add(self, step: ServerStep, heading: str) -> None:
         told = NarratedStep(step.server, "input", "", "", shown_state(step.after), heading=heading)
@@ -104,7 +110,9 @@ class ThreadsNarrator:
         else:
             self._describe_event(told, step)
         if step.repeats or isinstance(step.message, trace.Other):
-            told.text += self._call_details(step)
+            fields, line = self._call_details(step)
+            self.without_fields[len(self._told) + 1] = told.text + line
+            told.text += f": {compact(fields)}{line if step.repeats else ''}"
         if step.repeats:
             told.repeats = True
             if not any(step.repeats for step in self.narration.steps):
@@ -114,17 +122,12 @@ class ThreadsNarrator:
         self.narration.steps.append(told)
         self._told.append(step)
 
-    def _call_details(self, step: ServerStep) -> str:
-        """Return the raw fields of an RPC or its reply, to append to a step's sentence.
-
-        For an RPC that repeats during a stall, also say where in the source it is made or answered.
-        """
+    def _call_details(self, step: ServerStep) -> tuple[str, str]:
+        """Return the raw fields of an RPC or its reply, and a clause that says where it is made or answered."""
         call, reply = self._calls[step.call], self._replies.get(step.call)
         if reply and step.event.kind == "return":
-            fields, line = reply.text, call.place and f"; the call is at {call.place}"
-        else:
-            fields, line = call.text, f"; it replies after {reply.place}" if reply and reply.place else ""
-        return f": {compact(fields)}{line if step.repeats else ''}"
+            return reply.text, call.place and f"; the call is at {call.place}"
+        return call.text, f"; it replies after {reply.place}" if reply and reply.place else ""
 
     def _describe_step(self, told: NarratedStep, step: ServerStep) -> None:
         before, after = step.before, step.after

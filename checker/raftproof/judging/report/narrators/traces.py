@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from raftproof.common.errors import UsageError
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.judgement import Violation
+from raftproof.judging.judgement import Deviation
 from raftproof.judging.trace.api import judge_trace
 from raftproof.judging.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
 from raftproof.judging.trace.etcd.validator import EtcdTraceValidator
@@ -61,7 +61,7 @@ class ValidatedStep(NamedTuple):
     step: RecordedStep
     server: str
     log: SpecLog
-    deviations: list[Violation]
+    deviations: list[Deviation]
 
 
 class MessageMatcher:
@@ -130,7 +130,7 @@ class TraceWindow:
         log = validator.log_of(server)
         if isinstance(step, trace.TraceStep) and step.log:  # the validator does not apply a rejected step
             log = log.cut(step.log.keep).followed_by(LogEntry(e.term, e.configuration) for e in step.log.entries)
-        deviations = [deviation.first for deviation in validator.deviations.values()]
+        deviations = list(validator.deviations.values())
         self._steps.append(ValidatedStep(step, server, log, deviations[self._deviation_count :]))
         self._step_count += 1
         self._deviation_count = len(deviations)
@@ -168,7 +168,7 @@ class TraceWindow:
         text = step.name if isinstance(step, EtcdEvent) else trace.EVENTS[step.event]
         told = NarratedStep(lane, "input", text, str(step), self._state_after(judged))
         told.notes = [
-            Note("", f"This step deviates from {deviation.requirement}", deviation.reason)
+            Note("", f"Raft forbids this ({deviation.guard})", deviation.first.reason)
             for deviation in judged.deviations
         ]
         if isinstance(step, EtcdEvent):  # etcd records parts of steps, so its own names say more than a sentence
@@ -181,7 +181,7 @@ class TraceWindow:
         members = [entry.configuration for entry in step.log.entries if entry.configuration] if step.log else []
         if step.event == "propose" and members:
             told.text = f"changes the membership to {members[-1]}"
-        add_sentence(told, before or NEW_SERVER, step)
+        add_sentence(told, before or NEW_SERVER, step, applies_later=True)
         return told
 
     def _state_after(self, judged: ValidatedStep) -> ShownState:

@@ -40,7 +40,7 @@ DIAGNOSES: dict[str, list[Diagnosis]] = {
 def find_cause(run: RunEvidence) -> RunCause | None:
     """Return the step that most likely caused the run to fail, or None if no cause is found.
 
-    For a panic or a stall, this is the first unsafe deviation from the specification.
+    For a panic or a stall, this is the first unsafe deviation from the specification that is connected with it.
     """
     diagnoses = DIAGNOSES.get(run.violation.symptom.requirement, [relevant_deviations])
     return next((cause for diagnose in diagnoses for cause in diagnose(run)), None)

@@ -11,30 +11,11 @@ from raftproof.judging.judgement import Deviation
 from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import NOBODY, server_name
 from raftproof.judging.threads.server_steps import ServerStep
+from raftproof.judging.threads.step_selection import loop_start
 from raftproof.judging.trace.spec_validator import TraceValidator
 from raftproof.oracle import trace_format as trace
 from raftproof.oracle.action_inference import is_refusal
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError
-
-EXPLANATIONS = {
-    "commit-of-old-terms": "it commits an entry of an earlier term by counting replicas (Figure 8)",
-    "commit-without-a-quorum": "it commits an entry that no majority has acknowledged in its term",
-    "lead-without-a-quorum": "it leads without the votes of a majority in this term",
-    "no-up-to-date-check": "it votes for a candidate whose log is behind its own",
-    "no-previous-entry-check": "it accepts a request although its log lacks the entry before the new ones",
-    "append-entries-from-anyone": "it acts as the leader of a term that it has not won",
-    "refuse-and-delete-more": "it refuses a request, and deletes entries before the conflicting one",
-    "wrong-log-after-entries": "it must store the request's entries, and truncate its log only at the first conflict",
-    "log-changes-without-entries": "its log changes without a request from the leader, although it is not leading",
-    "vote-changes-without-a-request": "its vote changes without a new term or a vote request",
-    "HandleAppendEntries.commit-index": "a request may only raise the commit index, at most to its last entry",
-    "AdvanceCommitIndex.commit-index": "its commit index changes without confirmation from a majority or the leader",
-    "UpdateTerm.term": "its term goes back",
-    "Restart.term": "the restart changes its term",
-    "Restart.vote": "the restart changes its vote",
-    "Restart.log": "the restart changes its log",
-}
-"""Plain explanations of the most commonly broken guards, for readers who do not know the specification."""
 
 ABOUT_ELECTIONS = ("lead-without-a-quorum", "lead-without-candidacy", "no-up-to-date-check", "show-another-log")
 ABOUT_REQUESTS = ("append-entries-from-anyone", "send-other-entries", "send-another-previous-term")
@@ -46,8 +27,10 @@ def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
     event = run.events[run.violation.position]
     won = {(step.server, step.after.term) for step in run.steps if step.after.role == "leader"}
     for step, deviation in unsafe_deviations(run) if run.is_readable else ():
-        if run.violation.symptom.kind != "safety":
-            is_relevant = True
+        if run.violation.symptom.kind == "stall":
+            is_relevant = step.event.time > loop_start(run.steps, run.violation)
+        elif run.violation.symptom.kind != "safety":
+            is_relevant = leads_to_failure(run, step, deviation)
         elif layer == ProofLayer.ELECTIONS:
             is_relevant = event.term in (step.before.term, step.after.term)
         elif deviation.guard.endswith(".term"):
@@ -62,7 +45,16 @@ def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
         else:
             is_relevant = concerns_entry(step, deviation.guard, event.index)
         if is_relevant and layer_of(deviation) <= layer:
-            yield RunCause(step, deviation.guard, EXPLANATIONS.get(deviation.guard, deviation.first.reason))
+            yield RunCause(step, deviation.guard, deviation.first.reason)
+
+
+def leads_to_failure(run: RunEvidence, step: ServerStep, deviation: Deviation) -> bool:
+    """Return whether a deviating step has given the failing server its entries, or the last message that it got."""
+    server = run.events[run.violation.position].server
+    received = [later.message for later in run.history(server, step.position) if later.message]
+    is_near = step.server == server or any(message in step.sends for message in received)
+    is_last = bool(received) and received[-1] in step.sends
+    return is_last or (is_near and layer_of(deviation) > ProofLayer.ELECTIONS)
 
 
 def changes_entry(step: ServerStep, index: int) -> bool:

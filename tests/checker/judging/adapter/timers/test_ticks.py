@@ -113,7 +113,7 @@ class ResetByRefusedVotes(ReferenceTimers):
 @pytest.mark.parametrize(
     ("adapter", "reason"),
     [
-        (adapter_of(NotResetByHeartbeats), "campaigns, although it has heard its leader"),
+        (adapter_of(NotResetByHeartbeats), "after hearing its leader"),
         (adapter_of(timers_class=CountsNoResponses), "steps down, although a quorum has just answered it"),
     ],
 )

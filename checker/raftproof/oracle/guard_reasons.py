@@ -1,0 +1,123 @@
+"""Say why a guard is false, with the values of the step and in the words of the paper's Figure 2.
+
+Each reason is a clause about "it", the server. A guard without a case here is explained by its meaning alone.
+"""
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from raftproof.common.wording import listed, server_phrase
+from raftproof.oracle.log import SpecLog
+from raftproof.oracle.server_state import SpecServer
+
+
+def reason_about_elections(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:
+    """Explain a guard of an election, or return "". `given` has the parameters of its action in `raftspec.raft`."""
+    term = server.current_term
+    match guard:
+        case "time-out-while-leading":
+            return f"it starts an election, although it leads term {term}"
+        case "ask-for-votes-as-follower":
+            return f"it asks for votes in term {term}, although it is a {server.role}"
+        case "skip-terms":
+            return f"it moves from term {term} to term {given['t']}, in which no server has started an election"
+        case "vote-in-another-term":
+            _, asked_in, *_ = given["received"].arguments
+            return (
+                f"it votes for {server_phrase(given['c'])}, which asks in term {asked_in}, but its own term is {term}"
+            )
+        case "vote-twice":
+            first = server_phrase(server.voted_for or "")
+            return f"it votes for {server_phrase(given['c'])} in term {term}, in which it has already voted for {first}"
+        case "no-up-to-date-check" | "grant-pre-vote-to-any-log":
+            vote = "pre-vote" if "pre-vote" in guard else "vote"
+            return (
+                f"it grants a {vote} to {server_phrase(given['c'])}, whose log {ending(given['i'], given['u'])}, "
+                f"although its own log {ending_of(server.log)}, which is more up to date"
+            )
+        case "lead-without-candidacy":
+            return f"it becomes the leader of term {term}, although it is a {server.role} and not a candidate"
+        case "lead-without-a-quorum":
+            votes = f"the votes of only {servers_text(given['q'])}" if given["q"] else "no votes"
+            return f"it becomes the leader of term {term} with {votes}, which is no quorum of {server.configuration}"
+    return ""
+
+
+def reason_about_logs(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:
+    """Explain a guard of log replication, or return "". `given["m"]` is the request that is sent or received."""
+    term, log, request = server.current_term, server.log, given["m"]
+    match guard:
+        case "append-of-any-term":
+            return f"it appends an entry of term {given['e'].term} as the leader of term {term}"
+        case "append-entries-from-anyone":
+            return f"it sends AppendEntries in term {request.term}, although it is a {server.role} and not the leader"
+        case "send-more-than-the-log":
+            return f"it sends a request that ends at index {given['last']}, but its log ends at index {log.last}"
+        case "claim-more-as-committed":
+            return f"it sends leaderCommit {given['commit']}, but its own commit index is {server.commit_index}"
+        case "no-previous-entry-check":
+            previous = request.entries.start
+            own = f"has term {log.term_at(previous)} there" if previous <= log.last else ending_of(log)
+            return f"it accepts a request that follows entry {previous} of term {request.prev_term}, but its log {own}"
+        case "refuse-what-matches":
+            previous = f"entry {request.entries.start} of term {request.prev_term}"
+            return (
+                f"it refuses a request and cuts its log to index {given['i']}, although it has the preceding {previous}"
+            )
+        case "refuse-and-delete-more":
+            return (
+                f"it refuses a request that follows entry {request.entries.start}, and cuts its log from index "
+                f"{log.last} to index {given['i']}, but only a conflicting entry and the later ones may be deleted"
+            )
+        case "acknowledge-what-is-not-committed" if given["i"] > request.entries.last:
+            return (
+                f"it acknowledges index {given['i']}, but the request ends at index {request.entries.last}, so its "
+                "later entries may differ from the leader's"
+            )
+        case "acknowledge-what-is-not-committed":
+            return (
+                f"it acknowledges index {given['i']} without accepting the request, which ends at index "
+                f"{request.entries.last}, and its commit index is only {server.commit_index}"
+            )
+    return ""
+
+
+def reason_about_commits(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:
+    """Explain a guard of a commit, or return ""."""
+    term, log = server.current_term, server.log
+    match guard:
+        case "commit-what-is-not-there":
+            return f"it commits entry {given['i']}, but its log {ending_of(log)}"
+        case "commit-of-old-terms":
+            return (
+                f"it commits entry {given['i']} of term {log.term_at(given['i'])} by counting replicas, but the "
+                f"leader of term {term} may do that only for an entry of its own term (Figure 8)"
+            )
+        case "commit-without-a-quorum":
+            return (
+                f"it commits entry {given['i']}, which in term {term} it knows to be only on "
+                f"{servers_text(given['q'])}, and that is no quorum of {server.configuration}"
+            )
+        case "know-more-after-restart":
+            return f"it restarts with the commit index {given['commit']}, but had only reached {server.commit_index}"
+    return ""
+
+
+def reason_of(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:
+    """Return why `guard` is false for a server in this state, or "" if there is no more to say than its meaning."""
+    reasons = (
+        reason(guard, server, given) for reason in (reason_about_elections, reason_about_logs, reason_about_commits)
+    )
+    return next(filter(None, reasons), "")
+
+
+def ending(index: int, term: int) -> str:
+    return f"ends with entry {index} of term {term}" if index else "is empty"
+
+
+def ending_of(log: SpecLog) -> str:
+    return ending(log.last, log.term_at(log.last))
+
+
+def servers_text(servers: Iterable[str]) -> str:
+    return listed([server_phrase(server) for server in sorted(servers)])

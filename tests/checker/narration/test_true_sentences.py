@@ -1,0 +1,120 @@
+"""Every sentence about a faulty run agrees with what its step received, changed and sent."""
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from random import Random
+from typing import Any
+
+import pytest
+
+from examples.libraries.faulty import FAULTS
+from raftproof.checking.raft import MUTANTS
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
+from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun
+from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
+from raftproof.judging.adapter.reproductions.saved_schedules import saved_schedule
+from raftproof.judging.judgement import Violation
+from raftproof.judging.report.narrators.schedules import narrate_schedule
+from raftproof.oracle import trace_format as msg
+from raftproof.oracle.actions import ACTIONS
+from tests.checker.judging.adapter.adapters import Ask, Changed, lying, mutant, random_run
+from tests.support.sizes import sized
+
+
+def got(step: NumberedStep, kind: Any, sender: str) -> Any:
+    message = step.executed.message
+    return message if isinstance(message, kind) and message.sender == sender else None
+
+
+def answers(step: NumberedStep, kind: Any, to: str) -> list[bool]:
+    sent = (message for message in step.sends if isinstance(message, kind) and message.to == to)
+    return [getattr(message, "granted", getattr(message, "success", None)) for message in sent]
+
+
+def has_stored(step: NumberedStep, sender: str) -> bool:
+    request = got(step, msg.AppendEntries, sender)
+    stored = step.log[request.prev_index :][: len(request.entries)]
+    return step.log != step.old_log and [entry.term for entry in stored] == [entry.term for entry in request.entries]
+
+
+def term_at(step: NumberedStep, index: int) -> int | None:
+    return step.old_log[index - 1].term if 0 < index <= len(step.old_log) else None
+
+
+CLAIMS: dict[str, Callable[..., object]] = {
+    r"becomes leader of term (\d+)": lambda step, term: (
+        (step.after.role, step.after.term) == ("leader", int(term)) != (step.before.role, step.before.term)
+    ),
+    r"a vote from server (\d)": lambda step, sender: got(step, msg.RequestVoteResponse, sender).granted,
+    r"a pre-vote from server (\d)": lambda step, sender: got(step, msg.PreVoteResponse, sender).granted,
+    r"a vote request from server (\d)": lambda step, sender: got(step, msg.RequestVote, sender),
+    r"an acknowledgement (?:of entry \d+ )?from server (\d)": lambda step, sender: (
+        msg.acknowledged_index(got(step, msg.MessageBase, sender)) is not None
+    ),
+    r"^votes for server (\d)": lambda step, to: (
+        any(answers(step, msg.RequestVoteResponse, to)) or step.after.vote == to
+    ),
+    r"does not vote for server (\d)": lambda step, to: not any(answers(step, msg.RequestVoteResponse, to)),
+    r"it has already voted for server (\d)": lambda step, first: step.before.vote == first,
+    r"starts an election for term (\d+)": lambda step, term: (
+        (step.after.role, step.after.term) == ("candidate", int(term)) != (step.before.role, step.before.term)
+    ),
+    r"enters term (\d+)": lambda step, term: step.before.term != step.after.term == int(term),
+    r"in the old term (\d+)": lambda step, term: step.executed.message.term == int(term) < step.before.term,
+    r"steps down": lambda step: step.before.role != "follower" == step.after.role,
+    r"^stores entr.*? from server (\d)": has_stored,
+    r"^refuses .*? from server (\d)": lambda step, to: False in answers(step, msg.AppendEntriesResponse, to),
+    r"it lacks entry (\d+) of term (\d+)": lambda step, index, term: term_at(step, int(index)) != int(term),
+    r"deleting its own entr\w+ (\d+)": lambda step, first: step.log[: int(first)] != step.old_log[: int(first)],
+    r"commits entr\w+ (?:\d+ to )?(\d+)": lambda step, last: step.before.commit < step.after.commit == int(last),
+    r"applies entr": lambda step: step.reported.applied.entries,
+}
+"""What a phrase claims about its step."""
+
+
+def erratic(seed: int) -> Adapter:
+    """Return the reference, but now and then it reports another role, whatever it has received."""
+    random = Random(seed)
+
+    def change(request: Any, ask: Ask) -> Any:
+        answer = ask(request)
+        for step in answer["steps"] if request["do"] != "begin" and random.random() < 0.1 else ():
+            step["state"]["role"] = random.choice(["leader", "candidate", "follower"])
+        return answer
+
+    return Changed(change)
+
+
+def faulty_runs() -> Iterator[AdapterCluster]:
+    adapters = [
+        *map(lying, FAULTS),
+        *map(erratic, range(sized(30, 300))),
+        *map(mutant, sized(list(MUTANTS)[::6], MUTANTS)),
+    ]
+    for seed, adapter in enumerate(adapters):
+        with suppress(*END_OF_RUN):
+            yield random_run(adapter, ClusterSetup(seed=seed), sized(120, 400))
+
+
+@pytest.mark.slow
+def test_the_sentences_of_faulty_runs_are_true() -> None:
+    checked: Counter[str] = Counter()
+    for cluster in faulty_runs():
+        steps = number_steps(cluster, len(cluster.executed))
+        saved = saved_schedule(FinishedRun(cluster), len(cluster.executed), Violation("", "", "", ""), steps, {})
+        numbered = [step for step in steps if step.number]
+        for step, told in zip(numbered, narrate_schedule(saved).steps, strict=True):
+            for phrase, is_true in CLAIMS.items():
+                if claim := re.search(phrase, told.text):
+                    assert is_true(step, *claim.groups()), f"{told.text!r} is not true of {step.reported}"
+                    checked[phrase] += 1
+        if cluster.violation and (claim := re.search(r"(\d) and (\d) both lead term (\d+)", cluster.violation.reason)):
+            leaders = {step.server for step in steps if (step.after.role, step.after.term) == ("leader", int(claim[3]))}
+            assert leaders == {claim[1], claim[2]}
+        for deviation in cluster.deviations.values():  # AppendEntries and RequestVote are the paper's names too
+            names = set(re.findall(r"\w+", deviation.first.reason)) - {"AppendEntries", "RequestVote"}
+            assert names.isdisjoint(ACTIONS), deviation.first.reason
+    assert len(checked) >= len(CLAIMS) - 2, f"too few kinds of sentences occurred: {checked}"
