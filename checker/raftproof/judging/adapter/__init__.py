@@ -12,7 +12,7 @@ Choosing what happens:
 Judging what has happened:
 
 - `duties` checks that each server does what it must, and `liveness` checks that the cluster makes progress.
-- `reproductions` explains failed runs, with the help of `replay`, `shrinking`, `schedule_labels` and
+- `reproductions` shrinks and explains failed runs, with the help of `replay`, `schedule_labels` and
   `assertion_helpers`.
 - `baseline` recognises known findings, `coverage` lists what went untested, and `verdict` sums everything up.
 

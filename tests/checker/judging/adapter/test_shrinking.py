@@ -14,7 +14,7 @@ from raftproof.judging.adapter.reproductions.reproduction import (
     schedule_showing,
     violation_symptom,
 )
-from raftproof.judging.adapter.shrinking import suffixes
+from raftproof.judging.adapter.reproductions.shrinking import suffixes
 from raftproof.judging.findings.symptoms import Symptom
 from tests.checker.judging.adapter.adapters import (
     Ask,

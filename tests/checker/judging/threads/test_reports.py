@@ -21,6 +21,8 @@ from raftproof.judging.threads.lab import build_lab
 from raftproof.judging.threads.monitor import violations_in
 from raftproof.judging.threads.program import SimulatedRun
 from raftproof.judging.threads.reproductions import detailed_run, read_saved_run, reproduction_of
+from raftproof.judging.threads.server_steps import ServerStepBuilder
+from raftproof.judging.threads.step_selection import with_grounds
 from raftproof.judging.threads.verdict import ThreadsJudgement
 from tests.checker.judging.threads.lab.bugs import BUGS, lab_with
 from tests.conftest import ROOT
@@ -104,3 +106,11 @@ def test_a_printed_judgement_narrates_the_finding() -> None:
     text = str(report_of(recorded_events()).judgement)
     assert text.startswith("REJECT")
     assert "At the end" in text
+
+
+def test_a_marked_step_is_shown_with_the_steps_that_gave_its_server_its_state() -> None:
+    steps = ServerStepBuilder(recorded_events(), servers=3).steps
+    votes = [step for step in steps if step.input and step.before.vote != step.after.vote]
+    last = votes[-1]
+    earlier = [step for step in votes[:-1] if step.server == last.server]
+    assert with_grounds([last], steps) >= {last, earlier[-1]}

@@ -2,6 +2,7 @@
 
 Read `reproduction` first: it shrinks a failing schedule, replays it, and describes the result.
 
+- `shrinking` proposes ever simpler schedules.
 - `root_causes` traces a safety violation back to deviations from the specification. `apply_and_read_causes` adds the
   mistakes that the specification does not cover.
 - `failure_patterns` decides whether two runs show the same bug, by their symptoms, causes and `ingredients`.

@@ -19,7 +19,7 @@ from raftproof.judging.adapter.reproductions.ingredients import ingredients_of, 
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
 from raftproof.judging.adapter.reproductions.saved_schedules import Mark, SavedSchedule, saved_schedule
-from raftproof.judging.adapter.shrinking import FailingSchedule, ScheduleShrinker, complexity
+from raftproof.judging.adapter.reproductions.shrinking import FailingSchedule, ScheduleShrinker, complexity
 from raftproof.judging.findings.budget import LimitReachedError, SuiteProgress
 from raftproof.judging.findings.deduplication import Finding
 from raftproof.judging.findings.proof_layers import DeviatingStep, ProofLayer, layer_of, may_affect

@@ -15,7 +15,7 @@ from raftproof.judging.threads.generator import FAULT_KINDS, schedule_for
 from raftproof.judging.threads.lab import build_lab, judge_lab
 from raftproof.judging.threads.lab.api import replay_lab
 from raftproof.judging.threads.lab.course_tests import run_course_tests
-from raftproof.judging.threads.reproductions import RunReproduction, detailed_run
+from raftproof.judging.threads.reproductions import RunReproduction, detailed_run, read_saved_run
 from raftproof.judging.threads.suite import SHORT_NARRATION
 from raftproof.judging.threads.verdict import ThreadsJudgement
 from tests.checker.judging.threads.lab.bugs import BUGS, LAB, PlantedBug, lab_with
@@ -347,3 +347,27 @@ def test_a_stall_names_the_lines_of_the_repeating_call(tmp_path: Path, capsys: C
     lines = (folder / "raft.go").read_text().splitlines()
     assert lines[int(re.findall(r"replies after raft\.go:(\d+) \(AppendEntries\)", text)[0]) - 1].strip() == "return"
     assert re.search(r"the call is at raft\.go:\d+ \(sendEntries\)", text)
+
+
+GIVES_WAY_TO_A_RIVAL = {
+    "(r.VotedFor < 0 || ": '(r.role == "candidate" && args.CandidateId < r.me || r.VotedFor < 0 || ',
+    "r.VotedFor, reply.VoteGranted = args.CandidateId, true": (
+        'r.role, r.VotedFor, reply.VoteGranted = "follower", args.CandidateId, true'
+    ),
+    "(rand.Int63n(int64(electionTimeout)))": "(rand.Int63n(int64(electionTimeout))*int64(min(r.CurrentTerm, 1)))",
+}
+"""A harmless habit that breaks the guard vote-twice. All servers campaign at once in term 1, so each run shows it."""
+
+
+def test_a_stall_opens_with_what_repeats_and_not_with_an_earlier_deviation(tmp_path: Path, capsys: Capture) -> None:
+    never_backs_off = {"max(reply.NextIndex, r.matchIndex[to]+1))": "r.nextIndex[to])"}
+    folder, found = lab_with(tmp_path, GIVES_WAY_TO_A_RIVAL | never_backs_off), tmp_path / "found"
+    options = ["--part", "B", "--runs", "16", "--servers", "3", "--fail-fast", "--save", str(found)]
+    assert main(["judge", "lab", str(folder), *options]) == 1
+    text = " ".join(capsys.readouterr().out.split())
+    assert re.search(r"without faults repeats step \d+: s\d refuses [^;]*; it replies after raft\.go:\d+", text)
+    assert "vote-twice" not in text
+    [file] = found.glob("finding-1-*.json")
+    size = read_saved_run(file).schedule.size
+    assert main(["judge", "lab", str(folder), "--replay", str(file), "--shrink"]) == 1
+    assert read_saved_run(file).schedule.size <= size
