@@ -11,6 +11,7 @@ of times, or never. A server may crash at any time, even between two outputs, an
 its disk. (If it crashes before the first output, nobody can notice the step, so the step does not count.) In every such
 behaviour, the core raises no exception, and the five properties in Figure 3 of the Raft paper hold. An entry counts as
 committed once any server's commit index covers it. A new leader appends a no-op, so there are entries without writes.
+Leader Append-Only means that no step of a leader removes entries in memory, unless it steps down into another term.
 
 THE BOUNDS. No server gets beyond term `--terms`. Clients submit each of the `--writes` commands to any server, again
 and again, until that has changed the entries of a log once. If a server passes a client's command on to another server,

@@ -84,6 +84,7 @@ def add_sentence(
         told.text = unprompted_text(before, step, applies_later) or told.text
         if told.text == trace.EVENTS["other"] and step.sends:
             told.text = sent_text(step.sends)
+    told.text, because, reason = told.text.partition(": it ")  # the reason for a refusal stays at the end
     if after.commit > before.commit:
         entries = entries_text(before.commit + 1, after.commit)
         if has_led and not is_elected and step.message and trace.acknowledged_index(step.message) is not None:
@@ -93,7 +94,7 @@ def add_sentence(
             if applies_later and not commits and step.applied and step.applied.entries:
                 effect = applied_text(step.applied)
             told.text = f"{told.text} and {effect}" if told.text else effect
-    told.text += ending_text(before, step, is_elected)
+    told.text += ending_text(before, step, is_elected) + because + reason
     told.is_key = is_elected or commits or step.event == "propose" or told.kind == "crash"
 
 

@@ -150,8 +150,8 @@ class ActionSequence:
     def require_sent(self, action: str, fact: Fact) -> None:
         """Check that an action of this step sends this message."""
         if fact not in self.sent_facts:
-            allowed = ", ".join(str(sent) for sent in dict.fromkeys(self.sent_facts) if sent.name == fact.name)
-            reason = f"it sends {fact}, but Raft allows {f'only {allowed}' if allowed else 'no such message here'}"
+            allowed = next((sent for sent in reversed(self.sent_facts) if sent.name == fact.name), None)
+            reason = fact.difference_from(allowed)
             self.deviate(StepViolation(action, reason, f"sent {fact.name}"))
 
     # Elections

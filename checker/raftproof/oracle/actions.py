@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from raftproof.common.wording import requirement_text
+from raftproof.common.wording import listed, requirement_text
 from raftproof.oracle.action_compiler import source_of
 from raftproof.oracle.guard_reasons import reason_of
 from raftproof.oracle.log import LogEntry, SpecLog
@@ -33,6 +33,16 @@ FIELD_NAMES = {
     "told": ("commit index", "commit term", "term"),
 }
 """The names of the arguments of each fact, for reports."""
+
+NOUNS = {
+    "request_vote": "a vote request",
+    "pre_vote_request": "a pre-vote request",
+    "vote": "a vote",
+    "pre_vote": "a pre-vote",
+    "acknowledgement": "an acknowledgement",
+    "told": "news of a commit",
+}
+"""What reports call each fact."""
 
 FIELDS_OF_A_REQUEST = {
     "append_term": "the term",
@@ -54,6 +64,16 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
     def __str__(self) -> str:
         fields = zip(FIELD_NAMES[self.name], self.arguments, strict=True)
         return f"{self.name}({', '.join(f'{name} {value}' for name, value in fields)})"
+
+    def difference_from(self, allowed: "Fact | None") -> str:
+        """Say why a server may not send this message, given the one of this kind that its step allows, if any."""
+        noun, names = NOUNS[self.name], FIELD_NAMES[self.name]
+        if allowed is None:
+            values = ", ".join(f"{name} {value}" for name, value in zip(names, self.arguments, strict=True))
+            return f"it sends {noun} ({values}), although nothing in this step gives it a reason to"
+        fields = zip(names, self.arguments, allowed.arguments, strict=True)
+        wrong = [f"the {name} {sent} instead of {right}" for name, sent, right in fields if sent != right]
+        return f"it sends {noun} with {listed(wrong)}"
 
 
 class Append(msgspec.Struct, frozen=True, gc=False):

@@ -11,7 +11,7 @@ from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server_state import SpecServer
 
 
-def reason_about_elections(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:
+def reason_about_elections(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:  # noqa: C901
     """Explain a guard of an election, or return "". `given` has the parameters of its action in `raftspec.raft`."""
     term = server.current_term
     match guard:
@@ -35,6 +35,10 @@ def reason_about_elections(guard: str, server: SpecServer, given: Mapping[str, A
                 f"it grants a {vote} to {server_phrase(given['c'])}, whose log {ending(given['i'], given['u'])}, "
                 f"although its own log {ending_of(server.log)}, which is more up to date"
             )
+        case "pre-vote-for-an-old-term":
+            return f"it asks for pre-votes for term {given['t']}, although it has already reached term {term}"
+        case "grant-pre-vote-for-an-old-term":
+            return f"it grants a pre-vote for term {given['t']}, although it has already reached term {term}"
         case "lead-without-candidacy":
             return f"it becomes the leader of term {term}, although it is a {server.role} and not a candidate"
         case "lead-without-a-quorum":
@@ -43,7 +47,7 @@ def reason_about_elections(guard: str, server: SpecServer, given: Mapping[str, A
     return ""
 
 
-def reason_about_logs(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:
+def reason_about_logs(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:  # noqa: C901
     """Explain a guard of log replication, or return "". `given["m"]` is the request that is sent or received."""
     term, log, request = server.current_term, server.log, given["m"]
     match guard:
@@ -60,15 +64,17 @@ def reason_about_logs(guard: str, server: SpecServer, given: Mapping[str, Any]) 
             own = f"has term {log.term_at(previous)} there" if previous <= log.last else ending_of(log)
             return f"it accepts a request that follows entry {previous} of term {request.prev_term}, but its log {own}"
         case "refuse-what-matches":
+            cut = f" and cuts its log to index {given['i']}" if given["i"] < log.last else ""
             previous = f"entry {request.entries.start} of term {request.prev_term}"
-            return (
-                f"it refuses a request and cuts its log to index {given['i']}, although it has the preceding {previous}"
-            )
+            return f"it refuses a request{cut}, although its log matches up to the preceding {previous}"
         case "refuse-and-delete-more":
             return (
                 f"it refuses a request that follows entry {request.entries.start}, and cuts its log from index "
                 f"{log.last} to index {given['i']}, but only a conflicting entry and the later ones may be deleted"
             )
+        case "acknowledge-what-is-not-committed" if given["i"] > max(log.last, request.entries.last):
+            ends = f"the request ends at index {request.entries.last}, and its log at index {log.last}"
+            return f"it acknowledges index {given['i']}, but {ends}"
         case "acknowledge-what-is-not-committed" if given["i"] > request.entries.last:
             return (
                 f"it acknowledges index {given['i']}, but the request ends at index {request.entries.last}, so its "
@@ -83,10 +89,10 @@ def reason_about_logs(guard: str, server: SpecServer, given: Mapping[str, Any]) 
 
 
 def reason_about_commits(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:
-    """Explain a guard of a commit, or return ""."""
+    """Explain a guard of a commit or a membership change, or return ""."""
     term, log = server.current_term, server.log
     match guard:
-        case "commit-what-is-not-there":
+        case "commit-what-is-not-there" | "commit-of-old-terms" if given["i"] > log.last:
             return f"it commits entry {given['i']}, but its log {ending_of(log)}"
         case "commit-of-old-terms":
             return (
@@ -98,6 +104,14 @@ def reason_about_commits(guard: str, server: SpecServer, given: Mapping[str, Any
                 f"it commits entry {given['i']}, which in term {term} it knows to be only on "
                 f"{servers_text(given['q'])}, and that is no quorum of {server.configuration}"
             )
+        case "change-two-servers":
+            change = f"from {server.configuration} to {given['e'].configuration}"
+            return f"it changes the members {change} at once, so that an old and a new quorum need not overlap"
+        case "change-before-the-last-is-committed":
+            earlier = f"the change at index {log.last_change(log.last)} is in effect and committed"
+            return f"it appends a membership change before {earlier}; its commit index is {server.commit_index}"
+        case "change-before-an-own-commit":
+            return f"it appends a membership change before it has committed an entry of its own term {term}"
         case "know-more-after-restart":
             return f"it restarts with the commit index {given['commit']}, but had only reached {server.commit_index}"
     return ""

@@ -399,7 +399,8 @@ def test_mutants_lists_and_runs(tmp_path: Path, capsys: pytest.CaptureFixture[st
             "BecomeLeader",
             "BecomeLeader",
             None,
-            'BecomeLeader is violated: the guard "a quorum of its configuration agrees" is false',
+            "BecomeLeader is violated: it becomes the leader of term 1 with the votes of only s0, which is no "
+            "quorum of {s0, s1, s2}",
         ),
         (None, None, None, None),
     ]

@@ -18,7 +18,7 @@ def test_the_value_of_a_register_does_not_read_as_a_count(capsys: pytest.Capture
 @pytest.mark.slow
 def test_a_wrong_value_says_which_one_is_right(capsys: pytest.CaptureFixture[str]) -> None:
     main(["mutants", "never-persist-vote", "--verbose", "--workers", "1"])
-    assert ". After Restart, the term should be 1, but it is 0." in " ".join(capsys.readouterr().out.split())
+    assert ". The server's term should be 1, but it is 0," in " ".join(capsys.readouterr().out.split())
 
 
 def test_an_empty_log_has_no_range() -> None:

@@ -103,8 +103,8 @@ def match_index_goes_back(cluster: ScriptedCluster) -> None:
 
 
 SCHEDULES = {
-    commit_index_goes_back: "the commit index should be 1, but it is 0",
-    old_term_is_committed: 'the guard "the entry is from the leader\'s current term" is false',
+    commit_index_goes_back: "its commit index should be 1, but it is 0",
+    old_term_is_committed: "by counting replicas",
     match_index_goes_back: "the match index of 3 goes back from 1 to 0",
 }
 
@@ -130,7 +130,7 @@ def test_the_old_version_forgets_its_term_when_it_restarts() -> None:
             clusters[version] = cluster
             assert [entry.term for entry in cluster.logs["2"]] == [1]
     assert conforms(clusters[NEW])
-    assert "the term should be 1, but it is 0" in first_fault(clusters[OLD]).reason
+    assert "its term should be 1, but it is 0" in first_fault(clusters[OLD]).reason
 
 
 # The fault of the newest version

@@ -149,7 +149,8 @@ def adapter(options: AdapterOptions) -> int:
     code = USAGE_ERROR if is_adapter_faulty else exit_code(judgement.conclusion)
     report = adapter_report(judgement)
     f.print_reports(report, options.save, options.json, options.junit, options.verbose)
-    f.keep_shrunk(report, options.replay)
+    if options.shrink and options.replay:
+        f.keep_shrunk(report, options.replay, options.json)
     if options.save and judgement.corpus:
         write_corpus(judgement.corpus, options.save / CORPUS_NAME)
     if options.new_baseline:

@@ -58,11 +58,14 @@ def require_replay(shrink: bool, replay: Path | None) -> None:
     require_writable(replay if shrink else None)
 
 
-def keep_shrunk(report: FindingsReport, file: Path | None) -> None:
-    """Replace a replayed file by its shrunk schedule, if there is one."""
-    for shown in report.reproductions:
-        if file and shown.saved and shown.was_shrunk:
-            write_schedule(shown.saved, file)
+def keep_shrunk(report: FindingsReport, file: Path, json: str | None) -> None:
+    """Replace a replayed file by its shrunk schedule, and say what has happened to the file."""
+    shown = next((shown for shown in report.reproductions if shown.was_shrunk), None)
+    if shown is None or shown.saved is None:
+        print_text(f"{file} is unchanged, because its finding does not occur, or is a hang.", json)
+        return
+    write_schedule(shown.saved, file)
+    print_text(f"{file} now has {shown.size}.{' To go on, repeat this command.' if shown.is_unfinished else ''}", json)
 
 
 def require_outputs(save: Path | None, replay: Path | None, files: dict[str, Path | str | None]) -> None:
@@ -74,6 +77,8 @@ def require_outputs(save: Path | None, replay: Path | None, files: dict[str, Pat
     paths = [Path(target).resolve() for target in targets if target]
     if len(set(paths)) < len(paths):
         raise UsageError(f"{', '.join(files)} and --save name the same file: expected a different file for each")
+    if replay and replay.resolve() in paths:
+        raise UsageError(f"a report would replace the schedule {replay}: expected another file")
     if save and replay and replay.resolve().parent == save.resolve():
         raise UsageError(f"--save {save} would replace the report of the replayed schedule: choose another directory")
     require_writable(*targets)

@@ -205,7 +205,8 @@ def simulate(name: str, build: Builder, options: LabOptions) -> int:
     report = threads_report(judgement, ["raftproof", "judge", name, str(options.folder)], is_lab=name == "lab")
     command = [*report.command, *(f"--field={text}" for text in options.field or ())]
     f.print_reports(replace(report, command=command), options.save, options.json, options.junit, options.verbose)
-    f.keep_shrunk(report, options.replay)
+    if options.shrink and options.replay:
+        f.keep_shrunk(report, options.replay, options.json)
     return code
 
 

@@ -224,7 +224,8 @@ def replay_schedule(
         allow: The deviations from the specification to accept, such as "campaign-as-learner", in addition to those in
             `baseline`. docs/reference/guards.md lists the names.
         timeout: How long to wait for each response from the adapter, in seconds.
-        shrink: If the schedule still fails, shrink it further, and judge the result. Ctrl-C ends the shrinking, and
+        shrink: If the schedule still shows its finding, shrink it further, and judge the result. Ctrl-C ends the
+            shrinking, and
             you get the shortest schedule so far.
         progress: Called with a status line while the schedule is shrunk.
 
@@ -255,15 +256,11 @@ def replay_schedule(
         except InconclusiveError as error:
             return without_response(adapter, str(error))
         judgement = judgement_of_replay(run, reviewed.accept, entries)
-        if shrink and judgement.findings:
-            alike = (found for found in judgement.reproductions if found.saved.requirement == saved.requirement)
-            found = next(alike, judgement.findings[0].main)
-            shrinking = Shrinking(
-                adapter, found, MAX_SHRINK_REQUESTS, lambda: False, patterns_of(entries), progress=progress
-            )
-            with suppress(KeyboardInterrupt):
-                shrinking.run()
-            if (shrunk := shrinking.result()).original_length is not None:
+        found = next((found for found in judgement.reproductions if is_saved_in(found, saved)), None)
+        if shrink and found:
+            known = patterns_of(entries)
+            shrinking = Shrinking(adapter, found, MAX_SHRINK_REQUESTS, lambda: False, known, progress=progress)
+            if (shrunk := shrinking.run_until_interrupted()).original_length is not None:
                 saved, run = shrunk.saved, replay(adapter, shrunk.saved.schedule)
                 judgement = judgement_of_replay(run, reviewed.accept, entries, shrunk)
     impossible = impossible_events(saved.schedule, run)
@@ -275,6 +272,14 @@ def replay_schedule(
     elif (reason := run.cluster.abandoned_because) and judgement.verdict == "accept":
         judgement = replace(judgement, open_conditions=(f"the replay could not be finished: {reason}",))
     return replace(judgement, command=adapter.name, seconds=time.monotonic() - started)
+
+
+def is_saved_in(found: Reproduction, saved: SavedSchedule) -> bool:
+    """Return whether a replay's failure is the one for which its file was saved, and not one that took its place."""
+    if found.saved.requirement != saved.requirement:
+        return False
+    marks = (mark for step in saved.numbered_steps[-1:] for mark in step.marks)  # only they name a deviation's guard
+    return found.symptom.kind != "deviation" or any(found.symptom.requirement in mark.title for mark in marks)
 
 
 @checks_arguments

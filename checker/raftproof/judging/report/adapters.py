@@ -1,5 +1,6 @@
 """Build a findings report from the result of the adapter judge."""
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from functools import partial
@@ -7,7 +8,7 @@ from pathlib import Path
 
 from raftproof.common.report.junit import JunitCase
 from raftproof.common.report.model import ReportRow
-from raftproof.common.wording import counted, listed, listed_briefly, name_the_server, server_phrase
+from raftproof.common.wording import counted, listed, listed_briefly, server_phrase
 from raftproof.judging.adapter.baseline.file_format import is_accepted, severity_of
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.protocol import StackFrame
@@ -171,7 +172,7 @@ def cause_facts(found: Reproduction) -> Iterator[ReportRow]:
             duty = DUTIES[deviation.guard]
             is_promised = duty.name in found.promises
             remark = "" if is_promised else ", which is not promised"
-            text = f"{subject} neglects the duty {duty.name}{remark}. {duty.demand}"
+            text = f"{subject} neglects the duty {duty.name}{remark}: {deviation.first.reason}. {duty.demand}"
             yield ReportRow("cause" if is_promised else "suspect", text)
         elif deviation.first.requirement == UNGUARDED:
             yield ReportRow("cause", f"{deviation.guard}. {subject} {deviation.first.reason}.")
@@ -216,7 +217,10 @@ def reason_of(found: Reproduction) -> str:
     if found.symptom.kind == "stall":
         down = listed([server_phrase(server) for server in found.saved.down or ()]) or "no server"
         return f"{violation.requirement} is violated: with {down} down, {violation.reason}"
-    return name_the_server(violation.reason) if is_guard(found) else violation.reason
+    if found.symptom.kind not in ("safety", "deviation") or not found.saved.numbered_steps:
+        return violation.reason
+    server = server_phrase(found.saved.numbered_steps[-1].server)
+    return re.sub(r"^it(s?)\b", lambda pronoun: f"{server}'s" if pronoun[1] else server, violation.reason)
 
 
 def is_guard(found: Reproduction) -> bool:

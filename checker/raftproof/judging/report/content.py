@@ -19,9 +19,7 @@ from raftproof.narration.records import Narration
 
 PAGE_NAME = "report.html"
 
-UNFINISHED = ReportRow(
-    "shrinking", "is unfinished. To go on, pass the file that --save writes to --replay, with --shrink."
-)
+UNFINISHED = ReportRow("shrinking", "is unfinished. To go on, pass its saved file to --replay, with --shrink.")
 
 MAX_REPEATING_STEPS = 2
 MAX_NAMED_PARTS = 4
@@ -165,9 +163,10 @@ class FindingsReport:
 
 
 def repeating_rows(narration: Narration, shorter_texts: Mapping[int, str]) -> list[ReportRow]:
-    """Return the rows with which a stall opens: the key steps of its loop, or else the first ones."""
+    """Return the rows with which a stall opens: the key steps of its loop, or else its first messages."""
     loop = {number: step for number, step in enumerate(narration.steps, 1) if step.repeats}
-    telling = [number for number, step in loop.items() if step.is_key] or list(loop)
+    receipts = [number for number, step in loop.items() if step.kind == "receive"]
+    telling = [number for number, step in loop.items() if step.is_key] or receipts or list(loop)
     return [
         ReportRow(
             "and" if position else "repeats",

@@ -192,10 +192,11 @@ def replay_program(
         started = time.monotonic()
         run = detailed_run(program, saved.schedule)
         failures = [reproduction_of(run, violation, REPLAY) for violation in violations_in(run)] if run else []
-        if shrink and failures:
-            found = next((found for found in failures if found.symptom.requirement == saved.requirement), failures[0])
-            failures = [shrunk_further(program, found, 10 * FIRST_FINDING_WORK, progress)]
-            run = detailed_run(program, failures[0].schedule)
+        found = next((found for found in failures if found.symptom.requirement == saved.requirement), None)
+        if shrink and found:
+            shrunk = shrunk_further(program, found, 10 * FIRST_FINDING_WORK, progress)
+            failures[failures.index(found)] = shrunk
+            run = detailed_run(program, shrunk.schedule)
     skipped = (SkippedPart("all other schedules", "after changing the code, run without --replay"),)
     judgement = ThreadsJudgement(f"{folder} (replay)", 1, "runs", AGAINST, ASSUMPTIONS, skipped=skipped)
     if run is None:

@@ -1,7 +1,6 @@
 """Turns a violation into a reproduction: a short schedule that fails reliably, its key steps, and the cause."""
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
@@ -218,10 +217,12 @@ def shrunk_further(
     """Go on shrinking a reproduction. Ctrl-C only ends the shrinking, and the result is the best one so far."""
     candidate = Candidate((), found.symptom, found.schedule, found.found_by, found.features)
     shrinker = FaultShrinker(program, found.schedule, found.symptom, max_work, progress)
-    with suppress(KeyboardInterrupt):
+    try:
         shrinker.shrink()
-    best = best_reproduction(program, shrinker, candidate, max_work if shrinker.is_finished else 0) or found
-    shortest = min(best, found, key=simplicity)
+        best = best_reproduction(program, shrinker, candidate, max_work)
+    except KeyboardInterrupt:
+        best = best_reproduction(program, shrinker, candidate, max_work=0)
+    shortest = min(best or found, found, key=simplicity)
     return replace(shortest, original_size=found.original_size or found.schedule.size, is_minimal=shrinker.is_finished)
 
 

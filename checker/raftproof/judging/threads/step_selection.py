@@ -34,7 +34,8 @@ def select_steps(
     if violation.symptom.kind == "stall":
         marked = with_grounds(causes, steps)
         shown = list(steps_of_stall(steps, violation, marked, is_readable))
-        return summarized(with_timeouts(shown, steps), marked, steps)
+        marked |= with_grounds([step for step in shown if step.repeats and is_setback(step)], steps)
+        return summarized(with_timeouts([*shown, *marked], steps), marked, steps)
     chosen = {*notable(steps, is_readable), *causes, *(last_commit(steps, violating) for violating in violating_steps)}
     chosen |= {shown_as(steps, violating) for violating in violating_steps}
     # A reply means little without its request. Without the state, the last reply is the best hint at a commit.

@@ -7,6 +7,7 @@ is therefore the same for any number of workers.
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice, takewhile
@@ -238,7 +239,8 @@ class ThreadsSuite:
         """Give one of the `reproductions` a budget of its own, however low the effort is."""
         if not (found.is_minimal or self.plan.is_late or self.early_end == "interrupted"):
             alike = self.reproductions[found.symptom]
-            alike[alike.index(found)] = shrunk_further(self._program, found, FIRST_FINDING_WORK, self._progress)
+            with suppress(KeyboardInterrupt):  # even a second Ctrl-C must not lose the report
+                alike[alike.index(found)] = shrunk_further(self._program, found, FIRST_FINDING_WORK, self._progress)
 
     def candidates(self) -> dict[Symptom, list[Candidate]]:
         """Group the failing runs by symptom, with the best candidates for shrinking first."""

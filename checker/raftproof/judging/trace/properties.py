@@ -298,6 +298,7 @@ class SafetyProperties:
         theirs = self.log_of_leader(term) or log
         if index > log.last or (index <= theirs.last and log.term_at(index) != theirs.term_at(index)):
             reason = f"it acknowledges entry {index}, but its log is {log}"
+            reason += f", and the leader's entry has term {theirs.term_at(index)}" if index <= log.last else ""
             raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
         earlier = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
         if earlier.term == term and index <= earlier.last and index <= earlier.log.last:

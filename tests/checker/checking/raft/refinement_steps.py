@@ -83,8 +83,8 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a request that shows a longer log": (
         follower(), ElectionTimeout(), candidate(), to_all(RequestVote(1, 1, 1)),
-        "RequestVote is violated: it sends request_vote(candidate s0, term 1, last index 1, last term 1), but "
-        "Raft allows only request_vote(candidate s0, term 1, last index 0, last term 0)",
+        "RequestVote is violated: it sends a vote request with the last index 1 instead of 0 and the last term 1 "
+        "instead of 0",
     ),
     "a vote in a newer term": (
         follower(), from_1(RequestVote(1, 0, 0)), follower(1, voted_for=1), (Send(1, VOTE),), None,
@@ -111,8 +111,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a vote that goes to another": (
         follower(1), from_1(RequestVote(1, 0, 0)), follower(1, voted_for=1), (Send(2, VOTE),),
-        "HandleRequestVote is violated: it sends vote(voter s0, term 1, candidate s2), but Raft allows only "
-        "vote(voter s0, term 1, candidate s1)",
+        "HandleRequestVote is violated: it sends a vote with the candidate s2 instead of s1",
     ),
     "a vote in the past": (
         follower(2), from_1(RequestVote(1, 0, 0)), follower(2, voted_for=1), (Send(1, VOTE),),

@@ -274,44 +274,48 @@ def forgets_its_vote(before: ModelNode, input: Any, step: Step) -> Step:
 BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     "acknowledges its own last index": (
         AcknowledgesItsOwnLog, Bounds(terms=1, writes=1), "AcknowledgeCommitted",
-        'AcknowledgeCommitted is violated: the guard "it knows that those entries are committed" is false',
+        "AcknowledgeCommitted is violated: it acknowledges index 2, but the request ends at index 1, so its later"
+        " entries may differ from the leader's",
     ),
     "appends entries twice": (
         AppendsTwice, Bounds(terms=1, writes=0), "HandleAppendEntries",
-        "HandleAppendEntries is violated: after HandleAppendEntries, the last index should be 1, but it is 2",
+        "HandleAppendEntries is violated: its last index should be 1, but it is 2, although a follower must store"
+        " the request's entries, and may delete only from a conflict on",
     ),
     "keeps what conflicts": (
         KeepsConflicts, Bounds(terms=2, writes=0), "HandleAppendEntries",
-        "HandleAppendEntries is violated: after UpdateTerm, HandleAppendEntries, the log should be [1: term 2], "
-        "but it is [1: term 1]",
+        "HandleAppendEntries is violated: its log should be [1: term 2], but it is [1: term 1], although a "
+        "follower must store the request's entries, and may delete only from a conflict on",
     ),
     "votes for everybody": (
         VotesForAll, Bounds(terms=1, writes=0), "HandleRequestVote",
-        'HandleRequestVote is violated: the guard "the server has not voted for another candidate" is false',
+        "HandleRequestVote is violated: it votes for s0 in term 1, in which it has already voted for s1",
     ),
     "commits alone": (
         CommitsAlone, Bounds(terms=1, writes=0), "AdvanceCommitIndex",
-        'AdvanceCommitIndex is violated: the guard "a quorum of its configuration agrees" is false',
+        "AdvanceCommitIndex is violated: it commits entry 1, which in term 1 it knows to be only on s0, and that "
+        "is no quorum of {s0, s1, s2}",
     ),
     "appends an entry of the next term": (
         AppendsForTheNextTerm, Bounds(terms=1, writes=0), "ClientRequest",
-        'ClientRequest is violated: the guard "the entry is from the current term" is false',
+        "ClientRequest is violated: it appends an entry of term 2 as the leader of term 1",
     ),
     "remembers what was committed": (
         RemembersCommits, Bounds(terms=1, writes=0, crashes=1), "Restart",
-        'Restart is violated: the guard "the new commit index is at most the old one" is false',
+        "Restart is violated: it restarts with the commit index 1, but had only reached 0",
     ),
     "votes without recording it": (
         votes_without_recording, Bounds(terms=1, writes=0), "HandleRequestVote",
-        "HandleRequestVote is violated: after UpdateTerm, HandleRequestVote, the vote should be s0, but it is none",
+        "HandleRequestVote is violated: its vote should be s0, but it is none, although a server must record the "
+        "vote that it grants",
     ),
     "sends a commit index beyond its own": (
         commits_too_much, Bounds(terms=1, writes=0), "AppendEntries",
-        'AppendEntries is violated: the guard "the index is at most its commit index" is false',
+        "AppendEntries is violated: it sends leaderCommit 1, but its own commit index is 0",
     ),
     "sends entries that it has not": (
         sends_what_it_lacks, Bounds(terms=1, writes=0), "AppendEntries",
-        'AppendEntries is violated: the guard "the entries are a part of its log" is false',
+        "AppendEntries is violated: it sends a request that ends at index 2, but its log ends at index 1",
     ),
     "leads without resetting match_index": (
         leads_without_resetting, Bounds(terms=1, writes=0), "HandleAcknowledgement",
@@ -319,7 +323,7 @@ BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     ),
     "forgets its vote for itself": (
         forgets_its_vote, Bounds(terms=2, writes=0), "UpdateTerm",
-        'UpdateTerm is violated: the guard "some server has started an election in that term" is false',
+        "UpdateTerm is violated: it moves from term 1 to term 2, in which no server has started an election",
     ),
 }  # fmt: skip
 """More bugs, no table of known ones has them: rules, or steps changed after the fact."""

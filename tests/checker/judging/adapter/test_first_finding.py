@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from raftproof.checking.raft import MUTANTS
 from raftproof.cli.main import main
@@ -19,7 +20,7 @@ from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.html_page import report_page
 from raftproof.judging.report.text import report_text
 from raftproof.kit.projects import TEMPLATES
-from tests.checker.judging.adapter.adapters import REFERENCE, Ask, Changed, mutant, random_run, sampled
+from tests.checker.judging.adapter.adapters import REFERENCE, Ask, Changed, mutant, random_run, sampled, two_leaders
 from tests.conftest import ROOT
 from tests.support.sizes import sized
 
@@ -96,3 +97,14 @@ def test_shrinking_goes_on_from_a_saved_file(tmp_path: Path, capsys: pytest.Capt
 def test_only_a_saved_schedule_can_be_shrunk(judge: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["judge", judge, "something", "--shrink"]) == 2
     assert "add --replay FILE" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_shrinking_never_replaces_a_file_by_another_finding(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    saved = two_leaders()
+    write_schedule(replace(saved, requirement="Log Matching"), file := tmp_path / "fixed.json")
+    before = file.read_text()
+    command = ["judge", "adapter", f"{REFERENCE} --mutant half-rounded-up", "--replay", str(file), "--shrink"]
+    assert (main(command), file.read_text()) == (1, before)
+    assert "is unchanged" in capsys.readouterr().out
+    assert main([*command, "--json", str(file)]) == 2

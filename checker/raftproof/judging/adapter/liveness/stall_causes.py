@@ -15,6 +15,12 @@ from raftproof.oracle import trace_format as msg
 
 VOTE_RESPONSES = (msg.RequestVoteResponse, msg.PreVoteResponse)
 
+LAST_ATTEMPTS = 8
+"""How many of the leader's last requests to a stuck follower are examined.
+
+The follower may accept old entries and refuse new ones in turn, and the obstacle must not depend on where the run ends.
+"""
+
 
 class StalledCluster:
     """Examines the events of a failed liveness test, to find out why the cluster is stuck."""
@@ -84,7 +90,10 @@ class StalledCluster:
         for kind, name in ((msg.InstallSnapshot, "snapshot"), (msg.AppendEntries, "entries")):
             attempts = [position for position in late if isinstance(self._events[position].message, kind)]
             if attempts:
-                reaction = self._reaction(attempts[-1], (msg.AppendEntriesResponse, msg.Fetch))
+                reactions = [
+                    self._reaction(at, (msg.AppendEntriesResponse, msg.Fetch)) for at in attempts[-LAST_ATTEMPTS:]
+                ]
+                reaction = "refuses" if reactions[-1] == "accepts" and "refuses" in reactions else reactions[-1]
                 if reaction != "accepts" or getattr(self._events[attempts[-1]].message, "entries", True):
                     return f"{self._noun(follower)} {reaction.replace('accepts', 'answers')} the leader's {name}"
         return "the leader sends only heartbeats to the server"

@@ -217,6 +217,7 @@ class Shrinking:
         self._avoided = [other for other in alike if not pattern.find_match([other])]
         self.keeps_pattern |= self.found.symptom.kind == "stall"
         self.requests = 0
+        self.is_interrupted = False
         self._successes = [self.found.saved.schedule]
         self._simplest: Schedule | None = None  # until shrinking has finished
 
@@ -230,6 +231,14 @@ class Shrinking:
                 self._simplest = ScheduleShrinker(
                     failing, self._attempt, cluster.clock if cluster.has_ticks else None
                 ).run()
+
+    def run_until_interrupted(self) -> Reproduction:
+        """Shrink, and return the result. The first Ctrl-C only ends the shrinking, and sets `is_interrupted`."""
+        with suppress(KeyboardInterrupt):
+            self.run()
+            return self.result()
+        self.is_interrupted = True
+        return self.result()
 
     def result(self) -> Reproduction:
         """Return the simplest reproduction so far. This also works after `run` was interrupted.
@@ -367,11 +376,13 @@ def reproduction_of(
 def suspects_in(steps: Sequence[NumberedStep], symptom: Symptom, stall: Stall | None) -> tuple[DeviatingStep, ...]:
     """Return the deviations that something connects with a failure other than a safety violation.
 
-    That a deviation happened earlier is not enough. For a stall, it must be among the steps that repeat. For a panic,
-    it must have given the failing server its entries, or the message on which it fails. A repeated one is listed once.
+    That a deviation happened earlier is not enough. For a stall, it must be among the steps that repeat, or have given
+    a server its final log. For a panic, it must have given the failing server its entries, or the message on which it
+    fails. A repeated one is listed once.
     """
     neglect = stall.cause if stall else None
     last = steps[-1]
+    final_logs = {step.server: step.log for step in steps}
     received = {step.executed.message for step in steps if step.server == last.server}
 
     def is_suspect(step: NumberedStep, deviation: Deviation) -> bool:
@@ -382,9 +393,9 @@ def suspects_in(steps: Sequence[NumberedStep], symptom: Symptom, stall: Stall | 
         if deviation.is_neglect:
             return neglect is not None and (neglect.duty.name, neglect.position + 1) == (deviation.guard, step.request)
         if stall:  # even a step that is harmless for safety can keep a cluster from recovering
-            return neglect is None and (
-                step.request > stall.loop.start or (step is last and step.request > stall.start)
-            )
+            is_in_loop = step.request > stall.loop.start or (step is last and step.request > stall.start)
+            leaves_log = layer_of(deviation) == ProofLayer.LOGS and step.old_log != step.log == final_logs[step.server]
+            return neglect is None and (is_in_loop or leaves_log)
         is_near = step.server == last.server or not received.isdisjoint(step.sends)
         is_connected = last.executed.message in step.sends or (is_near and layer_of(deviation) > ProofLayer.ELECTIONS)
         return symptom.kind == "panic" and deviation.is_unsafe and (is_connected or step.request == last.request)

@@ -8,6 +8,7 @@ the deliveries that follow from it (Scott et al., "Minimizing Faulty Executions 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import chain, combinations, islice
+from math import ceil
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -44,8 +45,8 @@ EVENTS_PER_CLUSTER_SIZE = 5_000
 
 OTHER_SEEDS = 6
 
-SUFFIX_GROWTH = 1.25
-"""Each suffix is this much longer than the previous one, because trying all of them would take quadratic time."""
+GROWTH = 1.25
+"""Each prefix or suffix is this much longer than the previous one, because trying all would take quadratic time."""
 
 MAX_WINDOW = 4
 """The most consecutive parts to remove at once. An election with one voter has three or four."""
@@ -76,6 +77,7 @@ class ScheduleShrinker:
         while self._best != before:
             before = self._best
             self._improve_by(self._without_ingredients)
+            self._improve_by(prefixes)
             self._improve_by(suffixes)
             self._improve_by(with_fewer_members)
             self._improve_by(self._effective_parts)
@@ -245,6 +247,17 @@ def with_fewer_members(schedule: Schedule) -> Iterator[Schedule]:
             yield from islice(chain(dropped, merged), choices)
 
 
+def prefixes(schedule: Schedule) -> Iterator[Schedule]:
+    """Yield versions of a stall's schedule in which the faults end earlier, shortest first.
+
+    A long run has usually passed through several states from which the cluster would not have recovered either.
+    """
+    length = 1
+    while schedule.down is not None and length < len(schedule.events):
+        yield schedule._replace(events=schedule.events[:length])
+        length = ceil(length * GROWTH)
+
+
 def suffixes(schedule: Schedule) -> Iterator[Schedule]:
     """Yield shorter versions of the schedule that drop everything before some election timeout, shortest first.
 
@@ -253,7 +266,7 @@ def suffixes(schedule: Schedule) -> Iterator[Schedule]:
     events = schedule.events
     tried = 0
     for length in range(1, len(events)):
-        if events[-length].do == "timeout" and length >= SUFFIX_GROWTH * tried:
+        if events[-length].do == "timeout" and length >= GROWTH * tried:
             tried = length
             yield schedule._replace(events=events[-length:])
 

@@ -289,10 +289,10 @@ class AdapterSuite:
                 return
             known = (*patterns_of(self.entries), *self.triage.shrunk_patterns)
             shrinking = Shrinking(self._adapter, first, left, self._is_late, known, progress=self._progress)
-            try:
-                shrinking.run()
-            finally:  # Ctrl-C must not lose the shortest schedule so far
-                self.triage.take_shrunk(first, shrunk := shrinking.result())
+            shrunk = shrinking.run_until_interrupted()
+            self.triage.take_shrunk(first, shrunk)
+            if shrinking.is_interrupted:
+                raise KeyboardInterrupt
             left = left - shrinking.requests if shrunk.is_minimal else 0
 
     def _is_late(self) -> bool:

@@ -28,7 +28,9 @@ def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
     won = {(step.server, step.after.term) for step in run.steps if step.after.role == "leader"}
     for step, deviation in unsafe_deviations(run) if run.is_readable else ():
         if run.violation.symptom.kind == "stall":
-            is_relevant = step.event.time > loop_start(run.steps, run.violation)
+            is_relevant = step.event.time > loop_start(run.steps, run.violation) or leaves_stuck_log(
+                run, step, deviation
+            )
         elif run.violation.symptom.kind != "safety":
             is_relevant = leads_to_failure(run, step, deviation)
         elif layer == ProofLayer.ELECTIONS:
@@ -46,6 +48,13 @@ def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
             is_relevant = concerns_entry(step, deviation.guard, event.index)
         if is_relevant and layer_of(deviation) <= layer:
             yield RunCause(step, deviation.guard, deviation.first.reason)
+
+
+def leaves_stuck_log(run: RunEvidence, step: ServerStep, deviation: Deviation) -> bool:
+    """Return whether a step has wrongly given a stalled server the log with which it is stuck."""
+    if layer_of(deviation) != ProofLayer.LOGS or step.server not in run.violation.servers:
+        return False
+    return step.before.log != step.after.log == run.history(step.server)[-1].after.log
 
 
 def leads_to_failure(run: RunEvidence, step: ServerStep, deviation: Deviation) -> bool:
