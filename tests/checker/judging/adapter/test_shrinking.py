@@ -14,7 +14,7 @@ from raftproof.judging.adapter.reproductions.reproduction import (
     schedule_showing,
     violation_symptom,
 )
-from raftproof.judging.adapter.reproductions.shrinking import suffixes
+from raftproof.judging.adapter.reproductions.shrinking import prefixes, suffixes
 from raftproof.judging.findings.symptoms import Symptom
 from tests.checker.judging.adapter.adapters import (
     Ask,
@@ -120,3 +120,10 @@ def test_shrinking_does_not_slip_to_another_panic() -> None:
     )
     found = reproduce(Changed(change), run, violation_symptom(run))
     assert (found.violation.reason, found.length, found.is_repeated) == ("deep", 2, True)
+
+
+def test_only_a_stall_may_end_earlier() -> None:
+    schedule = Schedule(ClusterSetup(), tuple(ClusterEvent(number, "timeout", "1") for number in range(1_000)))
+    assert list(prefixes(schedule)) == []
+    lengths = [len(prefix.events) for prefix in prefixes(schedule._replace(down=()))]
+    assert (lengths[0], lengths[-1] > 750, sum(lengths) <= 5_000) == (1, True, True)

@@ -79,6 +79,7 @@ class ScheduleShrinker:
             self._improve_by(self._without_ingredients)
             self._improve_by(prefixes)
             self._improve_by(suffixes)
+            self._improve_by(without_kinds)
             self._improve_by(with_fewer_members)
             self._improve_by(self._effective_parts)
             self._remove_parts(self._inputs, self._with_consequences)
@@ -269,6 +270,18 @@ def suffixes(schedule: Schedule) -> Iterator[Schedule]:
         if events[-length].do == "timeout" and length >= GROWTH * tried:
             tried = length
             yield schedule._replace(events=events[-length:])
+
+
+def without_kinds(schedule: Schedule) -> Iterator[Schedule]:
+    """Yield versions without all events of one kind, such as reads, or of one server.
+
+    Membership changes need this pass: a server that takes no steps may still have to be a member.
+    """
+    events = schedule.events
+    for do in dict.fromkeys(event.do for event in events):
+        yield schedule._replace(events=tuple(event for event in events if event.do != do))
+    for server in dict.fromkeys(event.server for event in events):
+        yield schedule._replace(events=tuple(event for event in events if event.server != server))
 
 
 def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
