@@ -33,7 +33,7 @@ def test_the_faulty_raft_is_rejected_with_cause_and_effect() -> None:
     (verdict, *lines), exit_code = demo.judge_faulty_raft()
     cause, _, effect = " ".join(lines).partition(" effect ")
     assert (exit_code, verdict.split(",")[0]) == (0, "  REJECT")
-    assert "AdvanceCommitIndex" in cause
+    assert "by counting replicas" in " ".join(cause.split())
     assert "Leader Completeness" in effect
 
 
