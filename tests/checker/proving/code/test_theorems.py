@@ -205,7 +205,7 @@ def test_a_server_uses_the_rules_only_as_the_proof_does() -> None:
     trees = [
         ast.parse(file.read_text())
         for part in ("node", "etcd")
-        for file in (ROOT / "impl/raftimpl" / part).rglob("*.py")
+        for file in (ROOT / "server/raftserver" / part).rglob("*.py")
     ]
     nodes = [node for tree in trees for node in ast.walk(tree)]
     used = {node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value).endswith("raft")}
