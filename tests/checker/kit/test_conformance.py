@@ -37,8 +37,8 @@ OUTSIDE_THE_SERVERS = {"play", "lease_free_reads", "pause", "resume"}
 OF_EVENT_LOOPS = {"unreachable"}
 """test_event_loops.py tests this request in the kits that have an event loop."""
 
-OF_TICK_ONLY_SERVERS = {"own_timers"}
-"""test_own_timers.py tests this capability."""
+OF_TICK_ONLY_SERVERS = {"own_timers", "play_own_timers"}
+"""test_own_timers.py and test_tapes.py test these capabilities."""
 
 OF_THREADS = {"threads"}  # see python/test_threads.py
 COVERED = OUTSIDE_THE_SERVERS | OF_THREADS | OF_EVENT_LOOPS | OF_TICK_ONLY_SERVERS

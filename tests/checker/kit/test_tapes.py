@@ -22,6 +22,7 @@ from raftproof.judging.adapter.tapes.kit_player import KitPlayer
 from raftproof.judging.adapter.tapes.operations import Tape
 from tests.checker.judging.adapter.tapes.support import tapes
 from tests.checker.kit.test_templates import built_without
+from tests.checker.kit.ticking_templates import ticking_template
 from tests.support.sizes import sized
 from tests.support.toolchains import adapter
 
@@ -36,11 +37,11 @@ ADAPTERS = {
 """Together, the adapters of each language have every capability."""
 
 
-def compare_events(command: Sequence[str], seen: set[str]) -> None:
+def compare_events(command: Sequence[str], seen: set[str], examples: int = 500) -> None:
     with closing(AdapterProcess(command)) as process:
         capabilities = capabilities_of(process)
 
-        @settings(max_examples=500)
+        @settings(max_examples=examples)
         @given(tapes(capabilities.can, capabilities.options))
         def compare(tape: Tape) -> None:
             [played] = KitPlayer(process).play([tape], with_events=True)
@@ -61,6 +62,18 @@ def test_a_tape_gives_the_same_events_as_in_python(language: str) -> None:
     for name, *options in ADAPTERS[language]:
         compare_events(adapter(name, *options), seen)
     assert seen == {*get_args(EventKind), "crash_after", "hears_leader"}
+
+
+@pytest.mark.parametrize("language", sized(["go"], plus=["rust"]))
+def test_a_kit_plays_every_tape_for_a_library_that_owns_its_timers(language: str, tmp_path: Path) -> None:
+    command = ticking_template(language, tmp_path)
+    seen: set[str] = set()
+    compare_events(command, seen, examples=sized(60, 500))
+    assert seen >= {"timeout", "heartbeat", "tick"}
+    judgement = judge_adapter(command, only=["random"], effort=0.01, workers=1)
+    assert judgement.is_accepted, str(judgement)
+    assert judgement.played.tapes > 100
+    assert judgement.played.suspicions == 0
 
 
 @pytest.mark.parametrize(

@@ -47,9 +47,9 @@ class AdapterOptions(OptionsRecord):
     )
     only: list[str] | None = SUITE.option(
         "METHOD",
-        f"Run only this test method (repeatable): {', '.join(METHODS)}. `self-check` tests the adapter itself, and "
-        "`scripts` plays classic Raft scenarios. `random` and `ticks` inject random faults; `ticks` also runs the "
-        "library's own timers.",
+        f"Run only this test method (repeatable): {', '.join(METHODS)}. `self-check` tests the adapter itself, "
+        "`scripts` plays classic Raft scenarios, and `sweep` tries each fault at each step of a few ordinary runs. "
+        "`random` and `ticks` inject random faults; `ticks` also runs the library's own timers.",
     )
     servers: int | None = SUITE.option("N", "Test only clusters that start with N servers. [default: 1 to 7]")
     seed: int = SUITE.option(

@@ -97,8 +97,9 @@ def judge_adapter(
         effort: How much testing to do: 2 is twice the default. It is measured in steps, not in time.
         seed: The random seed. The same seed produces the same requests.
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
-        only: The test methods to run, chosen from "self-check", "scripts", "random" and "ticks". The "ticks" method
-            injects random faults while the library's own timers run. By default, all methods run.
+        only: The test methods to run, chosen from "self-check", "scripts", "sweep", "random" and "ticks". The
+            "sweep" method tries each fault at each step of a few ordinary runs, and "ticks" injects random faults while
+            the library's own timers run. By default, all methods run.
         network: The kind of network, which determines the possible message faults. Defaults to the network that the
             adapter declares.
         baseline: A file that lists known findings, which do not affect the verdict; see `write_baseline`.

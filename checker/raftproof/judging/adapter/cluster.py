@@ -358,9 +358,13 @@ class AdapterCluster:
             self.unsupported[event.do] = reason
             return False
         self.made_of_ticks.add(event.do)
-        if "lease_free_reads" not in self.can:  # one clock is about to run alone, which breaks even a correct lease
-            self._undeclared.add("read")
+        self._note_unbounded_drift()
         return self.execute(event)
+
+    def _note_unbounded_drift(self) -> None:
+        """Send no more reads that may rely on a lease. No lease survives a clock that stands still or runs alone."""
+        if "lease_free_reads" not in self.can:
+            self._undeclared.add("read")
 
     def _tick_until_timer(self, event: ClusterEvent) -> None:
         """Make a server's election or heartbeat timer fire, by advancing its clock while all others stand still."""
@@ -470,7 +474,27 @@ class AdapterCluster:
         if event.crash_after is not None:
             self.crashed.add(event.server)
             self.clocks.stop(event.server)
+        if event.do == "restart" and steps and self._may_have_crashed_before_commit(steps[0]):
+            raise InconclusiveError(f"server {event.server} may have crashed before a commit that its step reports")
         self._record(self.executed[-1], steps)
+
+    def _may_have_crashed_before_commit(self, start: TraceStep) -> bool:
+        """Return whether a restart lacks an entry that the server may have committed only after its crash.
+
+        A sole voter may send a new entry to a learner, write it, and commit it, all in one step. If it crashes after
+        the message, the adapter still reports the whole step. Only an answer or a message shows that the commit came
+        before the write.
+        """
+        last = next(
+            (executed for executed in reversed(self.executed[:-1]) if executed.event.server == start.server), None
+        )
+        if last is None or last.event.crash_after is None or not last.steps:
+            return False
+        shown = [getattr(message, "commit", 0) for step in last.steps for message in step.sends]
+        has_answered = any(step.acknowledged or step.answers for step in last.steps)
+        after = last.steps[-1].state
+        is_new_entry_lost = after.role == "leader" and last.before.last <= start.state.last < after.commit
+        return is_new_entry_lost and not has_answered and max(shown, default=0) <= start.state.last
 
     def _check_duties(self, executed: Executed, is_whole_reaction: bool = True) -> None:
         if self._is_judged and self.violation is None:
@@ -517,6 +541,7 @@ class AdapterCluster:
                 self.clocks.restart(server)
             case "pause":
                 self.paused.add(server)
+                self._note_unbounded_drift()
                 self.clocks.stop(server)
             case "resume":
                 self.paused.discard(server)

@@ -24,7 +24,7 @@ EventKind = Literal[
 ]
 Capability = Literal[
     "crash_after", "hears_leader", "pre_vote", "batch", "change", "learners", "applied", "run", "pending_writes",
-    "lease_free_reads", "play", "own_timers", "threads", "blocking_writes", OptionalKind,
+    "lease_free_reads", "play", "own_timers", "play_own_timers", "threads", "blocking_writes", OptionalKind,
 ]  # fmt: skip
 Membership = Literal["voter", "learner", "removed"]
 

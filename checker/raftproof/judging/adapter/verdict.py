@@ -18,7 +18,7 @@ from raftproof.judging.adapter.duties.monitor import DutyCounts
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.self_check import QuestionResult
-from raftproof.judging.adapter.suite.batch_kinds import ScriptPart, ShortScriptsPart, SuitePart, TapePart
+from raftproof.judging.adapter.suite.batch_kinds import ScriptPart, ShortScriptsPart, SuitePart, SweepPart, TapePart
 from raftproof.judging.adapter.suite.results import BatchResult, SuspicionStage
 from raftproof.judging.adapter.suite.run_statistics import (
     NEEDED_REQUESTS,
@@ -40,7 +40,12 @@ ENOUGH_STEPS = 30_000
 NOTABLE_SHARE = 0.1
 """If known findings end a larger share of the runs, then the first line says so, because they may hide other bugs."""
 
-METHOD_NOUNS = {"self-check": "the self-check", "random": "random schedules", "ticks": "schedules with ticks"}
+METHOD_NOUNS = {
+    "self-check": "the self-check",
+    "sweep": "the sweep",
+    "random": "random schedules",
+    "ticks": "schedules with ticks",
+}
 
 MAIN_FEATURES = {
     "entries committed": "commits",
@@ -64,6 +69,13 @@ class SampledPart(NamedTuple):
     runs: int
     liveness_tests: int
     requests: int
+
+
+class SweepCoverage(NamedTuple):
+    """How many pairs of a step and a fault the sweep has `tried`, of the `pairs` that its ordinary runs have."""
+
+    tried: int = 0
+    pairs: int = 0
 
 
 class KitSearch(NamedTuple):
@@ -95,7 +107,8 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     Attributes:
         command: The command that starts the adapter.
         questions: The results of the self-check, which tests the adapter itself.
-        sampled: Summaries of the scripted runs and the random runs.
+        sampled: Summaries of the scripted runs, the sweep and the random runs.
+        sweep: How much of the sweep has run.
         played: The random runs that the adapter has executed by itself, in addition to `sampled`.
         corpus: The random runs that have reached rare states. Pass it to `judge_adapter` to continue from them.
         restored_features: The number of abstract states in the saved corpus that this run started from.
@@ -121,6 +134,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     capabilities: Capabilities | None = None
     questions: tuple[QuestionResult, ...] = ()
     sampled: tuple[SampledPart, ...] = ()
+    sweep: SweepCoverage = field(default_factory=SweepCoverage)
     played: KitSearch = field(default_factory=KitSearch)
     corpus: SavedCorpus | None = field(default=None, repr=False)
     restored_features: int = 0
@@ -205,6 +219,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         findings=findings,
         questions=tuple(suite.questions),
         sampled=sampled_parts(results),
+        sweep=SweepCoverage(sum(result.tried_pairs for result in results), len(suite.pairs)),
         played=kit_search_of(results),
         corpus=suite.corpus if any(isinstance(result.part, TapePart) for result in results) else None,
         restored_features=suite.restored_features,
@@ -409,6 +424,8 @@ def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
 def method_of(part: SuitePart) -> Method | None:
     if isinstance(part, TapePart):
         return "ticks" if part.setup.options.ticks else "random"
+    if isinstance(part, SweepPart):
+        return "sweep"
     return "scripts" if isinstance(part, ScriptPart | ShortScriptsPart) else None
 
 

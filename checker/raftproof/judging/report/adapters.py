@@ -14,7 +14,7 @@ from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.protocol import StackFrame
 from raftproof.judging.adapter.reproductions.apply_and_read_causes import UNGUARDED
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
-from raftproof.judging.adapter.verdict import AdapterJudgement, KitSearch
+from raftproof.judging.adapter.verdict import AdapterJudgement, KitSearch, SweepCoverage
 from raftproof.judging.findings.deduplication import Finding
 from raftproof.judging.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.judging.judgement import deviation_text
@@ -56,6 +56,7 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         "known_findings": list(map(entry_details, judgement.entries)),
         "questions": judgement.questions,
         "sampled": [part._asdict() for part in judgement.sampled],
+        "sweep": judgement.sweep._asdict(),
         "played_by_the_adapter": judgement.played._asdict(),
         "inputs_sent": judgement.sent_inputs,
         "inputs_never_sent": [unseen._asdict() for unseen in judgement.unseen_inputs],
@@ -267,6 +268,8 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
         sizes = describe_cluster_sizes(judgement)
         requests = counted(sum(part.requests for part in parts), "request")
         yield f"Sampled: {runs} with {sizes}, plus {liveness_tests}. In total, the adapter received {requests}."
+    if judgement.sweep.pairs:
+        yield f"Swept: {sweep_text(judgement.sweep)}"
     if judgement.played.tapes:
         yield f"Played: {kit_search_text(judgement.played)}"
     if judgement.restored_features:
@@ -285,6 +288,13 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     kinds = counted(len(judgement.unseen_inputs), "kind of input", "kinds of input")
     inputs = [f"{kinds} that this run did not exercise (--verbose lists them)"]
     yield from not_covered_summary(judgement, *(inputs if judgement.unseen_inputs else ()))
+
+
+def sweep_text(sweep: SweepCoverage) -> str:
+    pairs = f"{counted(sweep.pairs, 'pair')} of a step and a fault"
+    return (
+        f"all {pairs}." if sweep.tried == sweep.pairs else f"{sweep.tried:,} of {pairs}; a larger --effort tries more."
+    )
 
 
 def kit_search_text(played: KitSearch) -> str:
@@ -306,6 +316,8 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
             )
             for name, runs, liveness_tests, requests in judgement.sampled
         ]
+        if judgement.sweep.pairs:
+            facts.append(ReportRow("swept", sweep_text(judgement.sweep)))
         if judgement.played.tapes:
             facts.append(ReportRow("played", kit_search_text(judgement.played)))
         yield CoverageSection("Sampled", facts, statistics_remark(judgement))

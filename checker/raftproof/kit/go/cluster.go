@@ -127,7 +127,7 @@ func (c *cluster[M]) declareOwnTimers(server Server[M]) {
 	if hasTimeout || hasHeartbeat || !hasTick || c.library.Clock == nil {
 		panic("invalid server: expected both Timeout and Heartbeat, or only Tick with a Clock")
 	}
-	for _, capability := range []string{"tick", "own_timers"} {
+	for _, capability := range []string{"tick", "own_timers", "play_own_timers"} {
 		if !slices.Contains(c.library.Can, capability) {
 			c.library.Can = append(slices.Clip(c.library.Can), capability)
 		}

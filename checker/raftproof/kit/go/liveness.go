@@ -87,6 +87,7 @@ func (w *world[M]) mustRecover(down set) bool {
 func (r *livenessTest[M]) endFaults() {
 	*r.player = player[M]{world: r.world}
 	r.inLivenessTest, r.crashCountdown, r.waiting = true, 0, nil
+	r.hasTicks = r.hasTicks || r.ownsTimers
 	for server, n := range r.nodes {
 		r.request("resume", server)
 		if n.hasFailed || r.hasTicks && r.down.has(server) {

@@ -344,9 +344,23 @@ func (p *player[M]) campaign(server, attempts int) {
 		}
 		return
 	}
-	for range attempts {
+	for attempt := range attempts {
+		if attempt > 0 && p.ownsTimers && !p.leads(server) {
+			p.timeOutFollowers(server)
+		}
 		if !p.leads(server) && p.request("timeout", server) && !p.leads(server) {
 			p.run(server, maxRunEvents, election)
+		}
+	}
+}
+
+// timeOutFollowers makes the followers that a candidate reaches forget their leader. Their own vote requests are lost.
+func (p *player[M]) timeOutFollowers(candidate int) {
+	for server, n := range p.nodes {
+		if server != candidate && !p.cut[candidate].has(server) && n.state.Role == "follower" {
+			waiting := len(p.waiting)
+			p.request("timeout", server)
+			p.waiting = p.waiting[:waiting]
 		}
 	}
 }

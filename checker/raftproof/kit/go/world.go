@@ -9,7 +9,10 @@ import (
 	"strconv"
 )
 
-const maxServers = 16
+const (
+	maxServers         = 16
+	maxAwaitedTimeouts = 4
+)
 
 // A membership is a configuration as sets.
 type membership struct{ voters, outgoing, learners set }
@@ -95,6 +98,8 @@ type world[M any] struct {
 	everyone                         set
 	can                              map[string]bool // the capabilities that this run can use
 	hasTicks, hasLagging, hasPreVote bool
+	ownsTimers                       bool // a timeout or a heartbeat then consists of ticks
+	hasUnboundedDrift                bool // a clock has stood still or run alone, which no lease survives
 	clock                            *Clock
 	clocks                           clocks
 
@@ -144,7 +149,8 @@ func (w *world[M]) start(c *cluster[M], tape request) {
 		w.post(server)
 		w.look(server, &request{Do: "restart"})
 	}
-	if w.hasTicks {
+	w.ownsTimers = slices.Contains(c.library.Can, "own_timers")
+	if w.clock != nil {
 		w.clocks.allowance = int((1 + w.clock.MaxDrift) * unitsPerTick)
 	}
 }
@@ -184,6 +190,8 @@ func (w *world[M]) isPossible(do string, server int) bool {
 		return w.hasTicks && w.clocks.mayTick(server)
 	case "pause":
 		return w.hasTicks
+	case "read":
+		return w.can[do] && (w.can["lease_free_reads"] || !w.hasUnboundedDrift)
 	case "apply":
 		return w.hasUnapplied(n)
 	case "sync":
@@ -215,30 +223,76 @@ func (w *world[M]) execute(server int, r request) bool {
 	case "read":
 		r.Read = "r" + strconv.Itoa(w.steps)
 	}
-	if w.crashCountdown > 0 && !slices.Contains([]string{"crash", "restart", "pause", "resume"}, r.Do) {
+	isMadeOfTicks := w.ownsTimers && (r.Do == "timeout" || r.Do == "heartbeat")
+	w.hasUnboundedDrift = w.hasUnboundedDrift || isMadeOfTicks || r.Do == "pause"
+	if w.crashCountdown > 0 && !isMadeOfTicks && !slices.Contains([]string{"crash", "restart", "pause", "resume"}, r.Do) {
 		if w.crashCountdown--; w.crashCountdown == 0 {
 			effects := w.crashAfter
 			r.CrashAfter = &effects
 		}
 	}
 	w.record(server, &r)
-	if r.Do == "pause" || r.Do == "resume" {
+	switch {
+	case isMadeOfTicks:
+		w.tickUntilTimer(server, r.Do)
+	case r.Do == "pause" || r.Do == "resume":
 		n.isPaused = r.Do == "pause"
-	} else if !w.take(n, &r) {
-		r = request{Do: "crash"}
-		w.record(server, &r)
-		n.take(&r)
+		w.note(server, &r)
+	case w.take(server, &r):
+		w.note(server, &r)
 	}
-	w.note(server, &r)
 	return true
 }
 
-// take gives a server an input. It returns false if the server stops after a failed write, which is allowed.
-func (w *world[M]) take(n *node[M], r *request) (isAlive bool) {
+// tickUntilTimer advances one server's clock alone, for a heartbeat interval or until its election timer fires.
+func (w *world[M]) tickUntilTimer(server int, timer string) {
+	n, ticks := w.nodes[server], w.clock.HeartbeatTicks
+	if timer == "timeout" && n.state.Role == "leader" {
+		ticks = w.clock.MaxElectionTicks
+	} else if timer == "timeout" {
+		ticks = maxAwaitedTimeouts * w.clock.MaxElectionTicks
+	}
+	for range ticks {
+		before, sent, milestones, hasChanged := n.state, len(w.letters), w.milestones, w.hasChanged
+		tick := request{Do: "tick"}
+		if !w.take(server, &tick) {
+			return
+		}
+		w.post(server)
+		w.look(server, &tick)
+		w.milestones, w.hasChanged = w.milestones|milestones, w.hasChanged || hasChanged
+		if hasTimedOut(&before, &n.state, w.letters[sent:]) {
+			return
+		}
+	}
+}
+
+// hasTimedOut tells whether a tick has fired the election timer. Merely resending a vote request does not count.
+func hasTimedOut(before, after *State, sent []letter) bool {
+	sends := func(name string) bool {
+		return slices.ContainsFunc(sent, func(l letter) bool { return l.name == name })
+	}
+	switch {
+	case before.Role == "leader":
+		return after.Role != "leader"
+	case before.Role == "candidate" && after.Role == "candidate" && before.Term == after.Term:
+		return sends("PreVote")
+	}
+	isNewRole := after.Role != before.Role && (before.Role != "candidate" || after.Role != "leader")
+	return after.Role != "follower" && (isNewRole || after.Term != before.Term) || sends("PreVote") || sends("RequestVote")
+}
+
+// take gives a server an input. If the server stops after a failed write, which is allowed, that counts as a crash.
+func (w *world[M]) take(server int, r *request) (isAlive bool) {
+	n := w.nodes[server]
 	if n.hasFailed = (n.hasFailed || r.Do == "fail") && r.Do != "crash"; n.hasFailed {
 		defer func() {
 			if recover() != nil {
 				n.hasFailed = false
+				crash := request{Do: "crash"}
+				w.record(server, &crash)
+				n.take(&crash)
+				w.note(server, &crash)
 			}
 		}()
 	}
@@ -285,6 +339,9 @@ func (w *world[M]) note(server int, r *request) {
 func (w *world[M]) post(server int) {
 	n := w.nodes[server]
 	var positions [maxServers]int
+	for id := len(w.letters) - 1; id >= 0 && w.letters[id].source == w.steps; id-- { // earlier ticks of this event
+		positions[w.letters[id].to]++
+	}
 	for _, sent := range n.host.sent {
 		message, to := n.server.Describe(sent.message), int(sent.to-1)
 		if to >= len(w.nodes) {

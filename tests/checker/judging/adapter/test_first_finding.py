@@ -28,12 +28,26 @@ TICKING = ROOT / "tests/data/adapters/ticking.py"
 
 CUTS_ITS_LOG = ("if index > len(self.log) or self.term_at(index) != entry.term:", "if True:")
 NEVER_BACKS_OFF = ("self.next[sender] = message.position + 1", "return")
+LOWERS_ITS_COMMIT_INDEX = (
+    "self.commit = max(self.commit, min(message.commit, index))",
+    "self.commit = min(message.commit, index) if message.commit > self.commit else self.commit",
+)
+PIPELINES = (
+    ("entries, self.commit))\n", "entries, self.commit))\n        self.next[peer] += len(entries)\n"),
+    (
+        "self.next[server] = self.match[server] + 1",
+        "self.next[server] = max(self.next[server], self.match[server] + 1)",
+    ),
+)
 
 
-def ticking_adapter(folder: Path, right: str, wrong: str) -> list[str]:
-    """Return the command for the Python template's Raft with its own timers, and with a bug."""
+def ticking_adapter(folder: Path, *edits: tuple[str, str]) -> list[str]:
+    """Return the command for the Python template's Raft with its own timers, after replacing some of its code."""
     for source in (TEMPLATES / "python/raft.py", TEMPLATES / "python/adapter.py", TICKING):
-        (folder / source.name).write_text(source.read_text().replace(right, wrong))
+        text = source.read_text()
+        for old, new in edits:
+            text = text.replace(old, new)
+        (folder / source.name).write_text(text)
     return [sys.executable, str(folder / TICKING.name)]
 
 
@@ -42,15 +56,23 @@ def ticking_adapter(folder: Path, right: str, wrong: str) -> list[str]:
     ("servers", "options"), sized([(5, {"effort": 0.05, "fail_fast": True})], plus=[(7, {"effort": 0.01})])
 )
 def test_a_run_with_ticks_loses_its_needless_servers_and_time(servers: int, options: Any, tmp_path: Path) -> None:
-    command = ticking_adapter(tmp_path, *CUTS_ITS_LOG)
+    command = ticking_adapter(tmp_path, CUTS_ITS_LOG)
     found = judge_adapter(command, only=["ticks"], servers=servers, workers=1, **options).findings[0].main
     assert (found.symptom.kind, found.is_minimal, len(found.saved.servers)) == ("safety", True, 3)
     assert len(found.saved.numbered_steps) <= 40
 
 
 @pytest.mark.slow
+def test_a_short_run_finds_a_commit_index_that_a_late_refusal_lowers(tmp_path: Path) -> None:
+    command = ticking_adapter(tmp_path, LOWERS_ITS_COMMIT_INDEX, *PIPELINES)
+    found = judge_adapter(command, effort=0.05, fail_fast=True, workers=1).findings[0].main
+    assert found.violation.requirement == "Commit Index Never Goes Back"
+    assert len(found.saved.numbered_steps) <= 60
+
+
+@pytest.mark.slow
 def test_a_stall_is_short_and_opens_with_what_repeats(tmp_path: Path) -> None:
-    command = ticking_adapter(tmp_path, *NEVER_BACKS_OFF)
+    command = ticking_adapter(tmp_path, NEVER_BACKS_OFF)
     judgement = judge_adapter(command, only=["ticks"], servers=5, effort=0.02, fail_fast=True, workers=1)
     saved = judgement.findings[0].main.saved
     assert (len(saved.servers), saved.loop_start <= 40) == (3, True)

@@ -9,8 +9,10 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reference.write_queue import queued_adapter
+from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
 from raftproof.judging.adapter.suite.run_statistics import NEEDED_REQUESTS
 from raftproof.model import Network
+from raftproof.oracle.errors import InconclusiveError
 from tests.checker.judging.adapter.adapters import COMMAND, Ask, Changed, sampled
 from tests.support.seeds import discover
 from tests.support.sizes import sized
@@ -74,6 +76,32 @@ def test_an_adapter_that_does_nothing_is_rejected(change: Any, goal: str) -> Non
     judgement = sampled(Changed(change), 100, fail_fast=True)
     assert judgement.verdict == "reject"
     assert judgement.findings[0].main.symptom[:3] == ("stall", "Availability", goal)
+
+
+@pytest.mark.parametrize("has_answered", [False, True])
+def test_a_commit_in_a_step_with_a_crash_counts_only_if_somebody_has_seen_it(has_answered: bool) -> None:
+    """A sole voter appends and commits an entry in one step, but crashes before the write."""
+
+    def lose_the_entry(request: Mapping[str, Any], ask: Ask) -> Any:
+        response = ask({name: value for name, value in request.items() if name != "crash_after"})
+        if "crash_after" in request:
+            response["steps"][-1]["acknowledged"] = ["a"] if has_answered else []
+            ask({"do": "crash", "server": "1"})
+        elif request["do"] == "restart":
+            start = response["steps"][0]
+            start["state"]["last"] -= 1
+            start["log"] = {"keep": start["state"]["last"], "entries": []}
+        return response
+
+    cluster = ScriptedCluster(Changed(lose_the_entry), "1")
+    cluster.elect("1", "1")
+    cluster.ask("propose", "1", value="a", crash_after=1)
+    if has_answered:
+        cluster.ask("restart", "1")
+        assert cluster.violation is not None
+    else:
+        with pytest.raises(InconclusiveError, match="may have crashed before a commit"):
+            cluster.ask("restart", "1")
 
 
 def test_an_adapter_that_cannot_crash_within_a_step_crashes_after_it() -> None:

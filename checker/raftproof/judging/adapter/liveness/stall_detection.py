@@ -31,10 +31,8 @@ LEADER_TEST_CHANCE = 0.2
 BASE_ROUNDS = 12
 ROUNDS_PER_SERVER = 4
 """A liveness test gets BASE_ROUNDS, this many rounds for each server, and one round for each entry of the longest log,
-because a leader may search for a conflict one entry at a time."""
-
-MIN_UNCHANGED_ROUNDS = 3
-"""A short liveness test gives up if nothing changes for one election timeout plus this many rounds."""
+because a leader may search for a conflict one entry at a time. Even if nothing changes, the test waits that long,
+because a library may retry a lost call only after several election timeouts."""
 
 MAX_MESSAGES = 1_000
 """The message limit of a liveness test, per unit of patience. Without it, a library that floods would run for hours."""
@@ -109,7 +107,6 @@ class LivenessTest:
         timeout = self._schedule.timeout_rounds
         self._idle_rounds = QUORUM_CHECK_TIMEOUTS * timeout + 1
         self._max_rounds = patience * (BASE_ROUNDS + ROUNDS_PER_SERVER * len(cluster.servers) + longest_log + timeout)
-        self._max_unchanged_rounds = patience**2 * (MIN_UNCHANGED_ROUNDS + timeout)
         self._round_starts: list[int] = []
         self._has_heartbeats = False
         self._obstacles: dict[UnmetGoal, str] = {}
@@ -186,7 +183,6 @@ class LivenessTest:
         Returns what it has failed to achieve, such as an election or a commit, or None.
         """
         cluster = self._cluster
-        changed_in_round = 0
         max_messages = len(cluster.messages.delivered) + self._patience * MAX_MESSAGES
         self._round_starts = []
         while self._schedule.is_progress_required():
@@ -196,14 +192,10 @@ class LivenessTest:
             is_flooded = messages > max_messages + self._schedule.backlog
             if unmet is None or is_flooded or self._goals.writes > self._patience * MAX_LEADERS:
                 return unmet
-            rounds = len(self._round_starts)
-            if rounds > min(self._max_rounds, changed_in_round + self._max_unchanged_rounds):
+            if len(self._round_starts) > self._max_rounds:
                 self._obstacles[unmet] = self._find_obstacle(unmet)  # the timeouts may depose the leader
                 return None if self._recovers_at_timeouts(unmet) else unmet
-            changes = cluster.changes
             self._run_round()
-            if cluster.changes != changes:
-                changed_in_round = rounds
         return None
 
     def _recovers_at_timeouts(self, unmet: UnmetGoal) -> bool:

@@ -5,5 +5,4 @@ Read `macro_steps` first: it defines the steps that scripts are made of, such as
 - `scripted`: the public class with which you can write your own scripts.
 - `figure_8`, `membership`, `pending_writes` and `stale_responses`: one script for each classic bug.
 - `snapshots_and_quorums`: short scripts for bugs that need an exact order of events.
-- `duty_scripts`: many short scripts that combine each kind of request with each kind of disturbance.
 """

@@ -102,6 +102,21 @@ def apply_entries(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[Non
             yield from complete_writes(cluster, [server])
 
 
+def deliver_waiting(cluster: AdapterCluster) -> None:
+    """Deliver the messages that are waiting now, but not those that they cause."""
+    for message in list(cluster.messages.waiting):
+        cluster.deliver(message)
+        complete(complete_writes(cluster, [message.to]))
+
+
+def pass_time(cluster: AdapterCluster, ticks: int, group: Sequence[str]) -> Iterator[None]:
+    """Advance all clocks by `ticks`, and deliver the messages within `group` at once. Yields after each event."""
+    for server in ticks * list(cluster.clocks.order):
+        cluster.execute_at("tick", server)
+        yield
+        yield from deliver_until_quiet(cluster, group)
+
+
 def step_down(cluster: AdapterCluster, server: str) -> None:
     """Make a leader step down. If an election timeout does not achieve that, the server is rebooted."""
     if cluster.states[server].role == "leader":
@@ -137,6 +152,25 @@ def campaign(cluster: AdapterCluster, server: str, group: Sequence[str], attempt
     return False
 
 
+def leaders_in_turn(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[str]:
+    """Yield the leaders within `group`, and then each further server that can be elected by the group.
+
+    In a run with ticks, the library's own timers decide who campaigns, so only the first winner is yielded.
+    """
+    in_office = [server for server in cluster.running_leaders() if server in group]
+    yield from in_office
+    if not cluster.setup.options.ticks:
+        others = (server for server in group if server not in in_office)
+        yield from (server for server in others if campaign(cluster, server, group, QUICK_ATTEMPTS))
+        return
+    newest_term = max((cluster.states[server].term for server in in_office), default=0)
+    for _ in pass_time(cluster, ELECTION_ATTEMPTS * cluster.clock.max_election_ticks, group):
+        for server in cluster.running_leaders():
+            if server in group and cluster.states[server].term > newest_term:
+                yield server
+                return
+
+
 def await_votes(
     cluster: AdapterCluster, candidate: str, group: Sequence[str], deliver: Callable[[Message], object] | None = None
 ) -> Iterator[None]:
@@ -157,11 +191,11 @@ def await_votes(
 def loyal_followers(cluster: AdapterCluster, candidate: str, group: Sequence[str]) -> list[str]:
     """Return the followers that may ignore `candidate` because they still believe in the old leader (thesis 4.2.3).
 
-    With some adapters, the judge starts an election by advancing only the candidate's clock. No time passes for the
+    If a library owns its timers, an election starts when only the candidate's clock advances. No time passes for the
     followers, so they think that they have just heard from the leader, and the caller must time them out too. With all
-    other adapters, the list is empty.
+    other libraries, the list is empty.
     """
-    if not cluster.made_of_ticks:
+    if "own_timers" not in cluster.can:
         return []
     others = (server for server in group if server != candidate and server not in cluster.crashed)
     return [server for server in others if cluster.states[server].role == "follower"]
@@ -171,7 +205,11 @@ def pass_interval(cluster: AdapterCluster, leader: str, group: Sequence[str]) ->
     """Let one heartbeat interval pass on the leader.
 
     If followers pull entries from the leader, the interval passes for them too, so that they can retry a lost request.
+    In a run with ticks, it passes for everyone.
     """
+    if cluster.setup.options.ticks:
+        complete(pass_time(cluster, cluster.clock.heartbeat_ticks, group=()))
+        return
     cluster.execute_at("heartbeat", leader)
     if any(isinstance(message, Fetch) for message in cluster.messages.sent):
         for server in group:
@@ -225,9 +263,8 @@ def split(cluster: AdapterCluster, side: Sequence[str], change: EventKind | None
     sides = (list(side), [server for server in cluster.servers if server not in side])
     for group in sides:
         cluster.messages.set_all_aside()
-        for server in sorted(group, key=lambda server: cluster.states[server].role != "leader"):
-            leads = cluster.states[server].role == "leader" or campaign(cluster, server, group, attempts=2)
-            if leads and (commits_write(cluster, server, group) or takes_over(cluster, server, group, change)):
+        for leader in leaders_in_turn(cluster, group):
+            if commits_write(cluster, leader, group) or takes_over(cluster, leader, group, change):
                 break
         yield
     for leader in cluster.running_leaders():
@@ -256,7 +293,7 @@ def read_after_takeover(cluster: AdapterCluster, reader: str, side: Sequence[str
         cluster.execute_at("restart", server)
     old = [message for message in cluster.messages.sent if message.to in side][-MAX_OLD_MESSAGES:]
     cluster.messages.set_all_aside()
-    if not any(campaign(cluster, server, others, 2) and commits_write(cluster, server, others) for server in others):
+    if not any(commits_write(cluster, leader, others) for leader in leaders_in_turn(cluster, others)):
         return
     cluster.messages.set_all_aside()
     cluster.execute_at("read", reader)

@@ -48,6 +48,7 @@ class ScriptedCluster(AdapterCluster):
         spares: Servers that can join later.
         judged: Whether to check each step against the Raft specification. Pass False to rely on your own assertions.
         options: Settings for the library, which the adapter receives at the start of the run.
+        seed: The seed for the library's random timeouts, and for the choice of a blocking write that fails.
 
     Attributes:
         notes: The messages recorded by `note`.
@@ -63,8 +64,9 @@ class ScriptedCluster(AdapterCluster):
         *,
         judged: bool = True,
         options: ClusterOptions = NO_OPTIONS,
+        seed: int = 1,
     ) -> None:
-        setup = ClusterSetup(tuple(servers), tuple(spares), options)
+        setup = ClusterSetup(tuple(servers), tuple(spares), options, seed)
         super().__init__(adapter, setup, "specification" if judged else "nothing")
         self.messages.network = Network.DUPLICATING  # a script may deliver any message; the validator judges that
         self.notes: list[str] = []

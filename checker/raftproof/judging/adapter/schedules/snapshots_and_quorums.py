@@ -1,19 +1,16 @@
-"""Short scripts for bugs in snapshots, quorums and disk errors, which appear only if events happen in an exact order.
+"""Short scripts for bugs in replication, snapshots and quorums, which appear only if events happen in an exact order.
 
 An exhaustive search finds such an order, but random runs seldom do. These scripts assert nothing themselves: if a
 request is refused, or the network cannot reorder messages, they carry on. The suite checks each step, and ends each
 script with a liveness test.
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import pairwise
 from typing import NamedTuple
 
-from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.protocol import ClusterOptions
-from raftproof.judging.adapter.schedules.duty_scripts import FOLLOWER, LEADER, deliver_waiting
 from raftproof.judging.adapter.schedules.macro_steps import (
     QUIET_HEARTBEATS,
     campaign,
@@ -21,13 +18,14 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     complete,
     cut_off_committed_entries,
     deliver_until_quiet,
+    deliver_waiting,
     pass_interval,
     replicate,
     split,
 )
 from raftproof.oracle.trace_format import InstallSnapshot, Message
 
-THIRD = "3"
+LEADER, FOLLOWER, THIRD = "1", "2", "3"
 
 
 def catch_up(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> None:
@@ -56,6 +54,24 @@ def add_voter(cluster: AdapterCluster, group: Sequence[str]) -> None:
         catch_up(cluster, LEADER, group)
 
 
+def deliver_outdated_refusal(cluster: AdapterCluster) -> None:
+    """Let a refusal arrive when the follower has long caught up, so that the leader may send old entries again.
+
+    They then carry a commit index that is news to the follower, although they end before its own commit index.
+    """
+    cluster.execute_at("propose", LEADER)
+    overtaken = hold_messages(cluster, FOLLOWER)
+    cluster.execute_at("propose", LEADER)
+    deliver_all(cluster, hold_messages(cluster, FOLLOWER))
+    refusals = hold_messages(cluster, LEADER)
+    deliver_all(cluster, overtaken)
+    for group in (*4 * [cluster.servers], [LEADER, THIRD]):
+        commits_write(cluster, LEADER, group)
+    cluster.messages.set_all_aside()
+    deliver_all(cluster, refusals)
+    catch_up(cluster, LEADER, cluster.servers)
+
+
 # Snapshots
 
 
@@ -79,11 +95,6 @@ def hold_snapshot(cluster: AdapterCluster) -> list[Message]:
     return held
 
 
-def lose_snapshot(cluster: AdapterCluster) -> None:
-    commits_write(cluster, LEADER, [LEADER, THIRD])
-    hold_snapshot(cluster)
-
-
 def overtake_snapshot(cluster: AdapterCluster) -> None:
     """Deliver a snapshot to a follower that has already acknowledged a later entry, which it must not discard."""
     cluster.execute_at("propose", LEADER)
@@ -103,6 +114,17 @@ def append_behind_snapshot(cluster: AdapterCluster) -> None:
     catch_up(cluster, LEADER, cluster.servers)
     cluster.execute_at("compact", FOLLOWER)
     deliver_all(cluster, delayed)
+
+
+def compact_unacknowledged(cluster: AdapterCluster) -> None:
+    """Let the follower receive an entry and compact its log, but lose its acknowledgement to the leader."""
+    commits_write(cluster, LEADER, [LEADER, THIRD])
+    cluster.messages.set_all_aside()
+    for _ in replicate(cluster, LEADER, [LEADER, FOLLOWER]):
+        if cluster.states[FOLLOWER].last == cluster.states[LEADER].last:
+            break
+    cluster.messages.set_all_aside()
+    cluster.execute_at("compact", FOLLOWER)
 
 
 def install_over_conflict(cluster: AdapterCluster) -> None:
@@ -204,54 +226,17 @@ def restart_during_own_removal(cluster: AdapterCluster, is_joint: bool) -> None:
     cluster.reboot(spare)
 
 
-def fail_during_election(cluster: AdapterCluster, server: str) -> None:
-    """Let the candidate or its only voter fail to write its term or vote, and then lose its memory."""
-    cluster.execute_at("fail", server)
-    cluster.execute_at("timeout", THIRD)  # ends its lease
-    cluster.messages.set_all_aside()
-    campaign(cluster, FOLLOWER, [FOLLOWER, THIRD])
-    cluster.reboot(server)
-
-
-def fail_during_append(cluster: AdapterCluster, server: str) -> None:
-    """Let the leader or its only follower fail to write an entry, see a few retries, and then lose its memory."""
-    cluster.hanging_disks.add(server)
-    cluster.execute_at("fail", server)
-    for _ in range(3):
-        commits_write(cluster, LEADER, [LEADER, FOLLOWER])
-    cluster.execute_at("fail", server)  # the write may be a pending one
-    catch_up(cluster, LEADER, [LEADER, FOLLOWER])
-    cluster.hanging_disks.clear()
-    cluster.reboot(server)
-
-
-def crash_before_own_write(cluster: AdapterCluster) -> None:
-    """Crash a sole voter before it saves a new entry. It needs no other server, so it may have answered already."""
-    cluster.execute_at("propose", LEADER, crash_after=0)
-    cluster.execute_at("restart", LEADER)
-
-
-DISK_ERRORS = 4 * (
-    *(partial(fail_during_election, server=server) for server in (FOLLOWER, THIRD)),
-    *(partial(fail_during_append, server=server) for server in (LEADER, FOLLOWER)),
-)
-"""Each script runs several times, because the run's seed decides which of the next blocking writes fails."""
-
-
 class ExactOrderScript(NamedTuple):
     """A script that elects a leader, commits a write, and then runs the scenario in the function `happen`.
 
-    `needs` lists the capabilities that the adapter must have.
+    `needs` lists the capabilities that the adapter must have. `batch` limits the entries in a message, if it can.
     """
 
     happen: Callable[[AdapterCluster], None]
     needs: tuple[str, ...] = ()
     members: int = 3
     spares: int = 0
-
-    def adjust(self, options: ClusterOptions, can: Collection[str], rng: Rng) -> ClusterOptions:
-        """Ignore the randomly chosen `options` and return the defaults, on which the script's exact order relies."""
-        return ClusterOptions(pending_writes="blocking_writes" in self.needs)
+    batch: int | None = None
 
     def run(self, cluster: AdapterCluster) -> None:
         campaign(cluster, LEADER, cluster.setup.members)
@@ -261,9 +246,10 @@ class ExactOrderScript(NamedTuple):
 
 
 EXACT_ORDER_SCRIPTS = (
-    ExactOrderScript(lose_snapshot, ("compact",)),
+    ExactOrderScript(deliver_outdated_refusal, batch=1),
     ExactOrderScript(overtake_snapshot, ("compact",)),
     ExactOrderScript(append_behind_snapshot, ("compact",)),
+    ExactOrderScript(compact_unacknowledged, ("compact",)),
     ExactOrderScript(install_over_conflict, ("compact",), members=5),
     ExactOrderScript(compact_during_change, ("compact", "change")),
     ExactOrderScript(learn_members_from_snapshot, ("compact", "change"), spares=1),
@@ -276,6 +262,4 @@ EXACT_ORDER_SCRIPTS = (
     ExactOrderScript(
         partial(restart_during_own_removal, is_joint=True), ("change", "change_voters"), members=1, spares=1
     ),
-    *(ExactOrderScript(happen, ("pending_writes", "blocking_writes")) for happen in DISK_ERRORS),
-    ExactOrderScript(crash_before_own_write, ("crash_after",), members=1),
 )

@@ -1,8 +1,6 @@
 """The kinds of work that a batch of the test suite can do, such as running a script or shrinking a failure."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping
-from itertools import cycle, islice
-from random import Random
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -12,11 +10,11 @@ from raftproof.judging.adapter.capabilities import Capabilities
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.schedules import figure_8, membership, pending_writes, stale_responses
-from raftproof.judging.adapter.schedules.duty_scripts import DutyScript, duty_scripts_for
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
 from raftproof.judging.adapter.schedules.snapshots_and_quorums import EXACT_ORDER_SCRIPTS, ExactOrderScript
 from raftproof.judging.adapter.suite.capability_checks import CapabilityCheck
 from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall
+from raftproof.judging.adapter.sweep.pairs import Pair, SweptRun
 from raftproof.judging.adapter.tapes.generator import TapeGenerator
 from raftproof.model import Network
 
@@ -45,9 +43,6 @@ SCRIPTS: Mapping[str, Script] = {
     "late-votes": Script(len(stale_responses.SERVERS), stale_responses.late_votes),
 }
 
-EFFORT_FOR_ALL_DUTY_SCRIPTS = 0.4
-SCRIPTS_PER_BATCH = 50
-
 
 class ScriptPart(NamedTuple):
     """The part of the suite that runs one of the `SCRIPTS`."""
@@ -62,12 +57,30 @@ class ScriptPart(NamedTuple):
 class ShortScriptsPart(NamedTuple):
     """The part of the suite that runs a list of short scripted scenarios, each followed by a liveness test."""
 
-    short_scripts: tuple[DutyScript | ExactOrderScript, ...]
+    short_scripts: tuple[ExactOrderScript, ...]
     setup: ClusterSetup
     capabilities: Capabilities
 
     def __str__(self) -> str:
         return "short scripts"
+
+
+class OrdinaryRunsPart(NamedTuple):
+    """The part of the suite that executes the sweep's runs without faults, and lists their pairs."""
+
+    runs: tuple[SweptRun, ...]
+
+    def __str__(self) -> str:
+        return "ordinary runs"
+
+
+class SweepPart(NamedTuple):
+    """The part of the suite that tries some pairs of a step and a fault."""
+
+    pairs: tuple[Pair, ...]
+
+    def __str__(self) -> str:
+        return "the sweep"
 
 
 class CapabilityPart(NamedTuple):
@@ -127,35 +140,28 @@ class ShrinkingPart(NamedTuple):
         return "shrinking"
 
 
-SuitePart = ScriptPart | ShortScriptsPart | CapabilityPart | TapePart | ReplayPart | ConfirmingPart | ShrinkingPart
+SuitePart = (
+    ScriptPart
+    | ShortScriptsPart
+    | OrdinaryRunsPart
+    | SweepPart
+    | CapabilityPart
+    | TapePart
+    | ReplayPart
+    | ConfirmingPart
+    | ShrinkingPart
+)
 
 
-def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:
+def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[SuitePart]:
     for name, script in SCRIPTS.items():
         suits_network = not script.repeats_messages or (setup.network or capabilities.network) is Network.DUPLICATING
         if servers in (None, script.servers) and capabilities.can.issuperset(script.needs) and suits_network:
             options = replace(single_entries(capabilities.can), pending_writes="pending_writes" in script.needs)
             yield ScriptPart(name, setup.resized(script.servers, script.spares)._replace(options=options))
-
-
-def short_script_parts(
-    capabilities: Capabilities, setup: ClusterSetup, servers: int | None, effort: float
-) -> Iterator[ShortScriptsPart]:
-    """Choose the short scripts to run, and yield them in batches.
-
-    The few scripts for snapshots and quorums always run first, because nothing else finds their bugs quickly. The
-    scripts from `duty_scripts` are numerous, so `effort` decides how many run: a random sample if it is low, and each
-    one several times if it is high.
-    """
     possible = (script for script in EXACT_ORDER_SCRIPTS if capabilities.can.issuperset(script.needs))
-    if exact_scripts := tuple(script for script in possible if servers in (None, script.members)):
-        yield ShortScriptsPart(exact_scripts, setup, capabilities)
-    short_scripts = [script for script in duty_scripts_for(capabilities.can) if servers in (None, script.members)]
-    Random(setup.seed).shuffle(short_scripts)
-    share = max(effort, min(1, effort / EFFORT_FOR_ALL_DUTY_SCRIPTS))
-    chosen = islice(cycle(short_scripts), round(share * len(short_scripts)))
-    while batch := tuple(islice(chosen, SCRIPTS_PER_BATCH)):
-        yield ShortScriptsPart(batch, setup, capabilities)
+    if short_scripts := tuple(script for script in possible if servers in (None, script.members)):
+        yield ShortScriptsPart(short_scripts, setup, capabilities)
 
 
 def tape_parts(

@@ -5,30 +5,38 @@ The result depends only on the batch's fields and on the adapter.
 
 import math
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from itertools import cycle, takewhile
 
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness import LEADER_TEST_CHANCE, find_blocked_set, live_sets, run_liveness_test
+from raftproof.judging.adapter.liveness import (
+    LEADER_TEST_CHANCE,
+    find_blocked_set,
+    live_sets,
+    must_recover,
+    run_liveness_test,
+)
 from raftproof.judging.adapter.protocol import (
     Adapter,
     AdapterError,
     ClusterOptions,
+    ClusterSetup,
     StoppedError,
     UnsupportedSetupError,
 )
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
 from raftproof.judging.adapter.reproductions.reproduction import shrunk_reproduction
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
-from raftproof.judging.adapter.schedules.snapshots_and_quorums import ExactOrderScript
 from raftproof.judging.adapter.suite.batch_kinds import (
     SCRIPTS,
     CapabilityPart,
     ConfirmingPart,
+    OrdinaryRunsPart,
     ScriptPart,
     ShortScriptsPart,
     ShrinkingPart,
+    SweepPart,
     TapePart,
 )
 from raftproof.judging.adapter.suite.capability_checks import run_capability_checks
@@ -40,9 +48,16 @@ from raftproof.judging.adapter.suite.escalation import (
 from raftproof.judging.adapter.suite.results import BatchResult, SuiteBatch
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.suite.tape_search import TapeSearch
+from raftproof.judging.adapter.sweep.disturbed_cluster import DisturbedCluster
+from raftproof.judging.adapter.sweep.pairs import find_pairs, try_pair
 from raftproof.judging.adapter.tapes.features import FAMILIES, RELATIONS, RunFeatures
-from raftproof.judging.adapter.tapes.generator import draw_options
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
+
+LEADER_DOWN_CHANCE = 0.25
+"""The share of the sweep's liveness tests without the leader, in which the other servers must hold an election."""
+
+SWEEP_LEADER_TEST_CHANCE = LEADER_TEST_CHANCE / 3
+"""The goals of a leader take as long as a whole run of the sweep, and most of its runs end alike."""
 
 
 class BatchRunner:
@@ -78,6 +93,10 @@ class BatchRunner:
                 self._run_script(part)
             case ShortScriptsPart():
                 self._run_short_scripts(part)
+            case OrdinaryRunsPart():
+                self._find_pairs(part)
+            case SweepPart():
+                self._try_pairs(part)
             case CapabilityPart():
                 for schedule in run_capability_checks(self._adapter, part.setup, part.capabilities.can, part.checks):
                     self._runs.add(replay(self._adapter, schedule))
@@ -118,29 +137,51 @@ class BatchRunner:
         self._run_schedule(Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events)))
 
     def _run_short_scripts(self, part: ShortScriptsPart) -> None:
-        """Run each short script on a new cluster, followed by a liveness test.
-
-        The liveness test also lets a few heartbeat intervals pass, which reveals requests that a server never finishes.
-        """
-        runs, rng = self._runs, self._runs.rng
-        can, declared = part.capabilities.can, part.capabilities.options
-        for script in takewhile(lambda _: runs.may_go_on(math.inf), part.short_scripts):
-            options = script.adjust(draw_options(ClusterOptions(), can, declared, rng), can, rng)
+        for script in takewhile(lambda _: self._runs.may_go_on(math.inf), part.short_scripts):
+            options = ClusterOptions(batch=script.batch if "batch" in part.capabilities.can else None)
             setup = part.setup.resized(script.members, script.spares)
-            try:
-                cluster = AdapterCluster(self._adapter, setup._replace(seed=rng.below(2**31), options=options))
-            except UnsupportedSetupError as error:
-                if not isinstance(script, ExactOrderScript):
-                    raise
-                # These scripts have unusual sizes, and a refused size must not cost the library the other scripts.
-                self.result.refused_sizes[script.members, script.spares] = error.reason
-                continue
-            stall = None
+            if cluster := self._begin(setup._replace(seed=self._runs.rng.below(2**31), options=options)):
+                with suppress(*END_OF_RUN):
+                    script.run(cluster)
+                self._end_with_liveness_test(cluster)
+
+    def _find_pairs(self, part: OrdinaryRunsPart) -> None:
+        for swept in takewhile(lambda _: self._runs.may_go_on(math.inf), part.runs):
+            if cluster := self._begin(swept.setup):
+                self.result.pairs += find_pairs(cluster, swept)
+                self._runs.add_run(FinishedRun(cluster))
+
+    def _try_pairs(self, part: SweepPart) -> None:
+        for pair in takewhile(lambda _: self._runs.may_go_on(math.inf), part.pairs):
+            cluster = DisturbedCluster(self._adapter, pair.run.setup, pair.disturbance)
+            down: Collection[str] = ()
             with suppress(*END_OF_RUN):
-                script.run(cluster)
-                stall = run_liveness_test(cluster, (), patience=1, tests_leader=rng.chance(LEADER_TEST_CHANCE))
+                try_pair(cluster, pair)
+                if live := find_blocked_set(cluster):
+                    down = set(cluster.servers) - live
+                elif self._runs.rng.chance(LEADER_DOWN_CHANCE):
+                    leaders = cluster.running_leaders()[:1]
+                    down = leaders if must_recover(cluster, frozenset(cluster.servers).difference(leaders)) else ()
+            self.result.tried_pairs += cluster.victim is not None
+            self._end_with_liveness_test(cluster, down)
+
+    def _begin(self, setup: ClusterSetup) -> DisturbedCluster | None:
+        """Return a new cluster, or None if the adapter refuses its size. That must not cost the library other runs."""
+        try:
+            return DisturbedCluster(self._adapter, setup)
+        except UnsupportedSetupError as error:
+            self.result.refused_sizes[len(setup.members), len(setup.spares)] = error.reason
+            return None
+
+    def _end_with_liveness_test(self, cluster: AdapterCluster, down: Collection[str] = ()) -> None:
+        """Test liveness, and collect the run. The test also reveals requests that a server never finishes."""
+        stall = None
+        if cluster.violation is None and not cluster.abandoned_because:
             self.result.liveness_tests += 1
-            runs.add_run(FinishedRun(cluster, stall))
+            tests_leader = self._runs.rng.chance(SWEEP_LEADER_TEST_CHANCE)
+            with suppress(*END_OF_RUN):
+                stall = run_liveness_test(cluster, sorted(down), patience=1, tests_leader=tests_leader)
+        self._runs.add_run(FinishedRun(cluster, stall))
 
     def _run_schedule(self, schedule: Schedule) -> None:
         """Replay a script's events with all checks, and then test liveness from the most unusual states on the way."""

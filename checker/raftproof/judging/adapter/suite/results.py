@@ -11,6 +11,7 @@ from raftproof.judging.adapter.reproductions.failure_patterns import FailurePatt
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.suite.batch_kinds import SuitePart
 from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall
+from raftproof.judging.adapter.sweep.pairs import Pair
 from raftproof.judging.adapter.tapes.corpus import Corpus
 from raftproof.judging.adapter.tapes.suspicions import Suspect
 from raftproof.judging.findings.symptoms import DeviationKind
@@ -65,6 +66,8 @@ class BatchResult:
         abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
         played_steps: The number of events in the random runs that the adapter has executed by itself.
         hangs: The number of those runs in which the adapter stopped responding.
+        pairs: The pairs of a step and a fault that an `OrdinaryRunsPart` has found.
+        tried_pairs: The number of pairs whose fault a `SweepPart` has injected.
         open_conditions: A message for each failure that could not be reproduced. It makes the verdict inconclusive.
         queue_steps: With asynchronous writes, how many steps were fully checked (True), or only for safety (False).
         deviations: The number of steps with each kind of deviation. `examples` has one for each guard.
@@ -89,6 +92,8 @@ class BatchResult:
     played_tapes: int = 0
     played_steps: int = 0
     hangs: int = 0
+    pairs: list[Pair] = field(default_factory=list)
+    tried_pairs: int = 0
     suspicions: Counter[SuspicionStage] = field(default_factory=Counter)
     suspects: set[Suspect] = field(default_factory=set)
     open_conditions: dict[str, str] = field(default_factory=dict)

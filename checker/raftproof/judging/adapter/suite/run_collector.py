@@ -240,8 +240,6 @@ class RunCollector:
         In the last of these events, a server has broken `guard`, a precondition that Raft's safety relies on. The
         events are not kept if we have a simpler starting point, or if they would probably lead to a known violation.
         """
-        if cluster.setup.options.ticks:  # the search fires timers directly, which such a run does not allow
-            return
         deviating = [cluster.start, *cluster.executed][length]
         key = (guard, deviating.event.server, deviating.steps[-1].state.configuration)
         rank = (len(unsafe), length)  # another unsafe deviation would compete for the first violation

@@ -5,6 +5,7 @@ the results of earlier iterations. The overall result is therefore the same with
 ends early.
 """
 
+import math
 import time
 from collections import Counter
 from collections.abc import Callable, Generator, Hashable, Iterator, Mapping, Sequence
@@ -36,13 +37,13 @@ from raftproof.judging.adapter.self_check import QuestionResult, run_self_check
 from raftproof.judging.adapter.suite.batch_kinds import (
     CapabilityPart,
     ConfirmingPart,
+    OrdinaryRunsPart,
     ReplayPart,
-    ShortScriptsPart,
     ShrinkingPart,
     SuitePart,
+    SweepPart,
     TapePart,
     script_parts,
-    short_script_parts,
     tape_parts,
 )
 from raftproof.judging.adapter.suite.batches import BatchRunner
@@ -51,13 +52,14 @@ from raftproof.judging.adapter.suite.results import BatchResult, Knowledge, Suit
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.suite.save_folder_replay import EarlierFinding, replay_earlier_finding
 from raftproof.judging.adapter.suite.triage import FailureTriage
+from raftproof.judging.adapter.sweep.pairs import Pair, most_different_first, swept_runs
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus, to_saved
 from raftproof.judging.findings.budget import OUT_OF_TIME, SuiteProgress
 from raftproof.judging.findings.deduplication import Finding, merge_findings
 from raftproof.judging.findings.symptoms import VIOLATIONS
 from raftproof.oracle.errors import NoResponseError
 
-Method = Literal["self-check", "scripts", "random", "ticks"]
+Method = Literal["self-check", "scripts", "sweep", "random", "ticks"]
 
 METHODS: tuple[Method, ...] = get_args(Method)
 
@@ -91,7 +93,15 @@ FAIL_FAST = "--fail-fast"
 SCRIPT_REQUESTS = 600
 """The budget for liveness tests from the states that a script has reached."""
 
-SCRIPT_BATCHES_PER_ITERATION = 4
+SWEEP_PAIRS = 4_000
+PAIRS_PER_KIND = 10
+"""The sweep's limits at the default effort. The effort 0.1 thus tries one pair of each kind, but no more than 400."""
+
+SWEEP_SHARE = 0.5
+"""Once the sweep has spent this share of the budget, it ends with the present iteration."""
+
+PAIRS_PER_BATCH = 50
+SWEEP_BATCHES_PER_ITERATION = 10
 
 
 @dataclass(frozen=True)
@@ -127,7 +137,7 @@ class AdapterSuite:
     Attributes:
         questions: The results of the self-check, which tests the adapter itself.
         results: The results of the finished batches, in the order of the plan. After each iteration, those of the
-            short scripts and of each kind of random run are added up, so that a long test needs no more memory than a
+            sweep and of each kind of random run are added up, so that a long test needs no more memory than a
             short one.
         restored_features: How many abstract states were already covered by the saved corpus that was passed in.
         entries: The known findings of the baseline that have been replayed.
@@ -172,6 +182,11 @@ class AdapterSuite:
     def _left_for_shrinking(self) -> int:
         budget = max(MIN_SHRINKING_BUDGET, SHRINKING_SHARE * REQUESTS * self.plan.effort)
         return round(budget - sum(result.cost for result in self.results if isinstance(result.part, ShrinkingPart)))
+
+    @property
+    def pairs(self) -> list[Pair]:
+        """All pairs of a step and a fault that the sweep could try."""
+        return [pair for result in self.results for pair in result.pairs]
 
     @property
     def corpus(self) -> SavedCorpus:
@@ -307,22 +322,30 @@ class AdapterSuite:
     def _iterations(self) -> Iterator[list[tuple[SuitePart, int]]]:
         """Yield the work for each iteration of the main loop: a list of batches to run, each with its budget."""
         plan = self.plan
-        scripts = script_parts(self.capabilities, plan.setup, plan.servers) if "scripts" in plan.methods else ()
-        parts: list[tuple[SuitePart, int]] = [(part, SCRIPT_REQUESTS) for part in scripts]
-        has_scripts = "scripts" in plan.methods
-        short_scripts = iter(
-            short_script_parts(self.capabilities, plan.setup, plan.servers, plan.effort) if has_scripts else ()
-        )
+        parts: list[SuitePart] = []
+        if "scripts" in plan.methods:
+            parts += script_parts(self.capabilities, plan.setup, plan.servers)
+        if "sweep" in plan.methods:
+            parts.append(OrdinaryRunsPart(tuple(swept_runs(self.capabilities, plan.setup, plan.servers))))
+        yield [(part, SCRIPT_REQUESTS) for part in parts]
+        kinds = {pair.kind for pair in self.pairs}
+        limit = math.ceil(plan.effort * min(SWEEP_PAIRS, PAIRS_PER_KIND * len(kinds)))
+        untried = iter(most_different_first(self.pairs, plan.setup.seed)[:limit])
         for number in count():
-            parts += [(part, SCRIPT_REQUESTS) for part in islice(short_scripts, SCRIPT_BATCHES_PER_ITERATION)]
-            parts += self._tape_batches(number)
-            if not parts:
+            if not (batches := [*self._sweep_batches(untried), *self._tape_batches(number)]):
                 break
-            yield parts
-            parts = []
+            yield batches
         duty_counts: DutyCounts = sum((result.duties for result in self.results), Counter())
         if checks := needed_checks(self.capabilities.can, duty_counts):
             yield [(CapabilityPart(checks, plan.setup, self.capabilities), SCRIPT_REQUESTS)]
+
+    def _sweep_batches(self, untried: Iterator[Pair]) -> Iterator[tuple[SuitePart, int]]:
+        """Yield the sweep's batches for one iteration, and take their pairs out of `untried`."""
+        spent = sum(result.cost for result in self.results if isinstance(result.part, SweepPart))
+        if spent < (SWEEP_SHARE if self._tape_parts else 1) * REQUESTS * self.plan.effort:
+            for _ in range(SWEEP_BATCHES_PER_ITERATION):
+                if pairs := tuple(islice(untried, PAIRS_PER_BATCH)):
+                    yield SweepPart(pairs), SCRIPT_REQUESTS
 
     def _tape_batches(self, iteration: int) -> Iterator[tuple[SuitePart, int]]:
         """Yield the batches of random runs for one iteration, each with its share of the remaining budget."""
@@ -383,7 +406,7 @@ class AdapterSuite:
             if result.corpus is not None:
                 self._corpora[str(result.part)].merge(result.corpus)
                 result.corpus = None
-            is_repeated = isinstance(result.part, TapePart | ShortScriptsPart | ConfirmingPart | ShrinkingPart)
+            is_repeated = isinstance(result.part, TapePart | SweepPart | ConfirmingPart | ShrinkingPart)
             earlier = next((total for total in kept if is_repeated and str(total.part) == str(result.part)), None)
             if earlier is None:
                 kept.append(result)

@@ -64,8 +64,8 @@ class TapeSearch:
         self._earlier_corpus = runs.batch.corpus or Corpus()
         self._corpus = self._earlier_corpus.copy()
         can = part.capabilities.can
-        # A kit cannot replace a timeout by ticks.
-        can_play = "play" in can and (part.setup.options.ticks or "own_timers" not in can)
+        # The kits of 0.1.0 cannot replace a timeout by ticks.
+        can_play = "play" in can and (part.setup.options.ticks or "own_timers" not in can or "play_own_timers" in can)
         self._kit = KitPlayer(runs.adapter, self._count_played) if can_play else None
         self._suspects = set(runs.batch.knowledge.suspects)
         self._waiting: list[tuple[Tape, PlayedTape]] = []

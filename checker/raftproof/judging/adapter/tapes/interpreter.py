@@ -150,6 +150,8 @@ class TapeInterpreter:
     def _execute(self, event: ClusterEvent) -> bool:
         cluster = self._cluster
         may_crash = event.do not in ("crash", "restart", "pause", "resume")
+        if "play_own_timers" in cluster.can:  # a kit cannot know in advance which tick will fire the timer
+            may_crash &= event.do not in ("timeout", "heartbeat")
         if may_crash and self._crash_countdown == 1:
             event = replace(event, crash_after=self._crash_after)
         before = cluster.states[event.server]

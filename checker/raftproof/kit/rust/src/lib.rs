@@ -92,7 +92,7 @@ impl Library {
     /// `heartbeat`, and gets ticks in every run.
     pub fn with_own_timers(mut self, clock: Clock) -> Self {
         let reason = "the library's own timers run, driven by tick";
-        self.can.extend(["tick", "own_timers"]);
+        self.can.extend(["tick", "own_timers", "play_own_timers"]);
         self.unsupported.extend([("timeout", reason), ("heartbeat", reason)]);
         self.clock = Some(clock);
         self

@@ -110,7 +110,8 @@ impl<S: Server> LivenessTest<'_, '_, S> {
         let world = &mut self.player.world;
         (world.monitors.in_liveness_test, world.crash_countdown) = (true, 0);
         world.waiting.clear();
-        let crashing = world.failed | if world.tape.ticks { self.down } else { 0 };
+        world.has_ticks |= world.can("own_timers");
+        let crashing = world.failed | if world.has_ticks { self.down } else { 0 };
         for server in self.player.servers() {
             self.request("resume", server)?;
             if has(crashing, server) {
@@ -123,7 +124,7 @@ impl<S: Server> LivenessTest<'_, '_, S> {
     /// Return the goal that is still unmet when the patience ends.
     fn pursue_goals(&mut self, patience: usize) -> Watched<Goal> {
         let world = &self.player.world;
-        let clock = world.library.clock.filter(|_| world.tape.ticks);
+        let clock = world.library.clock.filter(|_| world.has_ticks);
         let slow_timers = clock.map_or(0, |clock| 2 * clock.max_election_ticks / clock.heartbeat_ticks);
         let rounds = BASE_ROUNDS + ROUNDS_PER_SERVER * world.seen.len() + world.monitors.committed.len() + slow_timers;
         let rounds = patience * rounds;

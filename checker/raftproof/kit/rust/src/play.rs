@@ -292,7 +292,7 @@ impl<S: Server> Player<'_, S> {
     }
 
     pub fn campaign(&mut self, server: usize, attempts: usize) -> Watched<()> {
-        if let Some(clock) = self.world.library.clock.filter(|_| self.world.tape.ticks) {
+        if let Some(clock) = self.world.library.clock.filter(|_| self.world.has_ticks) {
             for _ in 0..attempts * clock.max_election_ticks {
                 if self.tick_clocks(self.world.everyone, ELECTION)? {
                     break;
@@ -300,7 +300,10 @@ impl<S: Server> Player<'_, S> {
             }
             return Ok(());
         }
-        for _ in 0..attempts {
+        for attempt in 0..attempts {
+            if attempt > 0 && self.world.can("own_timers") && !self.leads(server) {
+                self.time_out_followers(server)?;
+            }
             if !self.leads(server) && self.world.request("timeout", server)? && !self.leads(server) {
                 self.run(server, MAX_RUN_EVENTS, ELECTION)?;
             }
@@ -308,8 +311,20 @@ impl<S: Server> Player<'_, S> {
         Ok(())
     }
 
+    /// Make the followers that a candidate reaches forget their leader. Their own vote requests are lost.
+    fn time_out_followers(&mut self, candidate: usize) -> Watched<()> {
+        for server in self.servers().filter(|&server| server != candidate) {
+            if !has(self.faults.cut[candidate], server) && self.world.seen[server].state.role == "follower" {
+                let waiting = self.world.waiting.len();
+                self.world.request("timeout", server)?;
+                self.world.waiting.truncate(waiting);
+            }
+        }
+        Ok(())
+    }
+
     pub fn tick(&mut self, ticks: usize, fast: Set) -> Watched<()> {
-        for _ in 0..if self.world.tape.ticks { ticks } else { 0 } {
+        for _ in 0..if self.world.has_ticks { ticks } else { 0 } {
             self.tick_clocks(self.world.everyone, 0)?;
             if self.world.clocks.order.iter().any(|&server| !has(fast, server)) {
                 self.tick_clocks(fast, 0)?;

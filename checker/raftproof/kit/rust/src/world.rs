@@ -12,6 +12,7 @@ use crate::monitors::Monitors;
 use crate::{Body, Entry, Host, Id, Library, Members, Server, State};
 
 pub const MAX_SERVERS: usize = 16;
+const MAX_AWAITED_TIMEOUTS: usize = 4;
 
 // The milestones at which a run can stop.
 pub const ELECTION: usize = 0x10;
@@ -159,6 +160,21 @@ fn classify(body: Body) -> (usize, bool, String) {
     (kind, is_ok, String::new())
 }
 
+/// Return whether a tick has fired the election timer of a server that had this role and term.
+/// Merely resending a vote request does not count.
+fn has_timed_out(role: &str, term: u64, after: &State, sent: &[Letter]) -> bool {
+    match (role, after.role) {
+        ("leader", now) => now != "leader",
+        ("candidate", "candidate") if term == after.term => {
+            sent.iter().any(|letter| MESSAGE_TYPES[letter.kind] == "PreVote")
+        }
+        (_, now) => {
+            let is_new_role = now != role && (role, now) != ("candidate", "leader");
+            (now != "follower" && (is_new_role || term != after.term)) || sent.iter().any(Letter::is_vote_request)
+        }
+    }
+}
+
 pub struct World<'a, S: Server> {
     pub library: &'a Library,
     pub tape: &'a Request,
@@ -168,6 +184,10 @@ pub struct World<'a, S: Server> {
     pub paused: Set,
     pub failed: Set,
     pub clocks: Clocks,
+    /// Whether all clocks tick together: in a run with ticks, and in the liveness test if the library owns its timers.
+    pub has_ticks: bool,
+    /// Whether a clock has stood still or run alone, which no lease survives.
+    has_unbounded_drift: bool,
 
     messages: Vec<S::Message>,
     pub letters: Vec<Letter>,
@@ -200,6 +220,8 @@ impl<'a, S: Server> World<'a, S> {
             paused: 0,
             failed: 0,
             clocks: Clocks { allowance: ((1.0 + max_drift) * UNITS_PER_TICK as f64) as i64, ..Clocks::default() },
+            has_ticks: tape.ticks,
+            has_unbounded_drift: false,
             messages: Vec::new(),
             letters: Vec::new(),
             waiting: Vec::new(),
@@ -255,7 +277,7 @@ impl<'a, S: Server> World<'a, S> {
     }
 
     fn is_possible(&self, action: &str, server: usize) -> bool {
-        let (queue, has_ticks) = (&self.members[server].queue, self.tape.ticks);
+        let (queue, has_ticks) = (&self.members[server].queue, self.has_ticks);
         if has(self.paused, server) != (action == "resume") || self.seen[server].is_up == (action == "restart") {
             return false;
         }
@@ -265,6 +287,7 @@ impl<'a, S: Server> World<'a, S> {
             "check_quorum" => !has_ticks && self.can(action),
             "tick" => has_ticks && self.clocks.may_tick(server),
             "pause" => has_ticks,
+            "read" => self.can(action) && (self.can("lease_free_reads") || !self.has_unbounded_drift),
             "apply" => self.has_unapplied(server),
             "sync" => queue.stored < queue.writes.len(),
             "complete" => !queue.writes.is_empty(),
@@ -272,7 +295,12 @@ impl<'a, S: Server> World<'a, S> {
             "fail" => queue.stored == 0,
             _ => self.can(action),
         };
-        is_allowed && self.library.unsupported.iter().all(|(name, _)| *name != action)
+        let is_supported = self.library.unsupported.iter().all(|(name, _)| *name != action);
+        is_allowed && (is_supported || self.is_made_of_ticks(action))
+    }
+
+    fn is_made_of_ticks(&self, action: &str) -> bool {
+        matches!(action, "timeout" | "heartbeat") && self.can("own_timers")
     }
 
     pub fn request(&mut self, action: &str, server: usize) -> Watched<bool> {
@@ -294,7 +322,10 @@ impl<'a, S: Server> World<'a, S> {
             "read" => request.read = Some(format!("r{}", self.steps)),
             _ => {}
         }
-        if self.crash_countdown > 0 && !matches!(request.r#do.as_str(), "crash" | "restart" | "pause" | "resume") {
+        let is_made_of_ticks = self.is_made_of_ticks(&request.r#do);
+        self.has_unbounded_drift |= is_made_of_ticks || request.r#do == "pause";
+        let may_crash = !matches!(request.r#do.as_str(), "crash" | "restart" | "pause" | "resume");
+        if self.crash_countdown > 0 && may_crash && !is_made_of_ticks {
             self.crash_countdown -= 1;
             request.crash_after = (self.crash_countdown == 0).then_some(self.crash_after);
         }
@@ -302,26 +333,55 @@ impl<'a, S: Server> World<'a, S> {
         if matches!(request.r#do.as_str(), "pause" | "resume") {
             self.paused ^= 1 << server;
             self.clocks.set_running(server, !has(self.paused, server));
-        } else if let Some(host) = self.take(server, &request) {
+        } else if is_made_of_ticks {
+            self.tick_until_timer(server, &request.r#do)?;
+        } else if let Some(host) = self.take(server, &request)? {
             self.note(server, &request, host)?;
-        } else {
-            let crash = Request::to("crash");
-            self.record(server, &crash);
-            let host = self.members[server].take(&crash, None);
-            self.note(server, &crash, host)?;
         }
         Ok(true)
     }
 
-    /// Give a server an input. Return None if the server stops after a failed write, which is allowed.
-    fn take(&mut self, server: usize, request: &Request) -> Option<Host<S>> {
+    /// Advance one server's clock alone, for a heartbeat interval or until its election timer fires.
+    fn tick_until_timer(&mut self, server: usize, timer: &str) -> Watched<()> {
+        let clock = self.library.clock.expect("a library that owns its timers has a clock");
+        let ticks = match (timer, self.seen[server].state.role) {
+            ("heartbeat", _) => clock.heartbeat_ticks,
+            (_, "leader") => clock.max_election_ticks,
+            _ => MAX_AWAITED_TIMEOUTS * clock.max_election_ticks,
+        };
+        let tick = Request::to("tick");
+        for _ in 0..ticks {
+            let (role, term) = (self.seen[server].state.role, self.seen[server].state.term);
+            let (sent, milestones, has_changed) = (self.letters.len(), self.milestones, self.has_changed);
+            let Some(mut host) = self.take(server, &tick)? else { break };
+            self.post(server, &mut host)?;
+            self.look(server, &tick, &host, self.letters.len() > sent)?;
+            self.milestones |= milestones;
+            self.has_changed |= has_changed;
+            if has_timed_out(role, term, &self.seen[server].state, &self.letters[sent..]) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Give a server an input. If it stops after a failed write, which is allowed, note a crash and return None.
+    fn take(&mut self, server: usize, request: &Request) -> Watched<Option<Host<S>>> {
         let message = (request.r#do == "deliver").then(|| &self.messages[request.message]);
         let member = &mut self.members[server];
         self.failed |= Set::from(request.r#do == "fail") << server;
-        if has(self.failed, server) {
-            return catch_unwind(AssertUnwindSafe(|| member.take(request, message))).map_err(|_| forget_panics()).ok();
+        if !has(self.failed, server) {
+            return Ok(Some(member.take(request, message)));
         }
-        Some(member.take(request, message))
+        if let Ok(host) = catch_unwind(AssertUnwindSafe(|| member.take(request, message))) {
+            return Ok(Some(host));
+        }
+        forget_panics();
+        let crash = Request::to("crash");
+        self.record(server, &crash);
+        let host = self.members[server].take(&crash, None);
+        self.note(server, &crash, host)?;
+        Ok(None)
     }
 
     /// Keep the results of an event.
@@ -360,6 +420,9 @@ impl<'a, S: Server> World<'a, S> {
     /// Put the messages of a server's last step on the network.
     fn post(&mut self, from: usize, host: &mut Host<S>) -> Watched<()> {
         let mut positions = [0; MAX_SERVERS];
+        for of_earlier_tick in self.letters.iter().rev().take_while(|letter| letter.source == self.steps) {
+            positions[of_earlier_tick.to] += 1;
+        }
         for (receiver, message) in host.sent.drain(..) {
             let to = (receiver as usize).wrapping_sub(1);
             assert!(to < self.members.len(), "a message is addressed to an unknown server");

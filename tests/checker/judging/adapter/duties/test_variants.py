@@ -12,17 +12,16 @@ from tests.support.sizes import sized
 SHORT_RUNS = {
     **dict.fromkeys(("time-out", "wait-after-a-heartbeat", "wait-after-a-vote"), ("ticks", 0.002)),
     **dict.fromkeys(("wait-for-pre-votes", "keep-campaigning", "replicate-in-time"), ("random", 0.005)),
-    **dict.fromkeys(("serve-reads", "serve-early-reads", "serve-late-reads"), ("scripts", 0.2)),
-    **dict.fromkeys(("vote-for-an-unknown-server", "follow-an-unknown-leader"), ("scripts", 0.05)),
-    "adopt-a-newer-term": ("random", 0.005),
-    "apply-changes-before-campaigning": ("scripts", 0.05),
-    **dict.fromkeys(("vote-as-a-learner", "answer-an-old-candidate", "transfer-only-to-voters"), ("scripts", 0.2)),
+    **dict.fromkeys(("serve-reads", "serve-late-reads", "apply-changes-before-campaigning"), ("sweep", 0.1)),
+    **dict.fromkeys(("hold-writes-during-a-transfer", "give-up-a-transfer", "finish-a-transfer"), ("sweep", 0.1)),
+    **dict.fromkeys(("transfer-only-to-voters", "transfer-only-when-ready", "forward-transfers"), ("sweep", 0.1)),
+    "ask-before-a-new-term": ("sweep", 0.0001),
 }
-"""The method and the effort for the duties that a few short scripts do not make fall due."""
+"""The method and the effort for the duties that need more, or less, than a short sweep to fall due."""
 
 
 def short_run(name: str, seed: int) -> AdapterJudgement:
-    method, effort = SHORT_RUNS.get(name, ("scripts", 0.02))
+    method, effort = SHORT_RUNS.get(name, ("sweep", 0.02))
     return judge_adapter(VARIANTS[name], only=[method], servers=3, effort=effort, seed=seed, workers=1)
 
 
@@ -41,6 +40,6 @@ def test_a_short_run_reports_the_neglect(name: str) -> None:
 
 
 @pytest.mark.slow
-def test_all_duties_fall_due_in_the_short_scripts_and_a_correct_server_meets_them() -> None:
-    judgement = judge_adapter(adapter_of(ConductsTransfers), only=["scripts"], effort=0.4)
+def test_all_duties_fall_due_in_the_sweep_and_a_correct_server_meets_them() -> None:
+    judgement = judge_adapter(adapter_of(ConductsTransfers), only=["sweep"], effort=0.2)
     assert (judgement.findings, judgement.idle_duties) == ((), ())

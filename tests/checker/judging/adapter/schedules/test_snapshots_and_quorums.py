@@ -17,8 +17,7 @@ def without_other_scripts(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def by_scripts(adapter: Adapter, servers: int | None = None) -> AdapterJudgement:
-    """The effort is too small for any other script."""
-    return judge_adapter(adapter, only=["scripts"], servers=servers, effort=0.00001, fail_fast=True)
+    return judge_adapter(adapter, only=["scripts"], servers=servers, fail_fast=True)
 
 
 @pytest.mark.slow
@@ -30,9 +29,9 @@ def by_scripts(adapter: Adapter, servers: int | None = None) -> AdapterJudgement
             ("append-behind-snapshot", 3),
             ("joint-election-by-union", 3),
             ("leave-joint-early", 3),
-            ("lost-snapshot-is-never-repeated", 3),
             ("outgoing-voter-abstains", 1),
             ("ranking-goes-stale", 7),
+            ("reject-behind-snapshot", 3),
             ("removed-leader-never-campaigns", 1),
             ("snapshot-has-uncommitted-members", 3),
             ("snapshot-keeps-conflict", 5),

@@ -17,10 +17,15 @@ from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServe
 from raftproof.judging.adapter.reference.timers import CLOCK, MAX_ELECTION_TICKS, ReferenceTimers
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.judging.adapter.reproductions.reproduction import violation_symptom
+from raftproof.judging.adapter.schedules.macro_steps import leaders_in_turn
+from raftproof.judging.adapter.suite.batch_kinds import ReplayPart
+from raftproof.judging.adapter.suite.escalation import search_after_unsafe_deviations
+from raftproof.judging.adapter.suite.results import Knowledge, SuiteBatch
+from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.text import report_text
 from raftproof.kit import Cluster
-from tests.checker.judging.adapter.adapters import is_rejected, replayed, reproduce, sampled
+from tests.checker.judging.adapter.adapters import Ask, Changed, is_rejected, mutant, replayed, reproduce, sampled
 from tests.checker.judging.adapter.test_liveness import IgnoresRejections
 from tests.checker.judging.adapter.test_self_check import checked
 from tests.support.seeds import discover
@@ -245,3 +250,30 @@ def test_a_run_outlasts_a_long_election_timeout() -> None:
     judgement = with_ticks(adapter_of(HasFineClock), 1)
     assert not judgement.findings
     assert judgement.statistics["elections won"] > 0
+
+
+def test_an_unsafe_deviation_is_followed_up_in_a_run_with_ticks() -> None:
+    """The leader commits an entry alone. Only a partition then shows the harm, and no timer can be fired for it."""
+    adapter = mutant("half-rounded-down")
+    cluster = AdapterCluster(adapter, ClusterSetup(options=ClusterOptions(ticks=True)))
+    next(leaders_in_turn(cluster, cluster.servers))
+    assert cluster.violation is None
+    knowledge = Knowledge(frozenset(), frozenset(), (), (), is_rejected=False)
+    runs = RunCollector(adapter, SuiteBatch(ReplayPart(), seed=0, requests=500, knowledge=knowledge, fail_fast=True))
+    runs.add_run(FinishedRun(cluster))
+    search_after_unsafe_deviations(runs)
+    assert runs.has_violation
+
+
+@pytest.mark.parametrize("is_lease_free", [False, True])
+def test_only_a_library_without_a_lease_gets_reads_after_a_pause(is_lease_free: bool) -> None:
+    def declare(request: Mapping[str, Any], ask: Ask) -> Any:
+        response = ask(request)
+        if "can" in response and not is_lease_free:
+            response["can"] = [name for name in response["can"] if name != "lease_free_reads"]
+        return response
+
+    cluster = AdapterCluster(Changed(declare), ClusterSetup(options=ClusterOptions(ticks=True)))
+    assert cluster.execute_at("read", "1")
+    cluster.execute_at("pause", "2")
+    assert cluster.execute_at("read", "1") == is_lease_free
