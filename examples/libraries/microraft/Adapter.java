@@ -94,6 +94,16 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
                 .build();
     }
 
+    /** A node terminates at a failed write, halfway through its step. Nobody sees that step, so it counts as a stop. */
+    void execute(Cluster.Request request) throws Exception {
+        var undo = disk.undo();
+        super.execute(request);
+        if (hasDiskError && node.getStatus() == RaftNodeStatus.TERMINATED) {
+            undo.run();
+            throw new IllegalStateException("the node has terminated after a disk error");
+        }
+    }
+
     void crash() {
         disk.crash();
         tasks.clear();

@@ -37,6 +37,12 @@ final class Disk implements RaftStore {
         flushed = buffered();
     }
 
+    /** Returns a task that undoes all flushes from now on. */
+    Runnable undo() {
+        var before = flushed;
+        return () -> flushed = before;
+    }
+
     void crash() {
         term = flushed.term();
         snapshot = flushed.snapshot();

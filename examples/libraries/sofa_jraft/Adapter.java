@@ -38,7 +38,8 @@ final class Adapter extends EventLoopServer {
         failAtPrintedExceptions();
         OneThread.install(GROUP);
         serve(new Cluster.Library("SOFAJRaft 1.4.1", "unordered", "appended", CAPABILITIES, List.of(), Adapter::new)
-                .withOption("maxEntriesSize", 1024, 2), TIMING);
+                .withOption("maxEntriesSize", 1024, 2).withOption("leaseReads", 0, 1)
+                .withOption("instantReconnect", 0, 1), TIMING);
     }
 
     Adapter(Cluster cluster, String name) {
@@ -50,10 +51,12 @@ final class Adapter extends EventLoopServer {
         var options = new NodeOptions();
         options.setFsm(machine);
         options.setServiceFactory(disk);
+        options.setAppendEntriesExecutors(OneThread.sendingExecutors());
         options.setRaftMetaUri(cluster.folder().resolve("meta" + name).toString());
         options.setSnapshotUri(cluster.folder().resolve("snapshots" + name).toString());
         int batch = cluster.begun.batch();
         options.getRaftOptions().setMaxEntriesSize(batch > 0 ? batch : (int) cluster.option("maxEntriesSize"));
+        if (hasLeaseReads()) options.getRaftOptions().setReadOnlyOptions(ReadOnlyOption.ReadOnlyLeaseBased);
         options.setRpcInstallSnapshotTimeout(options.getRpcDefaultTimeout()); // no liveness test waits for 5 minutes
         // These two only save time: files survive a simulated crash anyway, and no run fills a queue.
         options.getRaftOptions().setSync(false);
@@ -72,13 +75,21 @@ final class Adapter extends EventLoopServer {
 
     /** The duties that the library meets, or neglects only through a known bug. */
     List<String> promises() {
-        return List.of(
-                "campaign-at-timeout", "campaign-for-a-reason", "ask-all-voters", "keep-campaigning",
-                "grant-a-free-vote", "adopt-a-newer-term", "answer-an-old-leader", "keep-leading",
-                "step-down-when-removed", "follow-the-leader", "acknowledge-all-entries", "announce-the-election",
-                "begin-with-a-no-op", "append-writes", "pipeline-writes",
+        var duties = new ArrayList<>(List.of(
+                "campaign-at-timeout", "campaign-for-a-reason", "keep-campaigning", "grant-a-free-vote",
+                "adopt-a-newer-term", "answer-an-old-leader", "keep-leading", "step-down-when-removed",
+                "follow-the-leader", "acknowledge-all-entries", "begin-with-a-no-op", "append-writes",
                 "transfer-only-to-voters", "vote-for-a-successor", "time-out", "wait-after-a-heartbeat",
-                "step-down-without-a-quorum");
+                "step-down-without-a-quorum"));
+        if (cluster.option("instantReconnect") == 1) { // a node sends nothing without a connection
+            duties.addAll(List.of("ask-all-voters", "announce-the-election", "pipeline-writes"));
+        }
+        return duties;
+    }
+
+    /** Without ticks, one clock runs alone at each timeout, which no lease survives. */
+    boolean hasLeaseReads() {
+        return cluster.option("leaseReads") == 1 && cluster.begun.ticks();
     }
 
     boolean isFatal(Throwable stored) {

@@ -36,16 +36,17 @@ final class Client implements RpcClient {
         return true;
     }
 
-    public Object invokeSync(Endpoint to, Object request, InvokeContext context, long timeout) {
-        throw new UnsupportedOperationException();
+    /** A node makes a blocking call only to ping a peer to which it has no connection. */
+    public Object invokeSync(Endpoint to, Object request, InvokeContext context, long timeout) throws RemotingException {
+        throw new RemotingException("no connection to " + to);
     }
 
     public boolean checkConnection(Endpoint to) {
-        return true;
+        return server.cluster.option("instantReconnect") == 1 || server.isConnected(Words.name(to));
     }
 
     public boolean checkConnection(Endpoint to, boolean creates) {
-        return true;
+        return checkConnection(to);
     }
 
     public void closeConnection(Endpoint to) {}

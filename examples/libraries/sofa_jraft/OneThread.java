@@ -3,6 +3,7 @@ import com.alipay.sofa.jraft.core.*;
 import com.alipay.sofa.jraft.rpc.*;
 import com.alipay.sofa.jraft.storage.impl.LogManagerImpl;
 import com.alipay.sofa.jraft.util.*;
+import com.alipay.sofa.jraft.util.concurrent.*;
 import com.alipay.sofa.jraft.util.timer.*;
 import com.alipay.sofa.jraft.util.timer.Timer;
 import com.alipay.sofa.jraft.util.timer.TimerTask;
@@ -35,6 +36,12 @@ final class OneThread {
                 "createTimer", any -> timer,
                 "getRaftScheduler", any -> scheduler)));
         Disruptor.onPublish = OneThread::publish;
+    }
+
+    /** Returns the executors on which a node learns that it has no connection for an AppendEntries. */
+    static FixedThreadsExecutorGroup sendingExecutors() {
+        var executor = stub(SingleThreadExecutor.class, Map.of("execute", arguments -> POOL.submit((Runnable) arguments[0])));
+        return stub(FixedThreadsExecutorGroup.class, Map.of("next", any -> executor));
     }
 
     /** Returns an object with these methods. The others do their default, or nothing. */

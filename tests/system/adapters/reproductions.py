@@ -70,11 +70,12 @@ class Reproduction:
         spares: str = "",
         is_kept: bool = True,
         run_options: ClusterOptions = NO_OPTIONS,
+        seed: int = 1,
     ) -> Iterator[ScriptedCluster]:
         """Yield a cluster without a judge. A case of the test that shows no bug is not kept."""
         with closing(AdapterProcess(adapter(library, *options))) as process:
             transcript = Transcript(process)
-            cluster = ScriptedCluster(transcript, servers, spares, judged=False, options=run_options)
+            cluster = ScriptedCluster(transcript, servers, spares, judged=False, options=run_options, seed=seed)
             yield cluster
         if is_kept:
             self._keep(library, options, [*transcript.lines, "", *ending(cluster)])

@@ -3,7 +3,8 @@
 import pytest
 
 from raftproof.judging.adapter import ScriptedCluster, scripted
-from raftproof.judging.adapter.protocol import StoppedError
+from raftproof.judging.adapter.protocol import ClusterOptions, StoppedError
+from raftproof.judging.adapter.schedules.macro_steps import complete, complete_writes, leaders_in_turn, pass_time
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -12,6 +13,8 @@ from tests.system.adapters.support import (
 )
 
 pytestmark = pytest.mark.external
+
+PENDING_WRITES = ClusterOptions(pending_writes=True)
 
 
 @pytest.mark.parametrize("changes", [False, True])
@@ -147,3 +150,94 @@ def test_a_sole_voter_that_steps_down_during_a_change_never_campaigns(
         for _ in range(10):
             cluster.ask("timeout", "1")
         assert bool(cluster.link("1", "2")) == restarts
+
+
+@pytest.mark.parametrize("has_committed", [False, True])
+def test_a_new_sole_voter_reads_before_its_first_commit(reproduction: Reproduction, has_committed: bool) -> None:
+    """Server 1 acknowledges a while it removes itself. Server 2 then leads alone, and answers a read without a."""
+    with reproduction("sofa_jraft", servers="12", run_options=PENDING_WRITES, is_kept=not has_committed) as cluster:
+        cluster.elect("1", "12")
+        cluster.replicate("1", "12")
+        cluster.ask("change", "1", member="1", to="removed")
+        cluster.ask("propose", "1", value="a")
+        for _ in range(2):  # the joint entry and a, and then the new members
+            complete(complete_writes(cluster, "1"))
+            cluster.pass_on("1", "2")
+            complete(complete_writes(cluster, "2"))
+            cluster.pass_on("2", "1")
+        assert ("a",) in [step.acknowledged for step in cluster.steps]
+        cluster.pass_on("1", "2")
+        assert cluster.leaders() == {"2": 2}
+        if has_committed:
+            cluster.settle("12")
+        cluster.ask("read", "2", read="r1")
+        assert "r1" in answered_reads(cluster)
+        assert applied_values(cluster, "2") == (["a"] if has_committed else [])
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_restarted_follower_votes_during_a_lease(reproduction: Reproduction, restarts: bool) -> None:
+    """With equal clocks, server 3 is elected and commits a, while the lease of server 1 still runs."""
+    options = ClusterOptions(ticks=True, library=(("leaseReads", 1),))
+    with reproduction("sofa_jraft", run_options=options, is_kept=restarts) as cluster:
+        leader = next(leaders_in_turn(cluster, "123"))
+        follower, candidate = sorted(set("123") - {leader})
+        cluster.settle("123")
+        for _ in pass_time(cluster, cluster.clock.max_election_ticks, [leader, follower]):
+            if cluster.link(candidate, follower):
+                break
+        if restarts:
+            cluster.reboot(follower)
+        cluster.waiting = cluster.link(candidate, follower)
+        cluster.settle([follower, candidate])
+        cluster.ask("propose", candidate, value="a")
+        cluster.settle([follower, candidate])
+        assert (("a",) in [step.acknowledged for step in cluster.steps]) == restarts
+        cluster.ask("read", leader, read="r1")
+        assert answered_reads(cluster) == {"r1": 1}  # which is stale only if a is committed
+
+
+@pytest.mark.parametrize("fails_again", [False, True])
+def test_a_follower_acknowledges_a_term_that_it_could_not_write(reproduction: Reproduction, fails_again: bool) -> None:
+    """Server 2 twice fails to write term 2, but helps to commit a. It then lets the leader of term 1 overwrite a."""
+    # With this seed, the first write after a request "fail" is the one that fails.
+    with reproduction(
+        "sofa_jraft", servers="12345", run_options=PENDING_WRITES, seed=0, is_kept=fails_again
+    ) as cluster:
+        cluster.elect("1", "12345")
+        cluster.replicate("1", "12345")
+        cluster.ask("propose", "1", value="x")
+        late = cluster.take("1", "2")
+        cluster.take_over("3", "345")
+        cluster.ask("fail", "2")
+        cluster.deliver(cluster.take("3", "2")[-1])
+        answer = cluster.take("2", "3")
+        assert [(response.term, response.success) for response in answer] == [(2, True)]
+        cluster.ask("propose", "3", value="a")
+        cluster.settle("34")
+        cluster.reboot("2")
+        if fails_again:
+            cluster.ask("fail", "2")
+        cluster.waiting = answer
+        cluster.settle("23")
+        assert ("a",) in [step.acknowledged for step in cluster.steps]
+        cluster.reboot("2")
+        cluster.waiting = late
+        cluster.settle("12")
+        assert cluster.values("2")[-1] == ("x" if fails_again else "a")
+
+
+def test_a_leader_that_steps_down_during_its_removal_blocks_all_elections(reproduction: Reproduction) -> None:
+    """Server 1 has appended the entry without itself, and so never campaigns. Server 2 needs its vote, in vain."""
+    with reproduction("sofa_jraft", servers="12") as cluster:
+        cluster.elect("1", "12")
+        cluster.replicate("1", "12")
+        cluster.ask("change", "1", member="1", to="removed")
+        cluster.exchange("1", "2")
+        cluster.waiting.clear()
+        cluster.ask("timeout", "1")
+        for server in "21" * 10:
+            cluster.ask("timeout", server)
+            cluster.settle("12")
+        assert [cluster.states[server].last for server in "12"] == [3, 2]
+        assert not cluster.leaders()

@@ -183,13 +183,15 @@ final class Cluster {
             return Json.of("error", "invalid server: expected both timeout and heartbeat, or only tick with a clock");
         }
         if (hasOnlyTicks) can.addAll(List.of("tick", "own_timers"));
+        var canInThisRun = new LinkedHashSet<>(can);
+        if (first.hasLeaseReads()) canInThisRun.remove("lease_free_reads");
         var promises = first.promises();
         var steps = new ArrayList<Json>();
         for (var server : servers.values()) steps.addAll(server.firstSteps());
         var header = Json.of("format", "raftproof/trace/1", "servers", founders)
                 .with("network", library.network(), "configuration_from", library.configurationFrom());
         if (request.pendingWrites()) header.put("pending_writes", true);
-        var response = Json.of("peer", library.name(), "header", header, "can", can, "steps", steps)
+        var response = Json.of("peer", library.name(), "header", header, "can", canInThisRun, "steps", steps)
                 .with("kit", "java " + KIT_VERSION, "options", library.options(), "clock", library.clock());
         if (!lacking.isEmpty()) response.put("cannot", lacking);
         return promises.isEmpty() ? response : response.with("promises", promises);

@@ -151,6 +151,14 @@ abstract class EventLoopServer extends Server {
         return (CompletableFuture<T>) call.reply();
     }
 
+    /**
+     * Returns false for one heartbeat interval after the judge has broken the connection to a peer. Call this method if
+     * the library checks a connection before it uses it.
+     */
+    final boolean isConnected(String peer) {
+        return loop.now >= disconnectedUntil.getOrDefault(peer, Long.MIN_VALUE);
+    }
+
     // The rest derives the requests "timeout", "heartbeat" and "tick" from the library's timers.
 
     private record OneWayMessage(String sender, Object content) {}
@@ -179,6 +187,7 @@ abstract class EventLoopServer extends Server {
 
     final EventLoop loop;
     private final List<RemoteCall> calls = new ArrayList<>();
+    private final Map<String, Long> disconnectedUntil = new HashMap<>();
     private RemoteCall failedCall;
     /** Until this time, a follower is known not to campaign, because it has heard from its leader. */
     private long mayIdleUntil;
@@ -228,6 +237,7 @@ abstract class EventLoopServer extends Server {
         super.stop();
         loop.clear();
         calls.clear();
+        disconnectedUntil.clear();
         mayIdleUntil = 0;
     }
 
@@ -279,6 +289,7 @@ abstract class EventLoopServer extends Server {
     }
 
     private void failCalls(String peer) throws Exception {
+        disconnectedUntil.put(peer, loop.now + timing.heartbeat().toNanos());
         for (var call : List.copyOf(calls)) {
             if (!call.peer().equals(peer) || !isWaiting(call) || hasCrashed()) continue;
             loop.beginStep();

@@ -57,6 +57,11 @@ abstract class Server {
         return List.of();
     }
 
+    /** Returns whether an option of this run makes reads rely on a lease. The run then lacks "lease_free_reads". */
+    boolean hasLeaseReads() {
+        return false;
+    }
+
     /** Returns the requests for which the library has no feature, such as "crash" without a disk, with the reasons. */
     Map<String, String> unsupported() {
         return Map.of();
