@@ -85,6 +85,7 @@ nav:
       - Duties: reference/duties.md
       - Tapes: reference/tapes.md
       - The specification of Raft: reference/specification.md
+      - Names in a Python Raft: reference/python-names.md
       - Supported Python: reference/supported-python.md
       - Performance: reference/performance.md
       - What is stable: reference/stability.md

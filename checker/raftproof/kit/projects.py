@@ -46,8 +46,9 @@ class ProjectLanguage(NamedTuple):
 PYTEST_SECTION = """\
 ## Test it with pytest
 
-`test_adapter.py` tests the library in your own process, usually within a minute. A failure prints a short run and
-an `@example` to paste, and `pytest --pdb` stops where the library raises an exception.
+`test_adapter.py` tests the library in your own process. Its 100 examples take some seconds, or about two minutes for a
+library with threads. A failure prints a short run and an `@example` to paste, and
+`pytest --pdb` stops where the library raises an exception.
 
 ```sh
 pip install pytest hypothesis

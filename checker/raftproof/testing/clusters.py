@@ -14,10 +14,9 @@ from raftimpl.core.raft import Raft
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.report.model import ReportRow
-from raftproof.common.wording import listed_briefly
+from raftproof.common.wording import listed, listed_briefly
 from raftproof.judging.adapter.api import judgement_of_replay
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, entries_for, is_accepted
-from raftproof.judging.adapter.duties.catalogue import DUTIES_THAT_THREADS_DELAY
 from raftproof.judging.adapter.liveness import NEEDED_REQUESTS
 from raftproof.judging.adapter.protocol import AdapterError
 from raftproof.judging.adapter.reference import ReferenceAdapter
@@ -62,6 +61,15 @@ ROWS_OF_A_SUITE = ("found by", "occurs", "neglected", "unsafe", "accept")
 
 
 NO_ANSWERS = "the answers to writes were not checked, because no server called host.acknowledge"
+NO_READS = (
+    "reads were not tested, so they may be stale: define the methods read and applied, as in "
+    "`raftproof docs guides/python-threads`"
+)
+OPTIONAL_FEATURES = {
+    "applied": "the state machine (define applied)",
+    "compact": "snapshots (define compact)",
+    "change": "membership changes (define change)",
+}
 
 ACKNOWLEDGING_CLUSTERS = WeakSet[Cluster]()
 
@@ -80,7 +88,7 @@ def assert_follows_raft(
     that the server's `promises` returns, and the common ones in docs/reference/duties.md. After the faults of
     a random schedule, the cluster must recover. A failure shows the shrunk schedule step by step, names its cause, and
     ends with an `@example` that repeats it. A harmless deviation is only a `HarmlessDeviationWarning`, which
-    `pytest -W error` turns into a failure. So is the neglect of a common duty that a thread may merely have delayed.
+    `pytest -W error` turns into a failure.
 
     Args:
         server: Your subclass of `raftproof.kit.Server`, `EventLoopServer` or `ThreadedServer`, or a function that takes
@@ -174,12 +182,10 @@ def report_of(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: Ra
 
 
 def failures_of(run: FinishedRun, allowed: Sequence[AcceptedDeviation]) -> Iterator[Symptom]:
-    """Yield the symptoms that fail a test: all but the harmless deviations, and the duties that may only be late."""
-    cluster = run.cluster
-    may_be_late = set(DUTIES_THAT_THREADS_DELAY) - cluster.own_promises if "threads" in cluster.can else ()
+    """Yield the symptoms that fail a test: all but the harmless deviations."""
     for symptom in symptoms_of(run, allowed):
-        deviation = cluster.deviations[symptom.requirement] if symptom.deviation else None
-        if deviation is None or deviation.is_unsafe or (deviation.is_neglect and deviation.guard not in may_be_late):
+        deviation = run.cluster.deviations[symptom.requirement] if symptom.deviation else None
+        if deviation is None or deviation.is_unsafe or deviation.is_neglect:
             yield symptom
 
 
@@ -189,8 +195,7 @@ def warn_of_deviations(
     """Warn of each kind of harmless deviation. The text is the same in every run, so pytest shows it once."""
     __tracebackhide__ = True
     for name, symptom in {symptom.requirement: symptom for symptom in symptoms_of(run, allowed)}.items():
-        kind = "late or neglected duty" if name in DUTIES_THAT_THREADS_DELAY else "harmless deviation"
-        text = f'{kind} {name}: run with -W error to see the steps, or pass allow=["{name}"]'
+        text = f'harmless deviation {name}: run with -W error to see the steps, or pass allow=["{name}"]'
         try:
             warnings.warn(text, HarmlessDeviationWarning, stacklevel=4)
         except HarmlessDeviationWarning as warning:
@@ -202,6 +207,10 @@ def note_caveats(adapter: Cluster, run: FinishedRun) -> None:
     cluster = run.cluster
     if "threads" in cluster.can:
         CAVEATS[NO_DATA_RACES] = None
+    if "read" not in cluster.can:
+        CAVEATS[NO_READS] = None
+    if untested := [feature for method, feature in OPTIONAL_FEATURES.items() if method not in cluster.can]:
+        CAVEATS[f"not tested: {listed(untested)}; see `raftproof docs reference/kits`"] = None
     for request, reason in cluster.unsupported.items():
         if request in ("propose", "crash"):
             CAVEATS[f"{request} was not tested: {reason}"] = None

@@ -28,7 +28,7 @@ from tests.support.sizes import sized
 LIBRARY_FILES = {"python": "raft.py", "javascript": "raft.js", "java": "Raft.java"}
 
 COUNTS_A_FAILED_CALL = {
-    "python": ('reply = {"term": term, "granted": False}', 'reply = {"term": term, "granted": True}'),
+    "python": ('reply = {"term": term, "vote_granted": False}', 'reply = {"term": term, "vote_granted": True}'),
     "javascript": ("({ term, granted: false })", "({ term, granted: true })"),
     "java": ("new Reply(request.term(), false, 0)", "new Reply(request.term(), true, 0)"),
 }

@@ -114,7 +114,7 @@ CLUSTER_BUGS = {
 
 EVENT_LOOP_BUGS = {
     "does not save its vote": ("self.vote = candidate\n        self.save()", "self.vote = candidate"),
-    "counts refusals": ('if reply["granted"] and (', "if ("),
+    "counts refusals": ('if reply["vote_granted"] and (', "if ("),
     "reads beyond its log": (
         "index > len(self.log) or self.term_at(index) != request",
         "self.term_at(index) != request",

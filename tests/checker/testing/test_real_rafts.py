@@ -20,7 +20,7 @@ from raftproof.testing import (
     schedules,
     script,
 )
-from raftproof.testing.clusters import NO_ANSWERS
+from raftproof.testing.clusters import NO_ANSWERS, NO_READS
 from raftproof.testing.integration import CAVEATS
 from tests.checker.judging.adapter.designs.catalogue import DESIGNS
 from tests.checker.judging.adapter.designs.templates import LoopAdapter, PlainAdapter
@@ -87,6 +87,11 @@ def test_unreported_answers_are_a_caveat() -> None:
     assert NO_ANSWERS not in CAVEATS
     assert_follows_raft(changed(acknowledge=lambda *_: None), script(WRITE))
     assert NO_ANSWERS in CAVEATS
+
+
+def test_a_green_test_says_that_it_had_no_reads() -> None:
+    assert_follows_raft(PlainAdapter, script(WRITE))
+    assert NO_READS in CAVEATS
 
 
 # No false alarms
@@ -194,6 +199,7 @@ def test_an_invalid_value_is_named_with_its_method(method: str, change: Any, tex
     ("members", "text"),
     [
         ({"can": ("batches",)}, "`can` contains 'batches'"),
+        ({"can": ("tick",), "tick": print}, "expected the method advance_clock"),
         ({"unsupported": ["crash"]}, "expected a dict"),
         ({"unsupported": {"crashes": "no disk"}}, "did you mean 'crash'"),
     ],

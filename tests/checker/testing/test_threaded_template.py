@@ -4,12 +4,15 @@ import queue
 import threading
 import time
 from concurrent.futures import Future
+from contextlib import suppress
 
 import pytest
 
-from raftproof.kit import Cluster
-from raftproof.testing import HarmlessDeviationWarning, RandomSchedule, assert_follows_raft, script
-from raftproof.testing.clusters import failures_of
+from raftproof import UsageError
+from raftproof.judging.adapter.verdict import NO_DATA_RACES
+from raftproof.kit import Cluster, LibraryTiming
+from raftproof.testing import RandomSchedule, assert_follows_raft, script
+from raftproof.testing.clusters import NO_READS, failures_of
 from raftproof.testing.integration import CAVEATS
 from tests.checker.testing.planted import template_server
 from tests.support.seeds import SEED_OFFSET
@@ -21,18 +24,19 @@ LOST = "Acknowledged Writes Are Never Lost"
 
 BUGS = {
     "acknowledges a replaced entry": ("is_reached and self.term_at(index) == term", "is_reached", LOST),
-    "acknowledges at once": ("lambda: self.commit >= index", "lambda: True", LOST),
-    "trusts a late reply": ('if self.term == request["term"]:', "if True:", "lead-without-a-quorum"),
+    "acknowledges at once": ("lambda: self.commit_index >= index", "lambda: True", LOST),
+    "trusts a late reply": ('if self.current_term == request["term"]:', "if True:", "lead-without-a-quorum"),
     "does not save its vote": ("candidate\n        self.save()", "candidate", "One Vote per Term"),
     "does not save entries": ("self.save()\n        self.commit_up_to", "self.commit_up_to", "Restart.log"),
     "votes for any log": (" or not is_up_to_date", "", "no-up-to-date-check"),
-    "commits old terms": ("if self.term_at(replicated) == self.term:", "if True:", "commit-of-old-terms"),
-    "heartbeats outlive the term": ("if self.term != term:", "if False:", "append-entries-from-anyone"),
+    "commits old terms": ("if self.term_at(replicated) == self.current_term:", "if True:", "commit-of-old-terms"),
+    "heartbeats outlive the term": ("if self.current_term != term:", "if False:", "append-entries-from-anyone"),
     "calls with the lock": (
         "spawn(self.ask, peer, request, self.on_vote)",
         "self.ask(peer, request, self.on_vote)",
         "No Panic",
     ),
+    "reads without a quorum": ("if self.put(None) else", 'if self.role == "leader" else', "Linearizable Reads"),
     "keeps old votes": ("self.name, set()", "self.name, self.votes", "lead-without-a-quorum"),
 }
 
@@ -63,12 +67,75 @@ class PollsItsInbox(TEMPLATE):
         return reply.result()
 
 
+class SleepsOften(TEMPLATE):
+    """Takes each request from a queue, and then waits in three ways before it acts."""
+
+    def start(self):
+        super().start()
+        self.inbox = queue.Queue()
+        while True:
+            sender, request, reply = self.inbox.get()
+            self.inbox.qsize()  # as for a log message
+            time.sleep(0.011)
+            threading.Event().wait(0.011)
+            time.sleep(0.011)
+            reply.set_result(self.raft.handle(sender, request))
+
+    respond = PollsItsInbox.respond
+
+
+class DelaysWithATimer(TEMPLATE):
+    def respond(self, sender, request):
+        reply = Future()
+        threading.Timer(0.02, lambda: reply.set_result(self.raft.handle(sender, request))).start()
+        return reply.result()
+
+
+class ReadsRepliesLate(TEMPLATE):
+    """Leaves each reply in a list, which another thread polls more rarely than the leader sends heartbeats."""
+
+    def start(self):
+        super().start()
+        raft, replies = self.raft, []
+        call = raft.call
+
+        def ask(peer, request, on_reply):
+            with suppress(OSError):
+                replies.append((peer, request, call(peer, request), on_reply))
+
+        raft.ask = ask
+        while True:
+            time.sleep(0.06)
+            while replies:
+                peer, request, reply, on_reply = replies.pop(0)
+                with raft.lock:
+                    raft.adopt_term(reply["term"])
+                    if raft.current_term == request["term"]:
+                        on_reply(peer, request, reply)
+
+
+LATE_SERVERS = [HandlesLater, PollsItsInbox, SleepsOften, DelaysWithATimer, ReadsRepliesLate]
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize(("server", "runs"), [(TEMPLATE, 500), (HandlesLater, 50), (PollsItsInbox, 50)])
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize(("server", "runs"), [(TEMPLATE, 500), *((server, 50) for server in LATE_SERVERS)])
 def test_a_correct_server_passes(server: type, runs: int) -> None:
-    for schedule in random_schedules(sized(6, runs)):
+    for schedule in random_schedules(sized(3, runs)):
         assert_follows_raft(server, schedule)
-    assert list(CAVEATS) == ["threads switch only where they block, so data races are not covered"]
+    assert NO_DATA_RACES in CAVEATS
+    assert NO_READS not in CAVEATS
+
+
+@pytest.mark.slow
+def test_a_slow_raft_may_sleep_for_seconds_before_it_votes() -> None:
+    class Slow(template_server("python_threads", ("(0.15, 0.3)\nHEARTBEAT_S = 0.05", "(10, 16)\nHEARTBEAT_S = 3"))):
+        def respond(self, sender, request):
+            time.sleep(0.4)
+            time.sleep(0.4)
+            return super().respond(sender, request)
+
+    assert_follows_raft(Slow, script("timeout 2; RequestVote 2->3; timeout 3"))
 
 
 @pytest.mark.slow
@@ -81,14 +148,15 @@ def test_a_planted_bug_fails(bug: str) -> None:
 
 
 @pytest.mark.slow
-def test_a_duty_that_a_thread_meets_late_is_a_warning_unless_it_is_promised() -> None:
+def test_a_thread_may_read_a_reply_late_but_must_not_ignore_it() -> None:
+    refusal = (
+        "timeout 3; timeout 3; timeout 3; timeout 3; timeout 3; timeout 2; RequestVote 2->3; RequestVoteResponse 3->2"
+    )
+    events = script(f"{refusal}; unreachable 2 member='1'; timeout 2; timeout 2")
     call = "reply = self.call(peer, request)"
-    server = template_server("python_threads", (call, f"{call}; sleep(0.03)"))
-    events = script("timeout 3; timeout 3; timeout 2; RequestVote 2->3; RequestVoteResponse 3->2")
-    with pytest.warns(HarmlessDeviationWarning, match="late or neglected duty adopt-a-newer-term"):
-        assert_follows_raft(server, events)
+    assert_follows_raft(template_server("python_threads", (call, f"{call}; sleep(0.03)")), events)
     with pytest.raises(AssertionError, match="neglected duty: adopt-a-newer-term"):
-        assert_follows_raft(type("Promises", (server,), {"promises": lambda _: ["adopt-a-newer-term"]}), events)
+        assert_follows_raft(template_server("python_threads", ('self.adopt_term(reply["term"])', "pass")), events)
 
 
 @pytest.mark.slow
@@ -98,11 +166,14 @@ def test_a_run_is_reproducible() -> None:
 
 
 @pytest.mark.slow
-def test_a_stall_shows_where_the_threads_wait() -> None:
+def test_a_stall_needs_known_timers_and_shows_where_the_threads_wait() -> None:
     class Waits(TEMPLATE):
         def respond(self, sender, request):
             threading.Event().wait()
 
+    with pytest.raises(UsageError, match=r"no leader is elected.*could not measure.*timing = "):
+        assert_follows_raft(Waits, script("timeout 1; recover"))
+    Waits.timing = LibraryTiming(0.05, 0.15, 0.3)
     with pytest.raises(AssertionError, match=r"threads that wait at .*test_threaded_template\.py:\d+"):
         assert_follows_raft(Waits, script("timeout 1; recover"))
 
@@ -114,7 +185,7 @@ def test_the_entry_of_another_write_does_not_excuse_a_dropped_one(later_write: s
     drop = '            self.puts = getattr(self, "puts", 0) + 1\n            if self.puts == 2: return False\n'
     server = template_server("python_threads", (append, drop + append))
     round_trips = "AppendEntries 1->2; AppendEntriesResponse 2->1; AppendEntries 1->3; AppendEntriesResponse 3->1; "
-    events = "timeout 1; RequestVote 1->2; RequestVoteResponse 2->1; {round} propose 1; {round} propose 1; "
-    events += later_write + 4 * "heartbeat 1; {round}"
-    with pytest.warns(HarmlessDeviationWarning, match="append-writes"):
+    events = "timeout 1; RequestVote 1->2; RequestVoteResponse 2->1; RequestVote 1->3; RequestVoteResponse 3->1; "
+    events += "{round} propose 1; {round} propose 1; " + later_write + 8 * "heartbeat 1; {round}"
+    with pytest.raises(AssertionError, match="neglected duty: append-writes"):
         assert_follows_raft(server, script(events.format(round=round_trips)))

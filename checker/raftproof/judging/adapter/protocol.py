@@ -264,6 +264,8 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     """For an error: the calls that led to it, the outermost first."""
     usage: bool = False
     """For an error: whether the kit was used wrongly, so that the error says nothing about the library."""
+    waits: bool = False
+    """For a server with threads: whether a thread waits for a remote call, or is still busy with a client's write."""
     unsupported: str | None = None
     implementation: str | None = msgspec.field(default=None, name="peer")
     header: TraceHeader | None = None

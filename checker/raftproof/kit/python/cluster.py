@@ -15,6 +15,7 @@ from raftproof.common.version import __version__
 from raftproof.kit.python.dump import Dumper, UnreadableError, hash_of
 from raftproof.kit.python.event_loop import EventLoopServer, LibraryTiming
 from raftproof.kit.python.failures import describe_failure
+from raftproof.kit.python.figure_2 import require_known_keys
 from raftproof.kit.python.observed_server import FAILURES, REQUESTS, Messages, ObservedServer
 from raftproof.kit.python.patches import CLOCK_PATCHES, Patches
 from raftproof.kit.python.server import Host, Json, Server
@@ -193,6 +194,7 @@ class Cluster:
         if not hasattr(server, "host"):
             raise UsageError(f"{type(server).__name__} has no host: expected it to call super().__init__(host)")
         require_valid_refusals(server)
+        require_known_keys(server)
         return server
 
     def _observe(self, server: Server, messages: Messages) -> ObservedServer:
@@ -239,7 +241,8 @@ class Cluster:
         if not member.knows(do):
             return {"unsupported": f"this adapter does not know {do}"}
         try:
-            return {"steps": member.steps(request)}
+            steps = member.steps(request)
+            return {"steps": steps, "waits": True} if member.is_waiting else {"steps": steps}
         except UnreadableError:
             raise
         except FAILURES as error:

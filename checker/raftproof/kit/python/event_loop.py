@@ -6,6 +6,9 @@ from collections.abc import Awaitable, Mapping
 from copy import deepcopy
 from typing import Any, ClassVar, NamedTuple
 
+import msgspec
+
+from raftproof.kit.python.figure_2 import REPLIES, Message
 from raftproof.kit.python.server import Host, Json, Server
 from raftproof.kit.python.stepped_loop import SteppedLoop
 
@@ -62,14 +65,14 @@ class RemoteReply(NamedTuple):
 class EventLoopServer(Server):
     """One server of a library that runs on asyncio. The kit owns its clock, its random numbers and its remote calls.
 
-    You connect the library's transport and report its state, but name no timer. The kit runs each server on its own
+    You connect the library's transport, but name no timer. The kit runs each server on its own
     simulated event loop. When raftproof asks for an election timeout or a heartbeat, the kit fires whichever timers
     are next, until the server campaigns or sends heartbeats.
 
-    Define `start`, `propose`, `state`, `log` and `describe`, and connect the transport in one of two ways, or both:
+    Define `start` and `propose`, and connect the transport in one of two ways, or both:
 
     - For one-way messages, send with `self.host.send`, and define `receive`.
-    - For remote calls, await `self.call`, and define `respond` and `describe_reply`.
+    - For remote calls, await `self.call`, and define `respond`.
 
     Every method that gives the library an input may be a coroutine, and may wait as long as it likes. This includes
     the optional methods of `Server`, such as `read`, `compact` and `change`. At a crash, all tasks and timers stop.
@@ -144,8 +147,9 @@ class EventLoopServer(Server):
         raise NotImplementedError("the library makes calls, so its adapter must define respond")
 
     def describe_reply(self, request: Any, reply: Any) -> Json:
-        """Describe a reply, like `describe`. The request helps if a reply omits the index that it acknowledges."""
-        raise NotImplementedError("the library makes calls, so its adapter must define describe_reply")
+        """Describe a reply, like `describe`. The request gives its type, and the index that it acknowledges."""
+        described = msgspec.to_builtins(self.describe(request))
+        return Message(self, reply, described).describe(REPLIES.get(described["type"], "Other"))
 
     def on_exception(self, error: BaseException) -> None:
         """Handle an exception that asyncio would only log. Override this method to tolerate a known, harmless one."""

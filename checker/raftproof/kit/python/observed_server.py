@@ -12,6 +12,7 @@ import msgspec
 from raftproof.common.errors import UsageError
 from raftproof.kit.python.dump import Dumper
 from raftproof.kit.python.event_loop import EventLoopServer, RemoteReply
+from raftproof.kit.python.figure_2 import REPLIES, LibraryServer
 from raftproof.kit.python.server import Json, Sent, Server
 
 ARGUMENTS: Mapping[str, tuple[str, ...]] = {
@@ -107,6 +108,9 @@ class ObservedServer:
         self._has_pending_writes = has_pending_writes
         self._disk: Json = {"term": 0, "vote": None, "log": []}
         self._is_up = False
+        self._is_new = True
+        self._reads_state = type(server).state is Server.state
+        self._reads_log = type(server).log is Server.log and "propose" not in server.unsupported
         self._state: Json = {}
         self._log: list[Json] = []
         self._applied: list[Json] = []
@@ -114,6 +118,8 @@ class ObservedServer:
     @property
     def capabilities(self) -> list[str]:
         can = [*self.server.can, *(name for name in OPTIONAL if hasattr(self.server, name))]
+        if ("tick" in can or self.server.declared_clock) and not self.knows("tick"):
+            raise UsageError(f"{type(self.server).__name__} declares a clock: expected the method advance_clock")
         if not (self.knows("timeout") and self.knows("heartbeat")):
             if not (self.knows("tick") and self.clock):
                 raise UsageError(
@@ -132,6 +138,11 @@ class ObservedServer:
     def clock(self) -> Mapping[str, float]:
         return self.server.declared_clock
 
+    @property
+    def is_waiting(self) -> bool:
+        """Whether a thread waits for a remote call, or is still busy with a client's write."""
+        return False
+
     def knows(self, do: str) -> bool:
         method = METHODS.get(do, do)
         if do in ("timeout", "heartbeat"):
@@ -147,7 +158,9 @@ class ObservedServer:
         elif request["do"] == "restart":
             self._call("start")
             self._require_methods()
-            self._is_up = True
+            if self._is_new:
+                self._require_empty_start()
+            self._is_up, self._is_new = True, False
         elif request["do"] == "crash":
             self._is_up = False
             self.server.host.writes.clear()
@@ -171,6 +184,14 @@ class ObservedServer:
                 raise UsageError(f"{owner}.{name} is {found!r}, but raftproof calls {name}(): rename your attribute")
             if iscoroutinefunction(found) and not isinstance(self.server, EventLoopServer):
                 raise UsageError(f"{owner}.{name} is async: expected a plain method, or a subclass of EventLoopServer")
+
+    def _require_empty_start(self) -> None:
+        """Raise UsageError if the default methods would misread the library's indexes."""
+        if len(self.server.host.first_members) > 1:  # a sole voter may commit an entry as it starts
+            if self._reads_state:
+                LibraryServer(self.server).require_no_commit()
+            if self._reads_log:
+                LibraryServer(self.server).require_empty_log()
 
     def _receive(self, sender: str, message: Any) -> None:
         self.server.receive(sender, message)
@@ -224,7 +245,9 @@ class ObservedServer:
             state["configuration"] = {kind: copy(servers) for kind, servers in members.items()}
         self._require_known_servers(state)
         if "last" not in state:
-            state["last"] = len(self._read_entries("log"))
+            state["last"] = (
+                LibraryServer(self.server).last_index() if self._reads_log else len(self._read_entries("log"))
+            )
         return state
 
     def _require_known_servers(self, state: Json) -> None:
@@ -233,10 +256,25 @@ class ObservedServer:
         servers = [*host.first_members, *host.spares]
         subject = f"state() of server {host.name} returned"
         if state["vote"] is not None and state["vote"] not in servers:
-            raise UsageError(f"{subject} vote {state['vote']!r}: expected None or one of {servers}")
+            raise UsageError(f"{subject} vote {state['vote']!r}: expected None or one of {servers}{self._id_advice}")
         for key in MUTABLE_KEYS:
             if isinstance(names := state.get(key), Collection) and any(name not in servers for name in names):
                 raise UsageError(f"{subject} {key} {names!r}: expected only the names {servers}")
+
+    def _require_own_vote(self, before: Json) -> None:
+        """Raise UsageError if a follower campaigns with a vote for another server, which means that ids are misread."""
+        name, now = self.server.host.name, self._state
+        campaigns = (before["role"], before["vote"]) == ("follower", None) and now["role"] != "follower"
+        if campaigns and now["vote"] not in (None, name):
+            raise UsageError(
+                f"server {name} campaigns with the vote {now['vote']!r}: expected {name!r}{self._id_advice}"
+            )
+
+    @property
+    def _id_advice(self) -> str:
+        return (
+            ". Convert the library's ids with `def name_of(self, server_id): return ...`" if self._reads_state else ""
+        )
 
     def _read_entries(self, method: str) -> list[Json]:
         entries = getattr(self.server, method)()
@@ -297,6 +335,8 @@ class ObservedServer:
         log = self._log
         applied = [] if event == "start" else self._applied
         self.look()
+        if self._reads_state and event != "start":
+            self._require_own_vote(state)
         effects = {
             "log": change_of(log, self._log),
             "applied": change_of(applied, self._applied),
@@ -310,12 +350,20 @@ class ObservedServer:
         }
         require_no_bytes(effects["log"], host.name)
         step = {"server": host.name, "event": event, "state": self._state}
-        if event == "receive":
-            step["message"] = dict(self._messages.described[request["message"]])
+        received = self._messages.described[request["message"]] if event == "receive" else None
+        if received:
+            step["message"] = dict(received)
         step |= {name: value for name, value in effects.items() if value}
-        step["sends"] = [self._messages.add(sent, self._described(sent.message)) for sent in host.sent]
+        step["sends"] = [self._report_sent(sent, received) for sent in host.sent]
         has_effect = state != self._state or host.sent or any(effects.values())
         return [step] if has_effect or event not in QUIET_EVENTS else []
+
+    def _report_sent(self, sent: Sent, received: Json | None) -> Json:
+        host = self.server.host
+        host.request = received if received and received["from"] == sent.to and received["type"] in REPLIES else None
+        description = self._described(sent.message)
+        host.request = None
+        return self._messages.add(sent, description)
 
     def _disk_change(self) -> Json | None:
         before = self._disk

@@ -1,5 +1,6 @@
 """Give each input of a `ThreadedServer` a thread, and report a request as received when a thread really handles it."""
 
+import math
 from collections.abc import Callable, Mapping
 from contextlib import chdir, nullcontext
 from copy import deepcopy
@@ -28,6 +29,11 @@ class ObservedThreadedServer(ObservedLoopServer):
         """The lines at which the threads of the running server wait."""
         return list(dict.fromkeys(thread.place for thread in self._lives[-1].alive)) if self._is_up else []
 
+    @property
+    def is_waiting(self) -> bool:
+        has_write = self._is_up and self._lives[-1].holds(lambda delivery: delivery.request["do"] == "propose")
+        return has_write or bool(self.server.waiting_calls)
+
     def _unwind(self) -> None:
         with self._in_folder():
             for threads in self._lives:
@@ -40,8 +46,12 @@ class ObservedThreadedServer(ObservedLoopServer):
         if method == "start":
             # A call without a timeout must be able to outlast an election, because late replies reveal bugs.
             timeout = CALL_TIMEOUT_S if self._timing is UNMEASURED else 2 * self._timing.max_election
-            self._lives += (ServerThreads(self.server, timeout),)
-        self._start_thread(partial(getattr(self.server, method), *arguments))
+            self._lives += (ServerThreads(self.server, timeout, self._timing.min_election or math.inf),)
+        work = partial(getattr(self.server, method), *arguments)
+        if method == "propose":  # its step is reported at once, so it is followed only for the sake of `is_waiting`
+            SimulatedThread(self._lives[-1], work, Delivery({"do": method}, is_handled=True))
+        else:
+            self._start_thread(work)
 
     def _respond(self, sender: str, call: RemoteCall) -> None:  # type: ignore[override]
         def respond() -> None:
@@ -96,9 +106,7 @@ class ObservedThreadedServer(ObservedLoopServer):
         threads.delivery = delivery
         steps = execute()
         threads.delivery = None
-        is_held = any(thread.delivery is delivery for thread in threads.alive)
-        is_queued = any(queued is delivery for _, queued in threads.queued.values())
-        if not (is_held or is_queued) or any(needs_request(step, before) for step in steps):
+        if not threads.holds(lambda held: held is delivery) or any(needs_request(step, before) for step in steps):
             delivery.is_handled = True
             return steps
         return [step | {"event": "other", "message": None} for step in steps]

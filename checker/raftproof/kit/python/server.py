@@ -12,6 +12,7 @@ from tempfile import mkdtemp
 from typing import Any, ClassVar, NamedTuple
 
 from raftproof.common.errors import UsageError
+from raftproof.kit.python.figure_2 import LibraryServer, Message
 
 Json = dict[str, Any]
 
@@ -42,6 +43,8 @@ class Host:
         hears_leader: Whether the server should handle the current message as if it had recently heard from a leader.
         writes: The asynchronous disk writes not yet reported to your library as complete, oldest first.
         stored: The number of items in `writes` that are already on disk.
+        request: While `Server.describe` runs, the description of the request that the message may answer: one that its
+            receiver has sent, and that this server has received in the same step. Otherwise None.
     """
 
     def __init__(self, name: str, begin: Mapping[str, Any]) -> None:
@@ -56,6 +59,7 @@ class Host:
         self.ticks: bool = begin.get("ticks", False)
         self.writes: list[Any] = []
         self.stored = 0
+        self.request: Json | None = None
         self._removal: Callable[[], object] | None = None
         self.prepare({})
 
@@ -180,7 +184,11 @@ class Server(ABC):
 
     raftproof calls your methods to deliver messages, fire timeouts and simulate crashes. It reuses your object
     after a crash, and treats any exception as a failure of the library. Your methods send messages through `self.host`.
-    For the formats of states, entries and messages, see docs/reference/traces.md.
+
+    Let `start` store the library's server in `self.raft`. The methods `state`, `log` and `describe` then read its
+    fields and its messages by the names in Figure 2 of the Raft paper, whatever their case and underscores. Declare
+    other names in `field_names`. For a design that differs from Figure 2, override these methods, and return the
+    formats of docs/reference/traces.md.
 
     Time passes in one of two ways. If the application fires the library's timers, define `timeout` and `heartbeat`. If
     the library owns its timers, define only `advance_clock()`, which lets one tick pass, and set `declared_clock`.
@@ -211,6 +219,10 @@ class Server(ABC):
       the server.
 
     Attributes:
+        field_names: The library's names, where they differ from the paper's, as in `{"commitIndex": "log.committed"}`.
+            docs/reference/python-names.md lists the keys.
+        first_index: The index of the library's first real entry.
+        has_dummy_entry: Whether the library's log begins with a placeholder that is no real entry.
         header: How the library works. These settings are copied into the header of each recorded trace.
 
             - "network": the network that the library is designed for. A "fifo" network can lose messages, an
@@ -245,6 +257,9 @@ class Server(ABC):
             each as "Class.field". Typical examples are statistics, loggers and random timeouts.
     """
 
+    field_names: ClassVar[Mapping[str, Any]] = {}
+    first_index: ClassVar[int] = 1
+    has_dummy_entry: ClassVar[bool] = False
     header: ClassVar[Mapping[str, str]] = {}
     can: ClassVar[Sequence[str]] = ("run",)
     unsupported: ClassVar[Mapping[str, str]] = {}
@@ -303,26 +318,32 @@ class Server(ABC):
         """
         return False
 
-    @abstractmethod
     def state(self) -> Json:
         """Return the server's state as a dict with the keys "term", "vote", "role" and "commit".
 
         The optional keys are "match", "votes", "configuration" and "last", which defaults to the length of the log.
+        By default, this reads currentTerm, votedFor, role (or state) and commitIndex from `self.raft`.
         """
+        return LibraryServer(self).state()
+
+    def name_of(self, server_id: Any) -> str | None:
+        """Convert the library's votedFor to a server's name, such as "2", or to None if it means nobody."""
+        return str(server_id)
 
     def log(self) -> Sequence[Json]:
         """Return all log entries, starting at index 1.
 
         The result must also include the entries that were compacted into a snapshot. To be able to return those
-        entries, store them in the snapshot itself. Only a library without writes may omit this method.
+        entries, store them in the snapshot itself. By default, this reads the term and the command of each entry in
+        `self.raft.log`. A library that does not support "propose" needs no log.
         """
-        if "propose" not in self.unsupported:
-            raise UsageError(f"{type(self).__name__} has no method log: expected it to return the list of entries")
-        return []
+        return [] if "propose" in self.unsupported else LibraryServer(self).log()
 
-    @abstractmethod
     def describe(self, message: Any) -> Json:
         """Describe a message for the trace: return its type, term and other fields, but not its sender or receiver.
 
-        raftproof calls this method on the sender, at the end of the step that sends the message.
+        raftproof calls this method on the sender, at the end of the step that sends the message. By default, this
+        recognizes the four messages of Figure 2 by their fields.
         """
+        fields = Message(self, message, self.host.request)
+        return fields.describe(fields.kind())

@@ -35,7 +35,7 @@ def is_simulated() -> bool:
 def sleep(seconds: float) -> None:
     if seconds < 0:
         raise ValueError("sleep length must be non-negative")
-    running_thread("sleeps").sleep(max(seconds, SHORTEST_SLEEP_S))
+    running_thread("sleeps").block(max(seconds, SHORTEST_SLEEP_S))
 
 
 def start_work(work: Callable[[], object]) -> SimulatedThread:
@@ -77,14 +77,21 @@ def put(real: Callable[..., None], items: Any, item: object, *arguments: Any, **
     real(items, item, *arguments, **keywords)
 
 
-def get(real: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
-    item, thread = real(*arguments, **keywords), getcurrent()
-    if isinstance(thread, SimulatedThread) and id(item) in thread.threads.queued:
-        _, thread.delivery = thread.threads.queued.pop(id(item))
-        if thread.has_other_delivery:
-            thread.wake()
-            thread.block(is_idle=False)
+def get(real: Callable[..., Any], items: Any, /, *arguments: Any, **keywords: Any) -> Any:
+    thread = getcurrent()
+    if not isinstance(thread, SimulatedThread):
+        return real(items, *arguments, **keywords)
+    thread.look_into(items, takes=True)
+    item = real(items, *arguments, **keywords)
+    if id(item) in thread.threads.queued:
+        thread.take(thread.threads.queued.pop(id(item))[1], items)
     return item
+
+
+def peek(real: Callable[[Any], Any], items: Any) -> Any:
+    if isinstance(thread := getcurrent(), SimulatedThread):
+        thread.look_into(items, takes=False)
+    return real(items)
 
 
 class Job(Future[Any]):
@@ -210,6 +217,7 @@ THREAD_PATCHES = Patches(
         *(method_place(ThreadPoolExecutor, method.__name__, method) for method in (submit, shutdown)),
         method_place(queue.Queue, "put", partial(put, queue.Queue.put)),
         method_place(queue.Queue, "get", partial(get, queue.Queue.get)),
+        *(method_place(queue.Queue, name, partial(peek, getattr(queue.Queue, name))) for name in ("empty", "qsize")),
         method_place(selectors.DefaultSelector, "select", refusal("a selector")),
         *(method_place(socket.socket, name, refusal(f"socket.{name}")) for name in SOCKET_METHODS),
     ],

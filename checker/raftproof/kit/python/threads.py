@@ -42,7 +42,10 @@ class DeadlockError(RuntimeError):
 
 @dataclass(eq=False)
 class Delivery:
-    """A request from a peer. The server receives it only when a thread handles it, which may have to wait."""
+    """A peer's request or a client's write, on its way through the threads and queues of a server.
+
+    The server receives a peer's request only when a thread handles it, which may have to wait.
+    """
 
     request: Mapping[str, Any]
     is_handled: bool = False
@@ -54,12 +57,14 @@ class ServerThreads:
     Attributes:
         delivery: The delivery that the present step is about, if any.
         delayed: The threads that are ready to handle another delivery, and so need a step of their own.
+        min_election_s: The shortest election timeout, or infinity if it is unknown.
     """
 
-    def __init__(self, server: EventLoopServer, call_timeout_s: float) -> None:
+    def __init__(self, server: EventLoopServer, call_timeout_s: float, min_election_s: float) -> None:
         self.server = server
         self.loop = server.loop
         self.call_timeout_s = call_timeout_s
+        self.min_election_s = min_election_s
         self.alive: list[SimulatedThread] = []
         self.numbers = count(1)
         self.pools: dict[object, Any] = {}
@@ -68,6 +73,11 @@ class ServerThreads:
         self.queued: dict[int, tuple[object, Delivery]] = {}
         """The deliveries that wait in the library's queues, by the id of the item."""
         self.shared_locks: dict[str, list[tuple[str, Any]]] = {}
+
+    def holds(self, is_wanted: Callable[[Delivery], bool]) -> bool:
+        """Return whether such a delivery is still with a thread or in a queue."""
+        held = [thread.delivery for thread in self.alive] + [delivery for _, delivery in self.queued.values()]
+        return any(delivery is not None and is_wanted(delivery) for delivery in held)
 
     def unwind(self) -> None:
         """End all threads. Otherwise the garbage collector would run their clean-up during a later run."""
@@ -88,6 +98,8 @@ class SimulatedThread(greenlet):
         place: The library's line at which the thread waits, or else the line that has started it.
         awaited: The lock for which it waits without a timeout, if any.
         delivery: The request that it is about to handle, if any.
+        inbox: The queue from which it has taken that request, if any.
+        switches: How often it has been resumed.
     """
 
     def __init__(self, threads: ServerThreads, work: Callable[[], object], delivery: Delivery | None) -> None:
@@ -99,7 +111,8 @@ class SimulatedThread(greenlet):
         self.ended = Lock(owner=self)
         self._work = work
         self._is_handler = delivery is not None and not isinstance(getcurrent(), SimulatedThread)
-        self._slept_with: Delivery | None = None
+        self.inbox: object = None
+        self._took_at_switch = 0
         self.number = next(threads.numbers)
         threads.alive.append(self)
         self.wake()
@@ -134,14 +147,32 @@ class SimulatedThread(greenlet):
     def has_other_delivery(self) -> bool:
         return self.delivery is not None and self.delivery is not self.threads.delivery and not self.delivery.is_handled
 
+    def take(self, delivery: Delivery, inbox: object) -> None:
+        """Take a delivery from a queue. If the present step is about another delivery, wait for a step of its own."""
+        self.delivery, self.inbox = delivery, inbox
+        if self.has_other_delivery:
+            self.wake()
+            self.block()
+        self._took_at_switch = self.switches
+
+    def look_into(self, queue: object, takes: bool) -> None:
+        """Note that the thread returns to its inbox, and so has finished with its delivery.
+
+        A look at the queue's size right after taking an item may be for a log message, and therefore does not count.
+        """
+        if queue is self.inbox and (takes or self.switches > self._took_at_switch):
+            self.delivery = self.inbox = None
+
     def block(
-        self, seconds: float | None = None, on_time: Callable[[], None] | None = None, is_idle: bool = True
+        self, seconds: float | None = None, on_time: Callable[[], None] | None = None, is_for_signal: bool = False
     ) -> None:
         """Wait to be resumed. After `seconds`, call `on_time`, which by default resumes the thread."""
         if frame := user_frame(sys._getframe()):
             self.place = user_line(frame)
             self._require_no_real_lock(frame.f_globals)
-        if is_idle and not self._is_handler:  # the library's own thread has finished with its message
+        # A thread that was started during a request may handle it after a delay, unless it turns out to be a timer.
+        is_timer = is_for_signal if seconds is None else seconds >= self.threads.min_election_s
+        if is_timer and not self._is_handler and self.inbox is None:
             self.delivery = None
         loop = self.threads.loop
         if loop.callbacks_in_a_row > MAX_SWITCHES_IN_NO_TIME:
@@ -151,12 +182,6 @@ class SimulatedThread(greenlet):
         self.parent.switch()
         if timer:
             timer.cancel()
-
-    def sleep(self, seconds: float) -> None:
-        """Wait. One short sleep may be a delay before a request is handled, so the thread keeps its delivery."""
-        is_delay = seconds < self.threads.call_timeout_s / 4 and self._slept_with is not self.delivery
-        self._slept_with = self.delivery
-        self.block(seconds, is_idle=not is_delay)
 
     def fail(self, error: Exception) -> NoReturn:
         """Report an error, and stop this thread. Raising the error would let the library catch it."""
@@ -177,7 +202,7 @@ class SimulatedThread(greenlet):
         try:
             while True:
                 call.send(None).add_done_callback(self.wake)
-                self.block()
+                self.block(is_for_signal=True)
         except StopIteration as returned:
             return returned.value
         except UsageError as error:
@@ -245,7 +270,7 @@ class Lock:
         if len(cycle) > 1 or (cycle and caller.f_code is Lock.__enter__.__code__):
             thread.fail(deadlock_of(cycle))
         self._waiting.append(thread)
-        thread.block(SIGNAL_PATIENCE_S if cycle else timeout, give_up, is_idle=is_signal)
+        thread.block(SIGNAL_PATIENCE_S if cycle else timeout, give_up, is_for_signal=is_signal)
         if cycle and not is_acquired:
             thread.fail(deadlock_of(cycle))
         return is_acquired

@@ -42,11 +42,17 @@ MAX_TIMERS = 12
 
 UNMEASURED = LibraryTiming(heartbeat=0.0, min_election=0.0, max_election=30.0)
 UNKNOWN_TIMING = "the kit could not find a heartbeat well below the election timeout; shorten it, or state both"
+UNMEASURED_ADVICE = (
+    "the kit could not measure the library's timers: expected the adapter to state them in seconds, as in "
+    "`timing = raftproof.kit.LibraryTiming(heartbeat=0.05, min_election=0.15, max_election=0.3)`"
+)
 
 MEASURED_SERVERS = ("1", "2", "3", "4", "5")
 MEASURED_CLUSTERS = 12
 MEASURED_DELIVERIES = 200
 MAX_POLLING_S = 1.0
+MAX_UNREAD_MESSAGES = 20
+"""After waiting in vain for a server to read this many messages, a measurement stops waiting for further ones."""
 
 MAX_RETRY_FACTOR = 3
 """A candidate that takes this many times as long as any follower is waiting for its calls, not for its timer."""
@@ -75,7 +81,9 @@ class ObservedLoopServer(ObservedServer):
 
     @property
     def lacking(self) -> Mapping[str, str]:
-        return {} if self.clock else {"tick": UNKNOWN_TIMING}
+        if self.clock:
+            return {}
+        return {"tick": UNKNOWN_TIMING} | ({} if self.server.timing else {"own_timers": UNMEASURED_ADVICE})
 
     @property
     def clock(self) -> Mapping[str, float]:
@@ -308,6 +316,7 @@ class MeasuredCluster:
     def __init__(self, new_server: Callable[[Host], Server], observe: type[ObservedLoopServer], seed: int) -> None:
         self._messages = Messages()
         self._polling_s = 0.0
+        self._unread = 0
         self._waiting: deque[Json] = deque()
         self.members: dict[str, ObservedLoopServer] = {}
         for name in MEASURED_SERVERS:
@@ -331,13 +340,15 @@ class MeasuredCluster:
         """Deliver a message, and give a server that polls for its messages the time to handle it."""
         member = self.members[message["to"]]
         steps = member.steps({"do": "deliver", "message": message["id"]})
-        if member._leads():  # its time must pass only at the measured heartbeats
+        # A leader's time must pass only at the measured heartbeats.
+        if member._leads() or self._unread == MAX_UNREAD_MESSAGES:
             return steps
         waited_s = 0.0
         while steps and not any(step.get("message") for step in steps) and waited_s < MAX_POLLING_S:
             steps += member.idle(BRIEF_PAUSE_S)
             waited_s += BRIEF_PAUSE_S
         self._polling_s = max(self._polling_s, waited_s)
+        self._unread += waited_s >= MAX_POLLING_S
         awaits_votes = member._state["role"] == "candidate" and not self._waiting
         return steps + member.idle(self._polling_s + BRIEF_PAUSE_S) if awaits_votes and self._polling_s else steps
 

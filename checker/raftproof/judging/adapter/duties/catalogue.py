@@ -27,7 +27,3 @@ COMMON_DUTIES = (
     "append-writes",
 )
 """The duties that very different designs have in common. The templates and `raftproof.testing` promise them."""
-
-DUTIES_THAT_THREADS_DELAY = ("adopt-a-newer-term", "back-off", "commit-in-time", "append-writes")
-"""The common duties whose deadline begins with a reply or a client's write. No step shows when a thread reads that
-input: the thread may first collect the other replies, or wait for a lock."""

@@ -1,5 +1,6 @@
 """Watch a run, and check after each input that the server has done its duties: the actions that Raft requires."""
 
+import math
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -69,6 +70,20 @@ class GracePeriod:
             self.round_start = turn.at.position
 
 
+@dataclass
+class UnreadInput:
+    """A duty that follows from a reply or a write, and that a server with threads has not met yet.
+
+    A thread may first collect other replies, wait for a lock, or leave the input to a thread that polls. So the
+    deadline begins only when no thread waits for a call or has a write, and it lasts for the longest election timeout.
+    """
+
+    duty: Duty
+    due: Due
+    began: Turn
+    last_tick: float = math.inf
+
+
 @cache
 def duties_at(input: Input, is_leader: bool, waits_for_disk: bool) -> list[Duty]:
     subjects = ("any", "leader" if is_leader else "other")
@@ -94,6 +109,7 @@ class DutyMonitor:
         self._ticks: Counter[str] = Counter()
         self._open_turns: dict[str, Turn] = {}
         self._grace_periods: dict[str, GracePeriod] = {}
+        self._unread: dict[str, list[UnreadInput]] = {}
         self._delivered: set[object] = set()
         self._removed: set[str] = set()
         """The servers that have seen their own removal. They have no duties, because some libraries then shut down."""
@@ -108,6 +124,11 @@ class DutyMonitor:
         leadership = self._memories[leader].leadership
         has_reads = leadership is not None and bool(leadership.reads)
         return has_reads or leader in self._grace_periods or leader in self._open_turns
+
+    def note_threads(self, server: str, are_waiting: bool) -> None:
+        """Begin the deadlines of a server's unread inputs, unless its threads may still be kept from reading them."""
+        for unread in () if are_waiting else self._unread.get(server, ()):
+            unread.last_tick = min(unread.last_tick, self._ticks[server] + self.history.clock.max_election_ticks)
 
     def observe(
         self,
@@ -174,6 +195,7 @@ class DutyMonitor:
         server, history = turn.server, self.history
         self._memories[server] = ServerMemory(lease_tick=turn.at.tick, timer_tick=turn.at.tick)
         self._grace_periods.pop(server, None)
+        self._unread.pop(server, None)
         history.started[server] = self._position
         if turn.event.do == "restart" and turn.event.crash_after is None:
             history.down.discard(server)
@@ -185,6 +207,8 @@ class DutyMonitor:
         # After any other input, such as a timeout or a transfer, the leader may have a reason to refuse.
         if grace and turn.is_unambiguous and turn.stays_leader and turn.input in (grace.began.input, *ROUTINE_INPUTS):
             self._continue_grace(grace, turn)
+        for unread in self._unread.pop(turn.server, ()):
+            self._continue_unread(unread, turn)
         if turn.is_unambiguous:
             self._check(turn, waits_for_disk=True)
         turn.memory.note(turn)
@@ -194,7 +218,9 @@ class DutyMonitor:
     def _check(self, turn: Turn, waits_for_disk: bool) -> None:
         for duty in duties_at(turn.input, turn.before.role == "leader", waits_for_disk):
             for due in duty.check(turn):
-                if due.is_met or due.is_met_later is None or turn.refused:
+                if not (due.is_met or turn.refused) and due.is_met_by_thread and "threads" in self.history.can:
+                    self._unread.setdefault(turn.server, []).append(UnreadInput(duty, due, turn))
+                elif due.is_met or due.is_met_later is None or turn.refused:
                     self._count(duty, due, turn)
                 else:
                     self._grace_periods.setdefault(turn.server, GracePeriod(duty, due, turn))
@@ -207,6 +233,14 @@ class DutyMonitor:
             self._count(grace.duty, grace.due._replace(is_met=is_met), grace.began)
         else:
             self._grace_periods[turn.server] = grace
+
+    def _continue_unread(self, unread: UnreadInput, turn: Turn) -> None:
+        assert unread.due.is_met_by_thread is not None
+        is_met = unread.due.is_met_by_thread(turn)
+        if is_met or turn.at.tick > unread.last_tick:  # a single timeout may take almost no time
+            self._count(unread.duty, unread.due._replace(is_met=is_met), unread.began)
+        else:
+            self._unread.setdefault(turn.server, []).append(unread)
 
     def _count(self, duty: Duty, due: Due, turn: Turn) -> None:
         is_promised = duty.name in self._promises

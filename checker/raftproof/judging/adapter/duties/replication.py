@@ -1,6 +1,7 @@
 """The duties that bring entries to the followers, and commit them."""
 
 from collections.abc import Iterator
+from functools import partial
 
 from raftproof.judging.adapter.duties.definition import Due, Turn, duty
 from raftproof.judging.adapter.duties.run_history import FROM_LEADER
@@ -100,7 +101,16 @@ def back_off(turn: Turn) -> Iterator[Due]:
         if rejected and rejected > max(link.confirmed, turn.leadership.match_index(turn.after, peer)):
             requests = [sent for sent in turn.sends if sent.to == peer and isinstance(sent, msg.AppendEntries)]
             for request in requests[:1]:
-                yield Due(request.prev_index < rejected, peer, values=(request.prev_index, rejected))
+                is_met_late = partial(leaves_rejected_index, peer, rejected)
+                values = (request.prev_index, rejected)
+                yield Due(request.prev_index < rejected, peer, is_met_by_thread=is_met_late, values=values)
+
+
+def leaves_rejected_index(peer: str, rejected: int, turn: Turn) -> bool:
+    """Return whether a leader backs off at last, or no longer has to."""
+    if not turn.stays_leader or peer not in turn.leadership.links or turn.leadership.links[peer].confirmed >= rejected:
+        return True
+    return any(sent.to == peer and getattr(sent, "prev_index", rejected) < rejected for sent in turn.sends)
 
 
 @duty(
@@ -136,8 +146,14 @@ def commit_in_time(turn: Turn) -> Iterator[Due]:
         matches[turn.server] = leader.state.last
         for index in sorted(set(matches.values()), reverse=True):
             if index > leadership.inherited and leader.is_quorum([peer for peer in matches if matches[peer] >= index]):
-                yield Due(turn.after.state.commit >= index, values=(turn.after.state.commit, index))
+                is_met_late = partial(commits_or_steps_down, index)
+                values = (turn.after.state.commit, index)
+                yield Due(turn.after.state.commit >= index, is_met_by_thread=is_met_late, values=values)
                 return
+
+
+def commits_or_steps_down(index: int, turn: Turn) -> bool:
+    return turn.after.state.commit >= index or not turn.stays_leader
 
 
 def tells_waiting_members(turn: Turn) -> Iterator[Due]:

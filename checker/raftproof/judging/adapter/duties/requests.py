@@ -25,7 +25,14 @@ def appends_soon(turn: Turn, peer: str | None = None) -> Due:
     """Return the duty to append the write that a turn has brought. The entry of another write does not meet it."""
     assert turn.request is not None
     value = turn.request.event.value
-    return Due(turn.appends_write(value), peer, is_met_later=lambda later: later.appends_write(value))
+
+    def appends(later: Turn) -> bool:
+        return later.appends_write(value)
+
+    def is_settled(later: Turn) -> bool:
+        return appends(later) or value in later.refused or not later.stays_leader
+
+    return Due(appends(turn), peer, is_met_later=appends, is_met_by_thread=is_settled)
 
 
 @duty(

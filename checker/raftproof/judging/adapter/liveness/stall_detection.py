@@ -15,7 +15,9 @@ from raftproof.judging.adapter.liveness.leader_stability import Tenure, needless
 from raftproof.judging.adapter.liveness.neglected_duties import find_cause
 from raftproof.judging.adapter.liveness.quorums import lasting_voters
 from raftproof.judging.adapter.liveness.stall_causes import StalledCluster
+from raftproof.judging.adapter.protocol import AdapterError
 from raftproof.judging.adapter.schedules.macro_steps import await_votes, campaign, commits_write, complete, step_down
+from raftproof.judging.findings.symptoms import VALID_RESPONSES
 from raftproof.judging.judgement import Violation
 from raftspec import properties
 
@@ -89,7 +91,8 @@ def run_liveness_test(
     or a transfer. `patience` multiplies the time that the cluster gets.
 
     If the cluster stalls, the stall is returned and also recorded in `cluster.violation`. The result is None if the
-    cluster recovers, if Raft does not require it to, or if a step violates a safety property.
+    cluster recovers, if Raft does not require it to, or if a step violates a safety property. Raises AdapterError
+    instead of returning a stall if the kit fires the library's timers without knowing how long they are.
     """
     return LivenessTest(cluster, tuple(down), patience).run(tests_leader)
 
@@ -295,6 +298,10 @@ class LivenessTest:
         if not schedule.is_progress_required():
             return None
         reason = unmet_goal = PROBLEMS[unmet.goal].format(unmet.server)
+        if advice := cluster.cannot.get("own_timers"):  # timers that are fired at the wrong pace can stall any library
+            reason = f"{unmet_goal}, but that proves nothing, because {advice}"
+            cluster.violation = Violation("the liveness test", "no more faults", VALID_RESPONSES, reason)
+            raise AdapterError(reason)
         if end is None:
             end = self._round_starts[-1]
             loop = repeating_events(cluster.executed, self._round_starts)

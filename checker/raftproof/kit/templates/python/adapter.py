@@ -3,16 +3,32 @@
 raftproof judge adapter "python adapter.py"
 """
 
-from collections.abc import Sequence
 from typing import ClassVar
 
-from raft import Durable, Entry, Message, Raft
+from raft import Durable, Message, Raft
 
-from raftproof.kit import Cluster, Host, Json, Server, serve
+from raftproof.kit import Cluster, Host, Server, serve
 
 
 class Adapter(Server):
     """One server of the library, with its disk."""
+
+    # LIBRARY: the kit reads `self.raft` and the messages by the names in Figure 2 of the paper. Replace this table by
+    # the names in which the library differs; see `raftproof docs reference/python-names`.
+    field_names: ClassVar = {
+        "currentTerm": "term",
+        "votedFor": "vote",
+        "commitIndex": "commit",
+        "command": "data",
+        "lastLogIndex": "position",
+        "lastLogTerm": "position_term",
+        "voteGranted": "ok",
+        "prevLogIndex": "position",
+        "prevLogTerm": "position_term",
+        "leaderCommit": "commit",
+        "success": "ok",
+        "matchIndex": "position",
+    }
 
     can = ("run", "crash_after", "batch")
     # LIBRARY: if it has no disk, remove "crash_after", and set: unsupported = {"crash": "the library has no disk"}
@@ -74,33 +90,6 @@ class Adapter(Server):
 
     def receive(self, sender: str, message: Message) -> None:
         self.raft.receive(sender, message)
-
-    # LIBRARY: read the state and the log of the running server.
-    def state(self) -> Json:
-        raft = self.raft
-        return {"term": raft.term, "vote": raft.vote, "role": raft.role, "commit": raft.commit, "last": len(raft.log)}
-
-    def log(self) -> list[Json]:
-        return describe_entries(self.raft.log)
-
-    # LIBRARY: translate its messages and entries.
-    def describe(self, message: Message) -> Json:
-        fields = {
-            "RequestVote": {"last_index": message.position, "last_term": message.position_term},
-            "RequestVoteResponse": {"granted": message.ok},
-            "AppendEntries": {
-                "prev_index": message.position,
-                "prev_term": message.position_term,
-                "entries": describe_entries(message.entries),
-                "commit": message.commit,
-            },
-            "AppendEntriesResponse": {"success": message.ok, "index": message.position if message.ok else 0},
-        }
-        return {"type": message.type, "term": message.term, **fields[message.type]}
-
-
-def describe_entries(entries: Sequence[Entry]) -> list[Json]:
-    return [{"term": entry.term, "data": entry.data} for entry in entries]
 
 
 if __name__ == "__main__":

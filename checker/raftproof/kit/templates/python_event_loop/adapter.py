@@ -6,6 +6,7 @@ raftproof judge adapter "python adapter.py"
 """
 
 from functools import partial
+from typing import ClassVar
 
 from raft import Message, NotLeaderError, Raft
 
@@ -14,6 +15,10 @@ from raftproof.kit import Cluster, EventLoopServer, Host, Json, serve
 
 class Adapter(EventLoopServer):
     """One server of the library, with its disk. Any method that gives the library an input may be `async`."""
+
+    # LIBRARY: the kit reads `self.raft` and the messages by the names in Figure 2 of the paper. Replace this table by
+    # the names in which the library differs; see `raftproof docs reference/python-names`.
+    field_names: ClassVar = {"currentTerm": "term", "votedFor": "vote", "commitIndex": "commit", "command": "data"}
 
     can = ("crash_after", "batch")
     # LIBRARY: if it has no disk, remove "crash_after", and set: unsupported = {"crash": "the library has no disk"}
@@ -61,26 +66,9 @@ class Adapter(EventLoopServer):
         except NotLeaderError:
             self.host.refuse(value)
 
-    # LIBRARY: read the state, the log and (optionally) the state machine of the running server.
-    def state(self) -> Json:
-        raft = self.raft
-        return {"term": raft.term, "vote": raft.vote, "role": raft.role, "commit": raft.commit, "last": len(raft.log)}
-
-    def log(self) -> list[Json]:
-        return self.raft.log
-
+    # LIBRARY: optionally, the entries that its state machine has applied.
     def applied(self) -> list[Json]:
         return self.raft.applied
-
-    # LIBRARY: translate its requests and replies; `raftproof docs reference/traces` lists the fields.
-    def describe(self, message: Message) -> Json:
-        return message
-
-    def describe_reply(self, request: Message, reply: Message) -> Json:
-        if request["type"] == "RequestVote":
-            return {"type": "RequestVoteResponse", "term": reply["term"], "granted": reply["granted"]}
-        index = request["prev_index"] + len(request["entries"]) if reply["success"] else 0
-        return {"type": "AppendEntriesResponse", "term": reply["term"], "success": reply["success"], "index": index}
 
 
 if __name__ == "__main__":

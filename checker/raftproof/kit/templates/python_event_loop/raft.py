@@ -70,13 +70,13 @@ class Raft:
 
     async def request_vote(self, peer: str) -> None:
         term, last = self.term, len(self.log)
-        request = {"type": "RequestVote", "term": term, "last_index": last, "last_term": self.term_at(last)}
+        request = {"type": "RequestVote", "term": term, "last_log_index": last, "last_log_term": self.term_at(last)}
         try:
             reply = await self.call(peer, request)
         except OSError:
-            reply = {"term": term, "granted": False}
+            reply = {"term": term, "vote_granted": False}
         self.adopt_term(reply["term"])
-        if reply["granted"] and (self.role, self.term) == ("candidate", term):
+        if reply["vote_granted"] and (self.role, self.term) == ("candidate", term):
             self.count_vote(peer)
 
     def count_vote(self, voter: str) -> None:
@@ -114,9 +114,10 @@ class Raft:
             return
         term, previous = self.term, self.next[peer] - 1
         entries = self.log[previous : previous + self.batch]
-        request = {"type": "AppendEntries", "term": term, "entries": entries, "commit": self.commit}
+        request = {"type": "AppendEntries", "term": term, "entries": entries, "leader_commit": self.commit}
+        request |= {"prev_log_index": previous, "prev_log_term": self.term_at(previous)}
         try:
-            reply = await self.call(peer, request | {"prev_index": previous, "prev_term": self.term_at(previous)})
+            reply = await self.call(peer, request)
         except OSError:
             if entries and retries:
                 await asyncio.sleep(RETRY_DELAY_S)
@@ -144,11 +145,12 @@ class Raft:
         """Return the reply to a call."""
         self.adopt_term(request["term"])
         if request["type"] == "RequestVote":
-            return {"granted": self.grants_vote(sender, request), "term": self.term}
+            return {"vote_granted": self.grants_vote(sender, request), "term": self.term}
         return {"success": self.appends(request), "term": self.term, "commit": self.commit}
 
     def grants_vote(self, candidate: str, request: Message) -> bool:
-        is_up_to_date = (request["last_term"], request["last_index"]) >= (self.term_at(len(self.log)), len(self.log))
+        own_log = (self.term_at(len(self.log)), len(self.log))
+        is_up_to_date = (request["last_log_term"], request["last_log_index"]) >= own_log
         if request["term"] < self.term or not is_up_to_date or self.vote not in (None, candidate):
             return False
         self.vote = candidate
@@ -161,15 +163,15 @@ class Raft:
             return False
         self.role = "follower"
         self.reset_election_timer()
-        index = request["prev_index"]
-        if index > len(self.log) or self.term_at(index) != request["prev_term"]:
+        index = request["prev_log_index"]
+        if index > len(self.log) or self.term_at(index) != request["prev_log_term"]:
             return False
         for entry in request["entries"]:
             index += 1
             if index > len(self.log) or self.term_at(index) != entry["term"]:
                 self.log[index - 1 :] = [entry]
         self.save()
-        self.commit_up_to(min(request["commit"], index))
+        self.commit_up_to(min(request["leader_commit"], index))
         return True
 
     # The log and the state machine

@@ -5,6 +5,7 @@ The kit owns the threads, the clock and the remote calls. See `raftproof docs gu
 raftproof judge adapter "python adapter.py"
 """
 
+from collections.abc import Sequence
 from functools import partial
 
 from raft import Message, NotLeaderError, Raft
@@ -14,6 +15,10 @@ from raftproof.kit import Cluster, Host, Json, ThreadedServer, blocking_call, se
 
 class Adapter(ThreadedServer):
     """One server of the library, with its disk. Any method that gives the library an input may block."""
+
+    # LIBRARY: the kit reads `self.raft` and the messages by the names in Figure 2 of the paper. An error shows the line
+    # to add for any other name, such as: field_names = {"commitIndex": "log.committed"}
+    # LIBRARY: if its messages to a peer always arrive in order, as on one TCP connection: header = {"network": "fifo"}
 
     can = ("crash_after", "batch")
     # LIBRARY: if it has no disk, remove "crash_after", and set: unsupported = {"crash": "the library has no disk"}
@@ -51,23 +56,17 @@ class Adapter(ThreadedServer):
         except NotLeaderError:
             self.host.refuse(value)
 
-    # LIBRARY: read the state and the log of the running server. No thread runs meanwhile, so take no lock.
-    def state(self) -> Json:
-        raft = self.raft
-        return {"term": raft.term, "vote": raft.vote, "role": raft.role, "commit": raft.commit}
+    # LIBRARY: report how many entries the state machine had applied when it served the read.
+    def read(self, name: str) -> None:
+        try:
+            if (entries := self.raft.get()) is not None:
+                self.host.answer(name, applied=len(entries))
+        except NotLeaderError:
+            self.host.refuse(name)
 
-    def log(self) -> list[Json]:
-        return self.raft.log
-
-    # LIBRARY: translate its requests and replies; `raftproof docs reference/traces` lists the fields.
-    def describe(self, message: Message) -> Json:
-        return message
-
-    def describe_reply(self, request: Message, reply: Message) -> Json:
-        if request["type"] == "RequestVote":
-            return {"type": "RequestVoteResponse", "term": reply["term"], "granted": reply["granted"]}
-        index = request["prev_index"] + len(request["entries"]) if reply["success"] else 0
-        return {"type": "AppendEntriesResponse", "term": reply["term"], "success": reply["success"], "index": index}
+    # LIBRARY: the entries that its state machine has applied. No thread runs meanwhile, so take no lock.
+    def applied(self) -> Sequence[Json]:
+        return self.log()[: self.raft.commit_index]
 
 
 if __name__ == "__main__":

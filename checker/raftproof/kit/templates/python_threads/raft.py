@@ -14,7 +14,7 @@ Message = dict[str, Any]
 
 
 class NotLeaderError(Exception):
-    """Raised for a write at a server that does not lead."""
+    """Raised for a read or a write at a server that does not lead."""
 
 
 def spawn(work: Callable[..., None], *arguments: Any) -> None:
@@ -35,8 +35,8 @@ class Raft:
     ) -> None:
         self.name, self.peers, self.batch = name, peers, batch
         self.write, self.call = save, call
-        self.term, self.vote, self.log = saved["term"], saved["vote"], list(saved["log"])
-        self.role, self.commit = "follower", 0
+        self.current_term, self.voted_for, self.log = saved["term"], saved["vote"], list(saved["log"])
+        self.role, self.commit_index = "follower", 0
         self.votes: set[str] = set()
         self.next: dict[str, int] = {}
         self.match: dict[str, int] = {}
@@ -60,10 +60,11 @@ class Raft:
     def campaign(self) -> None:
         self.reset_election_timer()
         if self.role != "leader":
-            self.role, self.term, self.vote, self.votes = "candidate", self.term + 1, self.name, set()
+            self.current_term += 1
+            self.role, self.voted_for, self.votes = "candidate", self.name, set()
             self.save()
-            last = len(self.log)
-            request = {"type": "RequestVote", "term": self.term, "last_index": last, "last_term": self.term_at(last)}
+            request = {"type": "RequestVote", "term": self.current_term}
+            request |= {"last_log_index": len(self.log), "last_log_term": self.term_at(len(self.log))}
             for peer in self.peers:
                 spawn(self.ask, peer, request, self.on_vote)
             self.count_vote(self.name)
@@ -75,11 +76,11 @@ class Raft:
             return
         with self.lock:
             self.adopt_term(reply["term"])
-            if self.term == request["term"]:  # anything may have happened during the call
+            if self.current_term == request["term"]:  # anything may have happened during the call
                 on_reply(peer, request, reply)
 
     def on_vote(self, voter: str, request: Message, reply: Message) -> None:
-        if reply["granted"] and self.role == "candidate":
+        if reply["vote_granted"] and self.role == "candidate":
             self.count_vote(voter)
 
     def count_vote(self, voter: str) -> None:
@@ -88,11 +89,11 @@ class Raft:
             self.role = "leader"
             self.match = dict.fromkeys([self.name, *self.peers], 0)
             self.next = dict.fromkeys(self.peers, len(self.log) + 1)
-            spawn(self.send_heartbeats, self.term)
+            spawn(self.send_heartbeats, self.current_term)
 
     def adopt_term(self, term: int) -> None:
-        if term > self.term:
-            self.role, self.term, self.vote = "follower", term, None
+        if term > self.current_term:
+            self.role, self.current_term, self.voted_for = "follower", term, None
             self.save()
 
     # The leader
@@ -100,35 +101,42 @@ class Raft:
     def send_heartbeats(self, term: int) -> None:
         while True:
             with self.lock:
-                if self.term != term:
+                if self.current_term != term:
                     return
                 self.replicate(self.peers)
             sleep(HEARTBEAT_S)
 
-    def put(self, data: str) -> bool:
+    def put(self, command: str | None) -> bool:
         """Append a write, wait for it, and return whether it is known to be committed. Raises NotLeaderError."""
         with self.lock:
             if self.role != "leader":
                 raise NotLeaderError
-            self.log.append({"term": self.term, "data": data})
-            term, index = self.term, len(self.log)
+            self.log.append({"term": self.current_term, "command": command})
+            term, index = self.current_term, len(self.log)
             self.save()
             self.count_match(self.name, index)
             self.replicate(self.peers)
-            is_reached = self.committed.wait_for(lambda: self.commit >= index, WRITE_TIMEOUT_S)
+            is_reached = self.committed.wait_for(lambda: self.commit_index >= index, WRITE_TIMEOUT_S)
             return is_reached and self.term_at(index) == term  # another leader may have replaced the entry
+
+    def get(self) -> list[Message] | None:
+        """Return the committed entries, or None after a timeout. Raises NotLeaderError.
+
+        This server may have been deposed without knowing it, so it first commits a no-op (section 8 of the paper).
+        """
+        return self.log[: self.commit_index] if self.put(None) else None
 
     def replicate(self, peers: Sequence[str]) -> None:
         for peer in peers:
             previous = self.next[peer] - 1
             entries = self.log[previous : previous + self.batch]
-            request = {"type": "AppendEntries", "term": self.term, "entries": entries, "commit": self.commit}
-            request |= {"prev_index": previous, "prev_term": self.term_at(previous)}
+            request = {"type": "AppendEntries", "term": self.current_term, "leader_commit": self.commit_index}
+            request |= {"prev_log_index": previous, "prev_log_term": self.term_at(previous), "entries": entries}
             spawn(self.ask, peer, request, self.on_acknowledgement)
 
     def on_acknowledgement(self, peer: str, request: Message, reply: Message) -> None:
         if reply["success"]:
-            self.count_match(peer, request["prev_index"] + len(request["entries"]))
+            self.count_match(peer, request["prev_log_index"] + len(request["entries"]))
         elif reply["commit"] + 1 < self.next[peer]:
             self.next[peer] = reply["commit"] + 1
             self.replicate([peer])
@@ -137,7 +145,7 @@ class Raft:
         self.match[server] = max(self.match[server], index)
         self.next[server] = self.match[server] + 1
         replicated = sorted(self.match.values())[(len(self.match) - 1) // 2]
-        if self.term_at(replicated) == self.term:
+        if self.term_at(replicated) == self.current_term:
             self.commit_up_to(replicated)
 
     # Followers
@@ -147,43 +155,44 @@ class Raft:
         with self.lock:
             self.adopt_term(request["term"])
             if request["type"] == "RequestVote":
-                return {"granted": self.grants_vote(sender, request), "term": self.term}
-            return {"success": self.appends(request), "term": self.term, "commit": self.commit}
+                return {"vote_granted": self.grants_vote(sender, request), "term": self.current_term}
+            return {"success": self.appends(request), "term": self.current_term, "commit": self.commit_index}
 
     def grants_vote(self, candidate: str, request: Message) -> bool:
-        is_up_to_date = (request["last_term"], request["last_index"]) >= (self.term_at(len(self.log)), len(self.log))
-        if request["term"] < self.term or not is_up_to_date or self.vote not in (None, candidate):
+        own_log = (self.term_at(len(self.log)), len(self.log))
+        is_up_to_date = (request["last_log_term"], request["last_log_index"]) >= own_log
+        if request["term"] < self.current_term or not is_up_to_date or self.voted_for not in (None, candidate):
             return False
-        self.vote = candidate
+        self.voted_for = candidate
         self.save()
         self.reset_election_timer()
         return True
 
     def appends(self, request: Message) -> bool:
-        if request["term"] < self.term:
+        if request["term"] < self.current_term:
             return False
         self.role = "follower"
         self.reset_election_timer()
-        index = request["prev_index"]
-        if index > len(self.log) or self.term_at(index) != request["prev_term"]:
+        index = request["prev_log_index"]
+        if index > len(self.log) or self.term_at(index) != request["prev_log_term"]:
             return False
         for entry in request["entries"]:
             index += 1
             if index > len(self.log) or self.term_at(index) != entry["term"]:
                 self.log[index - 1 :] = [entry]
         self.save()
-        self.commit_up_to(min(request["commit"], index))
+        self.commit_up_to(min(request["leader_commit"], index))
         return True
 
     # The log
 
     def commit_up_to(self, index: int) -> None:
-        if index > self.commit:
-            self.commit = index
+        if index > self.commit_index:
+            self.commit_index = index
             self.committed.notify_all()
 
     def save(self) -> None:
-        self.write({"term": self.term, "vote": self.vote, "log": list(self.log)})
+        self.write({"term": self.current_term, "vote": self.voted_for, "log": list(self.log)})
 
     def term_at(self, index: int) -> int:
         return int(self.log[index - 1]["term"]) if index else 0

@@ -1,7 +1,7 @@
 """Designs that change how entries reach the followers and the disk."""
 
 from tests.checker.judging.adapter.designs.elections import ChecksItsQuorum
-from tests.checker.judging.adapter.designs.templates import Message, PlainAdapter, Raft, describe_entries, last_entry
+from tests.checker.judging.adapter.designs.templates import Message, PlainAdapter, Raft, last_entry
 
 RETRY_INTERVALS = 2
 
@@ -251,7 +251,7 @@ class AsynchronousLogAdapter(PlainAdapter):
         self.raft.written(log)
 
     def disk_state(self):
-        return {"term": self.disk.term, "vote": self.disk.vote, "log": describe_entries(self.disk.log)}
+        return {"term": self.disk.term, "vote": self.disk.vote, "log": [entry._asdict() for entry in self.disk.log]}
 
 
 class WritesBeforeSendingAdapter(PlainAdapter):

@@ -31,7 +31,6 @@ Raft = plain_library.Raft
 Message = plain_library.Message
 Durable = plain_library.Durable
 LoopRaft = loop_library.Raft
-describe_entries = plain_adapter.describe_entries
 
 FIGURE_2_MESSAGES = ("RequestVote", "RequestVoteResponse", "AppendEntries", "AppendEntriesResponse")
 
