@@ -157,7 +157,7 @@ class Budget:
     def __init__(
         self, limits: SearchLimits, progress: Callable[[SearchProgress], None] | None, is_abstract: bool = False
     ) -> None:
-        self._limits = limits
+        self.limits = limits
         self._is_abstract = is_abstract
         self._progress = progress
         self._start = time.monotonic()
@@ -180,8 +180,8 @@ class Budget:
 
     def remaining_limits(self) -> SearchLimits:
         """Return the limits with the time that is left."""
-        most = self._limits.max_seconds
-        return replace(self._limits, max_seconds=most and max(0, most - self._counted_seconds()))
+        most = self.limits.max_seconds
+        return replace(self.limits, max_seconds=most and max(0, most - self._counted_seconds()))
 
     def note(self, text: str) -> bool:
         """Report a slow task; return whether anybody gets reports."""
@@ -193,7 +193,7 @@ class Budget:
 
     def limit_reached(self, states: int, transitions: int, depth: int, frontier: int) -> Limit | None:
         """Report progress if it is due; return the limit that is reached, if any."""
-        limits = self._limits
+        limits = self.limits
         now = time.monotonic()
         if self._progress and now - self._reported >= PROGRESS_SECONDS:
             self._reported = now
@@ -225,13 +225,13 @@ class Budget:
 
     def require_time_left(self) -> None:
         """Raise LimitError if the time is used up. This is for work that adds no states."""
-        most = self._limits.max_seconds
+        most = self.limits.max_seconds
         if most is not None and self._counted_seconds() >= most:
             raise LimitError(Limit.at(LimitKind.TIME, most))
 
     def afford(self, more: int) -> None:
         """Raise MemoryLimitError if `more` bytes would exceed the memory limit."""
-        most = self._limits.max_memory
+        most = self.limits.max_memory
         if most is not None and used_memory() + more > most:
             raise MemoryLimitError(Limit.at(LimitKind.MEMORY, most))
 

@@ -2,23 +2,22 @@
 
 To add a bound:
 
-1. Add a field to `Bounds`, and describe it there. Its default must mean the behaviour before the bound existed, because
-   older counterexample files get the default.
-2. If it is a number, add it to RANGES. Add any restriction on combinations to `choice_faults`.
-3. Show it in `Bounds.in_words`.
-4. Add its option to `BoundOptions` in `raftproof.cli.check.cluster_options`.
-5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
-   `term_by_term.py` must limit the same events, or exclude the bound in `suits_terms`.
-6. If it turns on a part of the protocol, add that to `raftproof.checking.raft.coverage.features`. The suite then
-   explores it.
-7. List its values in `raftproof.checking.raft.suite.sampling`, for the sampled runs.
-8. If it multiplies the time of a check, give it a factor in `raftproof.checking.raft.stages.default_bounds`.
+1. Declare it as the last field of `Bounds`, with `bound(...)`, and describe it under "Args". The command-line option,
+   its help, the checks of its value, the words in reports and the sampled runs all follow from that. Its default must
+   mean the behaviour before the bound existed, because older counterexample files get the default.
+2. Give it an effect in `process.py`, which offers the inputs of a server. If it limits a number of events, add a field
+   of the same name to `Counts` in `system.py`, and count the events in `BoundsConstraint.observe`.
+3. Run `pytest --rewrite tests/structure`, which updates the reference of the commands.
+
+Until you declare otherwise, a check with the new bound does not go term by term, and `check --adapter` refuses it.
 """
 
+import re
 import shlex
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field, fields
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import MISSING, dataclass, field, fields
+from inspect import getdoc
+from typing import Any, Literal, NamedTuple, TypeVar
 
 import msgspec
 
@@ -29,6 +28,49 @@ from raftproof.common.wording import counted
 from raftproof.model import Network
 from raftproof.proving.custom_quorums import names_servers, require_rules, with_quorums
 
+T = TypeVar("T")
+
+MAX_COUNT = 9_999
+
+NONE_FEW_OR_MANY = (0, 1, 2, 30, 30, 30)
+OFTEN = (False, True)
+RARELY = (False, False, False, True)
+
+
+class Declaration(NamedTuple):
+    """Everything about a bound that the commands, the reports and the searches need to know.
+
+    Attributes:
+        group: The section of `--help` that lists its option. None if the commands declare that option themselves.
+        words: How a report mentions the bound. A count has its singular and plural noun. Any other bound has a phrase,
+            in which "{}" stands for the value.
+        limits: The minimum and the maximum, if the bound is a number.
+        needs: The name of a count that must be at least 1 if this bound is set.
+        feature: The name under which a report lists the bound as not covered if it is off.
+        sampled: The values that the sampled runs draw. A value that is listed several times is more likely.
+        cost: By how much the flag, or each further event, multiplies the time of a check. It is measured around a check
+            of three servers and two terms, and `benchmarks.first_checks` compares the estimates with real times.
+        by_terms: How the term-by-term search treats the bound. It either "keeps" to it, or allows an "unlimited"
+            number of its events. None means that this search does not apply unless the bound has its default.
+    """
+
+    group: Literal["cluster", "events", "features", "crashes", "settings", "network"] | None
+    words: tuple[str, str] | str = ""
+    limits: tuple[int, int] = (0, MAX_COUNT)
+    needs: str | None = None
+    feature: str | None = None
+    sampled: Sequence[Any] = ()
+    cost: float = 1
+    by_terms: Literal["keeps", "unlimited"] | None = None
+
+
+def bound(default: T, *arguments: Any, **keywords: Any) -> T:
+    """Declare a field of `Bounds`. The arguments after its default are those of `Declaration`."""
+    metadata = {Declaration: Declaration(*arguments, **keywords)}
+    if isinstance(default, dict):
+        return field(default_factory=dict, metadata=metadata)  # type: ignore[return-value]
+    return field(default=default, metadata=metadata)
+
 
 @checks_arguments
 @dataclass(frozen=True)
@@ -36,46 +78,45 @@ class Bounds:
     """The bounds of a cluster model. The model checker explores every behaviour within these bounds.
 
     Args:
-        servers: Cluster size.
-        terms: The highest term in which a server may start an election.
-        writes: The maximum number of client writes, across all leaders. Each write is one log entry. The no-op entries
-            of new leaders do not count.
-        crashes: The maximum number of server crashes, each followed by a restart from disk.
-        reads: The maximum number of linearizable reads that leaders start.
-        compactions: The maximum number of log compactions, in which a server replaces log entries with a snapshot.
-        transfers: The maximum number of leadership transfers that leaders start.
-        quorum_timeouts: The maximum number of times that a leader steps down because it has not heard from a quorum.
-        changes: The maximum number of membership changes, in which a server joins or is removed.
-        spares: The number of additional servers that start outside the cluster and can join it.
-        heartbeats: The maximum number of heartbeat timeouts. Leaders send entries and commit indexes immediately, so
-            heartbeats are needed only for retransmission. Each additional heartbeat adds many states.
-        forwarding: Clients may also send requests to followers, which forward the requests to the leader.
-        learners: Membership changes may also turn servers into learners.
-        promotions_only: Limit membership changes to an ordinary join: a spare becomes a learner, then a voter.
-        joint: Membership changes may also use joint consensus, which can replace any number of voters at once. Entering
-            the joint configuration and leaving it again counts as a single change.
-        replacements_only: Allow only one kind of membership change, in which joint consensus replaces one of the
-            initial voters with a spare.
-        redundant_changes: A leader may also be asked for a membership change that is already in effect, such as adding
-            an existing member. If `forwarding` is set too, followers forward membership changes to the leader. A
-            forwarded change counts towards the `writes` limit each time it reaches a leader.
-        pre_vote: Enable PreVote and leader stickiness. With PreVote, a server starts an election only if a quorum would
-            vote for it. With leader stickiness, a server that has recently heard from a leader ignores candidates.
-            Because the model has no clock, the checker tries both possibilities: that a server has recently heard from
-            a leader, and that it has not.
-        crash_points: A server may also crash in the middle of a step, such as between a disk write and a send.
-        saved_commits: A server may also remember its commit index across a crash. It may then restart with any commit
-            index that it had before the crash.
-        lost_entries: A leader may also crash before it has written its latest entries to disk. This applies only to
-            Raft variants in which a leader may send entries before writing them.
-        batch: The maximum number of entries in one AppendEntries.
-        batch_bytes: The maximum total size of the commands in one AppendEntries, in bytes.
-        election_rule: A rule that replaces majorities in elections. It is either a formula for the quorum size, such as
-            "n // 2 + 2" (n is the number of voters), or an expression that says which servers form a quorum.
-        commit_rule: The quorums for commits, in the same form as `election_rule`. If `election_rule` or `commit_rule`
-            is set, the check skips the properties that assume majority quorums.
-        network: The kind of network, which determines the possible message faults.
-        lossy: Whether an unordered or fifo network may lose messages.
+        servers: Number of servers.
+        terms: Highest term in which an election may start.
+        writes: Maximum number of client writes. Each is one log entry. The no-ops of new leaders do not count.
+        crashes: Maximum number of server crashes. Each crash is followed by a restart.
+        reads: Maximum number of linearizable reads.
+        heartbeats: Maximum number of times that a leader's heartbeat timer fires. Leaders send entries and commit
+            indexes at once, so heartbeats only retransmit.
+        compactions: Maximum number of log compactions, in which a server replaces log entries with a snapshot.
+        transfers: Maximum number of leadership transfers.
+        quorum_timeouts: Maximum number of times that a leader steps down because it has not heard from a quorum.
+        changes: Maximum number of membership changes, in which a server joins or is removed.
+        spares: Number of extra servers that may join the cluster.
+        forwarding: Let clients send requests to followers, which forward them to the leader.
+        learners: Let servers join as learners, which receive the log but do not vote.
+        promotions_only: Allow only two kinds of membership change: adding a new server as a learner, and promoting that
+            learner.
+        joint: Let a membership change replace several voters at once, by joint consensus. Entering the joint
+            configuration and leaving it count as one change.
+        replacements_only: Allow only membership changes that replace one voter with a new server. Needs `joint` and
+            `spares`.
+        redundant_changes: Also try membership changes that have no effect, such as adding a server that is already a
+            member. With `forwarding`, followers forward changes, and each that reaches a leader counts as a write.
+        pre_vote: Turn on PreVote: a server starts an election only if it would win. A server may then also ignore vote
+            requests because it has recently heard from a leader.
+        crash_points: Let a server crash in the middle of a step, such as between writing to disk and sending a message.
+        saved_commits: Let a server remember its commit index across a crash. The saved value may be out of date: a
+            server that crashes with commit index 2 may restart with 0, 1 or 2.
+        lost_entries: Let a leader crash when it has sent entries to its followers but has not yet written them to its
+            own disk, if its rules allow that order.
+        batch: Maximum number of entries in one AppendEntries.
+        batch_bytes: Maximum total size, in bytes, of the commands in one AppendEntries. Each simulated command is 2
+            bytes.
+        election_rule: Use this quorum rule for elections, instead of a majority, such as "n // 2 + 2".
+            `raftproof prove quorum --help` explains the syntax.
+        commit_rule: Use this quorum rule for commits, instead of a majority. With either rule, the check skips the
+            properties that assume majority quorums.
+        network: Kind of network: duplicating (may repeat, reorder and lose messages), unordered (may reorder messages),
+            or fifo (delivers messages in order).
+        lossy: Let an unordered or fifo network lose messages.
         candidates: Maps a term to the only server that may be a candidate in that term. In terms that are not listed,
             any server may be a candidate.
         cut: Pairs of servers between which no message arrives.
@@ -88,38 +129,158 @@ class Bounds:
         '--servers 5 --terms 2 --writes 1 --crashes 1'
     """
 
-    servers: int = 3
-    terms: int = 2
-    writes: int = 1
-    crashes: int = 0
-    reads: int = 0
-    heartbeats: int = 0
-    compactions: int = 0
-    transfers: int = 0
-    quorum_timeouts: int = 0
-    changes: int = 0
-    spares: int = 0
-    forwarding: bool = False
-    learners: bool = False
-    promotions_only: bool = False
-    joint: bool = False
-    replacements_only: bool = False
-    redundant_changes: bool = False
-    pre_vote: bool = False
-    crash_points: bool = False
-    saved_commits: bool = False
-    lost_entries: bool = False
-    batch: int = 8
-    batch_bytes: int = MAX_APPEND_BYTES
-    election_rule: str | None = None
-    commit_rule: str | None = None
-    network: Network = Network.DUPLICATING
-    lossy: bool = True
-    candidates: dict[int, int] = field(default_factory=dict)
-    cut: tuple[tuple[int, int], ...] = ()
+    servers: int = bound(
+        3,
+        "cluster",
+        ("server", "servers"),
+        limits=(1, MAX_SERVERS),
+        sampled=(1, 2, 2, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7, 9),
+        by_terms="keeps",
+    )
+    terms: int = bound(
+        2, "cluster", ("term", "terms"), limits=(1, MAX_COUNT), sampled=(1, 2, 4, 30, 30, 30), by_terms="keeps"
+    )
+    writes: int = bound(
+        1, "events", ("write", "writes"), feature="writes", sampled=(0, 1, 3, 30, 30, 30), cost=5.5, by_terms="keeps"
+    )
+    crashes: int = bound(
+        0, "events", ("crash", "crashes"), feature="crashes", sampled=NONE_FEW_OR_MANY, cost=2, by_terms="unlimited"
+    )
+    reads: int = bound(0, "events", ("read", "reads"), feature="reads", sampled=NONE_FEW_OR_MANY, cost=4.5)
+    heartbeats: int = bound(
+        0,
+        "events",
+        ("heartbeat", "heartbeats"),
+        feature="heartbeats",
+        sampled=(0, 2, 99, 99, 99, 99),
+        cost=4,
+        by_terms="unlimited",
+    )
+    compactions: int = bound(
+        0,
+        "events",
+        ("compaction", "compactions"),
+        feature="snapshots",
+        sampled=NONE_FEW_OR_MANY,
+        cost=5.5,
+        by_terms="unlimited",
+    )
+    transfers: int = bound(
+        0,
+        "events",
+        ("leadership transfer", "leadership transfers"),
+        feature="leadership transfers",
+        sampled=NONE_FEW_OR_MANY,
+        cost=4.5,
+        by_terms="unlimited",
+    )
+    quorum_timeouts: int = bound(
+        0,
+        "events",
+        ("quorum timeout", "quorum timeouts"),
+        feature="CheckQuorum",
+        sampled=NONE_FEW_OR_MANY,
+        cost=1.2,
+        by_terms="unlimited",
+    )
+    changes: int = bound(
+        0,
+        "events",
+        ("membership change", "membership changes"),
+        feature="membership changes",
+        sampled=(0, 1, 2, 4, 30),
+        cost=9,
+        by_terms="keeps",
+    )
+    spares: int = bound(
+        0,
+        "cluster",
+        ("joining server", "joining servers"),
+        limits=(0, MAX_SERVERS),
+        needs="changes",
+        sampled=(0, 1, 1, 2, 3),
+        cost=2.7,
+        by_terms="keeps",
+    )
+    forwarding: bool = bound(False, "features", "clients ask any server", feature="forwarded requests", sampled=OFTEN)
+    learners: bool = bound(
+        False,
+        "features",
+        "servers become learners",
+        needs="changes",
+        feature="learners",
+        sampled=OFTEN,
+        cost=1.5,
+        by_terms="keeps",
+    )
+    promotions_only: bool = bound(
+        False,
+        "features",
+        "servers only join as learners and are promoted",
+        needs="changes",
+        sampled=RARELY,
+        by_terms="keeps",
+    )
+    joint: bool = bound(
+        False,
+        "features",
+        "joint consensus",
+        needs="changes",
+        feature="joint consensus",
+        sampled=OFTEN,
+        cost=3,
+        by_terms="keeps",
+    )
+    replacements_only: bool = bound(
+        False, "features", "changes only replace a voter", needs="changes", sampled=RARELY, by_terms="keeps"
+    )
+    redundant_changes: bool = bound(
+        False, "features", "redundant changes", needs="changes", sampled=RARELY, cost=2, by_terms="keeps"
+    )
+    pre_vote: bool = bound(
+        False, "features", "PreVote and stickiness", feature="PreVote", sampled=OFTEN, cost=2.7, by_terms="keeps"
+    )
+    crash_points: bool = bound(
+        False,
+        "crashes",
+        "crashes may interrupt a step",
+        needs="crashes",
+        feature="crashes in the middle of a step",
+        sampled=RARELY,
+        cost=8,
+        by_terms="keeps",
+    )
+    saved_commits: bool = bound(
+        False, "crashes", "restarts may keep a commit index", needs="crashes", sampled=OFTEN, cost=1.2, by_terms="keeps"
+    )
+    lost_entries: bool = bound(
+        False,
+        "crashes",
+        "leaders may crash before writing entries",
+        needs="crashes",
+        sampled=OFTEN,
+        cost=1.2,
+        by_terms="keeps",
+    )
+    batch: int = bound(8, "settings", limits=(1, 99), sampled=(1, 1, 2, 2, 3, 8), by_terms="keeps")
+    batch_bytes: int = bound(
+        MAX_APPEND_BYTES,
+        "settings",
+        limits=(1, MAX_APPEND_BYTES),
+        sampled=(1, 2, 3, 5, MAX_APPEND_BYTES, MAX_APPEND_BYTES),
+        by_terms="keeps",
+    )
+    election_rule: str | None = bound(None, "settings", "election quorums of {}", by_terms="keeps")
+    commit_rule: str | None = bound(None, "settings", "commit quorums of {}", by_terms="keeps")
+    network: Network = bound(
+        Network.DUPLICATING, "network", sampled=(*[Network.DUPLICATING] * 3, Network.UNORDERED, Network.FIFO)
+    )
+    lossy: bool = bound(True, "network", sampled=(True, True, True, False))
+    candidates: dict[int, int] = bound({}, None)
+    cut: tuple[tuple[int, int], ...] = bound((), None)
 
     def __post_init__(self) -> None:
-        for fault in (*number_faults(self), *choice_faults(self), *change_faults(self), *server_faults(self)):
+        for fault in (*number_faults(self), *combination_faults(self), *server_faults(self)):
             raise UsageError(fault)
         require_rules(self.election_rule, self.commit_rule, servers=self.all_servers)
 
@@ -127,6 +288,11 @@ class Bounds:
     def all_servers(self) -> int:
         """The number of servers, including spares."""
         return self.servers + self.spares
+
+    @property
+    def changed(self) -> list[str]:
+        """The names of the bounds that differ from their defaults."""
+        return [name for name, default in DEFAULTS.items() if getattr(self, name) != default]
 
     @property
     def has_custom_quorums(self) -> bool:
@@ -170,40 +336,19 @@ class Bounds:
             with_batch: Whether to mention the maximum number of entries per message.
         """
 
-        def number(count: int, one: str, many: str) -> str:
+        def phrase(bound: str) -> str:
+            value, declared = getattr(self, bound), DECLARATIONS[bound]
+            if isinstance(declared.words, str):
+                return declared.words.format(value)
             # Only the explorer has counts above the maximum, which mean that there is no bound.
-            return f"any number of {many}" if count > MAX_COUNT else counted(count, one, many)
-
-        def events(count: int, one: str, many: str) -> str:
-            return f"any number of {many}" if by_terms and count else number(count, one, many)
+            is_unlimited = value > MAX_COUNT or (by_terms and value and declared.by_terms == "unlimited")
+            return f"any number of {declared.words[1]}" if is_unlimited else counted(value, *declared.words)
 
         losses = "messages lost" if self.lossy else "no message lost"
         if self.network is Network.DUPLICATING:
             losses = "may lose, repeat or reorder messages"
         parts = [
-            counted(self.servers, "server"),
-            number(self.terms, "term", "terms"),
-            number(self.writes, "write", "writes"),
-            events(self.crashes, "crash", "crashes"),
-            "crashes may interrupt a step" if self.crash_points else "",
-            "restarts may keep a commit index" if self.saved_commits else "",
-            "leaders may crash before writing entries" if self.lost_entries else "",
-            number(self.reads, "read", "reads"),
-            events(self.heartbeats, "heartbeat", "heartbeats"),
-            events(self.compactions, "compaction", "compactions") if self.compactions else "",
-            events(self.transfers, "leadership transfer", "leadership transfers") if self.transfers else "",
-            events(self.quorum_timeouts, "quorum timeout", "quorum timeouts") if self.quorum_timeouts else "",
-            number(self.changes, "membership change", "membership changes") if self.changes else "",
-            counted(self.spares, "joining server") if self.spares else "",
-            "servers become learners" if self.learners else "",
-            "servers only join as learners and are promoted" if self.promotions_only else "",
-            "joint consensus" if self.joint else "",
-            "changes only replace a voter" if self.replacements_only else "",
-            "redundant changes" if self.redundant_changes else "",
-            "PreVote and stickiness" if self.pre_vote else "",
-            f"election quorums of {self.election_rule}" if self.election_rule else "",
-            f"commit quorums of {self.commit_rule}" if self.commit_rule else "",
-            "clients ask any server" if self.forwarding else "",
+            *map(phrase, dict.fromkeys([*MAIN_BOUNDS, "reads", "heartbeats", *self.changed])),
             f"at most {counted(self.batch, 'entry', 'entries')} per message" if with_batch else "",
             f"at most {counted(self.batch_bytes, 'byte')} per message" if self.batch_bytes < MAX_APPEND_BYTES else "",
             f"{self.network.value} network ({losses})",
@@ -238,12 +383,8 @@ class Bounds:
 
     def as_options(self) -> str:
         """Return the command-line options that make `raftproof check` use these bounds."""
-        words = []
-        for name, default in vars(Bounds()).items():
-            value = getattr(self, name)
-            if value != default or name in ("servers", "terms", "writes", "crashes"):
-                words.append(option_text(name.replace("_", "-"), value))
-        return " ".join(words)
+        names = dict.fromkeys([*MAIN_BOUNDS, *self.changed])
+        return " ".join(option_text(name.replace("_", "-"), getattr(self, name)) for name in names)
 
     def to_dict(self) -> dict[str, Any]:
         """Return the bounds as plain JSON values."""
@@ -253,9 +394,8 @@ class Bounds:
     @staticmethod
     def from_dict(plain: dict[str, Any]) -> "Bounds":
         """Create bounds from a dict that `to_dict` returned. Raises UsageError if the dict is invalid."""
-        # When you add a bound, give it a default here, so that the files of earlier releases stay readable.
-        differing = plain.keys() ^ {field.name for field in fields(Bounds)}
-        if differing:
+        # Any other bound may be newer than the file, and then has its default.
+        if differing := (plain.keys() - DECLARATIONS.keys()) | ({*MAIN_BOUNDS} - plain.keys()):
             raise UsageError(f"invalid bounds of a Raft model: missing or unknown {', '.join(sorted(differing))}")
         try:
             return msgspec.convert(plain, Bounds, str_keys=True)
@@ -263,24 +403,19 @@ class Bounds:
             raise UsageError(f"invalid bounds of a Raft model: {error}") from error
 
 
-MAX_COUNT = 9_999
-
-RANGES = {
-    "writes": (0, MAX_COUNT),
-    "crashes": (0, MAX_COUNT),
-    "reads": (0, MAX_COUNT),
-    "heartbeats": (0, MAX_COUNT),
-    "compactions": (0, MAX_COUNT),
-    "transfers": (0, MAX_COUNT),
-    "quorum_timeouts": (0, MAX_COUNT),
-    "changes": (0, MAX_COUNT),
-    "servers": (1, MAX_SERVERS),
-    "spares": (0, MAX_SERVERS),
-    "terms": (1, MAX_COUNT),
-    "batch": (1, 99),
-    "batch_bytes": (1, MAX_APPEND_BYTES),
+DECLARATIONS: Mapping[str, Declaration] = {bound.name: bound.metadata[Declaration] for bound in fields(Bounds)}
+DEFAULTS: Mapping[str, Any] = {
+    bound.name: {} if bound.default is MISSING else bound.default for bound in fields(Bounds)
 }
-"""The minimum and the maximum of each numeric bound."""
+
+MAIN_BOUNDS = ("servers", "terms", "writes", "crashes")
+"""The bounds that every report and every command line shows, even if they have their defaults."""
+
+
+def description_of(name: str) -> str:
+    """Return the entry of a bound in the docstring of `Bounds`, on one line."""
+    entry = re.search(rf"^    {name}: (.*(?:\n {{8}}.*)*)", getdoc(Bounds) or "", re.MULTILINE)
+    return " ".join(entry[1].split()) if entry else ""
 
 
 def option_text(name: str, value: Any) -> str:
@@ -298,35 +433,25 @@ def option_text(name: str, value: Any) -> str:
 
 
 def number_faults(bounds: Bounds) -> Iterator[str]:
-    for name, (least, most) in RANGES.items():
-        value = getattr(bounds, name)
-        if type(value) is not int or not least <= value <= most:
+    for name, declared in DECLARATIONS.items():
+        value, (least, most) = getattr(bounds, name), declared.limits
+        if type(DEFAULTS[name]) is int and not (type(value) is int and least <= value <= most):
             yield f"invalid {name} {value!r}: expected an integer from {least} to {most}"
 
 
-def choice_faults(bounds: Bounds) -> Iterator[str]:
+def combination_faults(bounds: Bounds) -> Iterator[str]:
     if bounds.network is Network.DUPLICATING and not bounds.lossy:
         yield "invalid network 'duplicating': it may always lose messages; expected unordered or fifo if not lossy"
-    if bounds.crash_points and not bounds.crashes:
-        yield "invalid crashes 0: expected at least 1 with crash points"
-    if bounds.saved_commits and not bounds.crashes:
-        yield "invalid crashes 0: expected at least 1 with saved commits"
-    if bounds.lost_entries and not bounds.crashes:
-        yield "invalid crashes 0: expected at least 1 with lost entries"
-    for term in bounds.candidates:
-        if not 1 <= term <= bounds.terms:
-            yield f"invalid term {term} in candidates: expected a term from 1 to {bounds.terms}"
-
-
-def change_faults(bounds: Bounds) -> Iterator[str]:
-    if (bounds.spares or bounds.learners or bounds.joint) and not bounds.changes:
-        yield "invalid changes 0: expected at least 1 with spares, learners or joint consensus"
-    if bounds.redundant_changes and not bounds.changes:
-        yield "invalid changes 0: expected at least 1 with redundant changes"
     if bounds.promotions_only and (bounds.joint or not (bounds.spares and bounds.learners)):
         yield "invalid promotions_only: expected spares and learners, and no joint consensus"
     if bounds.replacements_only and (bounds.learners or not (bounds.spares and bounds.joint)):
         yield "invalid replacements_only: expected spares and joint consensus, and no learners"
+    for name in bounds.changed:
+        if (needed := DECLARATIONS[name].needs) and not getattr(bounds, needed):
+            yield f"invalid {needed} 0: expected at least 1 with {name.replace('_', ' ')}"
+    for term in bounds.candidates:
+        if not 1 <= term <= bounds.terms:
+            yield f"invalid term {term} in candidates: expected a term from 1 to {bounds.terms}"
 
 
 def server_faults(bounds: Bounds) -> Iterator[str]:

@@ -19,7 +19,7 @@ from msgspec import structs
 from raftimpl.core import types as core
 from raftproof.checking.engine.result import Narrowing, Obstacle
 from raftproof.checking.engine.symmetry import Permutation
-from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
+from raftproof.checking.raft.bounds import DECLARATIONS, MAX_COUNT, Bounds
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.checking.raft.process import ModelNode, command
 from raftproof.checking.raft.properties import safety
@@ -27,7 +27,7 @@ from raftproof.checking.raft.property_views import is_leader, log_of
 from raftproof.checking.raft.symmetry import permute_entries, permute_entry
 from raftproof.checking.raft.system import BoundsConstraint, Committed, Election, permute_raft
 from raftproof.common.wording import counted, listed
-from raftproof.model import FORBID, Clock, LabelledConstraint, Network, Prohibition, Step, System, Voting
+from raftproof.model import FORBID, Clock, LabelledConstraint, Prohibition, Step, System, Voting
 from raftspec import properties
 from raftspec.quorum import majority
 
@@ -58,17 +58,10 @@ def suits_terms(bounds: Bounds, property_names: Collection[str] = ()) -> bool:
         of_cluster.remove(properties.LINEARIZABLE_READS.name)  # without reads, it has nothing to check
     if of_cluster.intersection(property_names) - UNDERSTAND_TERM_HISTORY:
         return False
-    has_hints = bounds.candidates or bounds.cut
-    return bounds.network is Network.DUPLICATING and not (bounds.reads or bounds.forwarding or has_hints)
+    return all(DECLARATIONS[name].by_terms for name in bounds.changed)
 
 
-UNCOUNTED = {
-    "crashes": ("crash", "crashes"),
-    "heartbeats": ("heartbeat", "heartbeats"),
-    "compactions": ("compaction", "compactions"),
-    "transfers": ("leadership transfer", "leadership transfers"),
-    "quorum_timeouts": ("quorum timeout", "quorum timeouts"),
-}
+UNCOUNTED = {name: declared.words for name, declared in DECLARATIONS.items() if declared.by_terms == "unlimited"}
 """The bounds that this search treats as on/off switches, with the singular and the plural of their events."""
 
 
@@ -82,10 +75,10 @@ def narrowing_to(fallback: Bounds, reason: Obstacle) -> Narrowing:
     """Describe how a search within the `fallback` bounds covers less than the term-by-term search would have."""
     requested = []
     checked = []
-    for name, (singular, plural) in UNCOUNTED.items():
+    for name, nouns in UNCOUNTED.items():
         if count := getattr(fallback, name):
-            requested.append(f"any number of {plural}")
-            checked.append(f"at most {counted(count, singular, plural)}")
+            requested.append(f"any number of {nouns[1]}")
+            checked.append(f"at most {counted(count, *nouns)}")
     if fallback.candidates:
         requested.append("free elections")
         checked.append("fixed candidates")

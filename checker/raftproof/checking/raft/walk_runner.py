@@ -2,7 +2,6 @@
 
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
@@ -14,16 +13,13 @@ from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.refinement import NAME
 from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules_loader import variant_named
-from raftproof.checking.raft.stages.deviations import consequence_of, is_deviation
+from raftproof.checking.raft.stages.deviations import follow_deviation, has_deviation_to_follow
 from raftproof.checking.raft.system import raft_system
 from raftproof.checking.raft.walk_setup import RATES, WalkRecorder, statistics
 from raftproof.common.randomness import seed_of_walk
 from raftproof.common.resource_limits import (
     INTERRUPTED,
     Budget,
-    Limit,
-    LimitError,
-    LimitKind,
     SearchLimits,
     SearchProgress,
 )
@@ -62,23 +58,15 @@ class RaftWalks:
         """Walk. After a deviation, try its continuations, and then walk again without the refinement."""
         budget = Budget(SearchLimits(max_seconds=self.max_seconds), None)
         first = self._run_walks(seed, walks, tasks, progress, recorder)
-        names = [checked.name for checked in self.properties() if checked.kind is PropertyKind.ALWAYS]
-        deviation = first.counterexample
-        if not (deviation and is_deviation(deviation)) or names == [NAME]:
+        if not has_deviation_to_follow(first):
             return first
-        with suppress(LimitError):  # the next walks report the limit
-            if found := consequence_of(deviation, self.bounds, variant_named(self.variant), names, budget):
-                violated = SimulatedProperty(found.counterexample.violated, PropertyKind.ALWAYS, "violated")
-                bounds = found.bounds.to_dict()
-                return replace(first, counterexample=found.counterexample, bounds=bounds, properties=(violated,))
-        names.remove(NAME)
-        others = replace(self, only=names, max_seconds=budget.remaining_limits().max_seconds)
-        result = others._run_walks(seed, walks, tasks, progress, None)
-        if result.verdict == "violated":
-            return result
-        if result.limit and result.limit.kind is LimitKind.TIME:  # these walks had only the time that was left
-            result = replace(result, limit=Limit.at(LimitKind.TIME, self.max_seconds))
-        return replace(result, deviation=deviation)
+        names = [checked.name for checked in self.properties() if checked.kind is PropertyKind.ALWAYS]
+
+        def walk_again(seconds: float | None) -> Simulation:
+            others = replace(self, only=[name for name in names if name != NAME], max_seconds=seconds)
+            return others._run_walks(seed, walks, tasks, progress, None)
+
+        return follow_deviation(first, variant_named(self.variant), names, budget, walk_again, SimulatedProperty)
 
     def _run_walks(
         self,

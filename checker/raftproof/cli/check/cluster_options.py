@@ -1,10 +1,11 @@
 """The options for the bounds of a cluster, which `check`, `simulate` and `explorer` share."""
 
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass, fields, replace
-from typing import Any
+import re
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, fields, make_dataclass, replace
+from typing import TYPE_CHECKING, Any
 
-from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.bounds import DECLARATIONS, Bounds, description_of
 from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.options import (
     CLUSTER,
@@ -19,72 +20,37 @@ from raftproof.cli.options import (
 from raftproof.common.errors import UsageError, known_name
 from raftproof.model import Network
 
+GROUPS = {
+    "cluster": CLUSTER,
+    "events": EVENTS,
+    "features": FEATURES,
+    "crashes": CRASHES,
+    "settings": SETTINGS,
+    "network": NETWORK,
+}
+
+
+def options_of_bounds() -> Iterator[tuple[str, Any, Any]]:
+    """Yield the name, the type and the option of each bound, in the form that `make_dataclass` takes."""
+    for bound in fields(Bounds):
+        if group := DECLARATIONS[bound.name].group:
+            text = re.sub(r"`(\w+)`", lambda name: "--" + name[1].replace("_", "-"), description_of(bound.name))
+            if bound.type is bool:
+                yield bound.name, bool, GROUPS[group].flag(text)
+            else:
+                metavar = "N" if bound.type is int else "NAME" if bound.type is Network else "RULE"
+                yield bound.name, str if bound.type is Network else bound.type, GROUPS[group].option(metavar, text)
+
+
+if TYPE_CHECKING:
+    BoundFields = OptionsRecord
+else:
+    BoundFields = make_dataclass("BoundFields", options_of_bounds(), bases=(OptionsRecord,), frozen=True)
+
 
 @dataclass(frozen=True)
-class BoundOptions(OptionsRecord):
+class BoundOptions(BoundFields):
     """The options that set the fields of `Bounds` with the same names. Their defaults come from `bound_defaults`."""
-
-    servers: int = CLUSTER.option("N", "Number of servers.")
-    spares: int = CLUSTER.option("N", "Number of extra servers that may join the cluster.")
-    terms: int = CLUSTER.option("N", "Highest term in which an election may start.")
-    writes: int = EVENTS.option("N", "Maximum number of client writes.")
-    crashes: int = EVENTS.option("N", "Maximum number of server crashes. Each crash is followed by a restart.")
-    reads: int = EVENTS.option("N", "Maximum number of linearizable reads.")
-    heartbeats: int = EVENTS.option("N", "Maximum number of times that a leader's heartbeat timer fires.")
-    compactions: int = EVENTS.option(
-        "N", "Maximum number of log compactions, in which a server replaces log entries with a snapshot."
-    )
-    transfers: int = EVENTS.option("N", "Maximum number of leadership transfers.")
-    quorum_timeouts: int = EVENTS.option(
-        "N", "Maximum number of times that a leader steps down because it has not heard from a quorum."
-    )
-    changes: int = EVENTS.option("N", "Maximum number of membership changes, in which a server joins or is removed.")
-    pre_vote: bool = FEATURES.flag(
-        "Turn on PreVote: a server starts an election only if it would win. This option also makes a server ignore "
-        "vote requests if it has recently heard from a leader."
-    )
-    forwarding: bool = FEATURES.flag("Let clients send requests to followers, which forward them to the leader.")
-    learners: bool = FEATURES.flag("Let servers join as learners, which receive the log but do not vote.")
-    promotions_only: bool = FEATURES.flag(
-        "Allow only two kinds of membership change: adding a new server as a learner, and promoting that learner."
-    )
-    joint: bool = FEATURES.flag("Let a membership change replace several voters at once, by joint consensus.")
-    replacements_only: bool = FEATURES.flag(
-        "Allow only membership changes that replace one voter with a new server. Needs --joint and --spares."
-    )
-    redundant_changes: bool = FEATURES.flag(
-        "Also try membership changes that have no effect, such as adding a server that is already a member."
-    )
-    crash_points: bool = CRASHES.flag(
-        "Let a server crash in the middle of a step, such as between writing to disk and sending a message."
-    )
-    saved_commits: bool = CRASHES.flag(
-        "Let a server remember its commit index across a crash. The saved value may be out of date: a server that "
-        "crashes with commit index 2 may restart with 0, 1 or 2."
-    )
-    lost_entries: bool = CRASHES.flag(
-        "Let a leader crash when it has sent entries to its followers but has not yet written them to its own disk."
-    )
-    batch: int = SETTINGS.option("N", "Maximum number of entries in one AppendEntries.")
-    batch_bytes: int = SETTINGS.option(
-        "N", "Maximum total size, in bytes, of the commands in one AppendEntries. Each simulated command is 2 bytes."
-    )
-    election_rule: str | None = SETTINGS.option(
-        "RULE",
-        "Use this quorum rule for elections, instead of a majority. `raftproof prove quorum --help` explains the "
-        "syntax.",
-    )
-    commit_rule: str | None = SETTINGS.option(
-        "RULE",
-        "Use this quorum rule for commits, instead of a majority. The check then skips the properties that assume "
-        "majority quorums.",
-    )
-    network: str = NETWORK.option(
-        "NAME",
-        "Kind of network: duplicating (may repeat, reorder and lose messages), unordered (may reorder messages), or "
-        "fifo (delivers messages in order).",
-    )
-    lossy: bool = NETWORK.flag("Let an unordered or fifo network lose messages.")
 
     @property
     def named_bounds(self) -> set[str]:
@@ -94,7 +60,7 @@ class BoundOptions(OptionsRecord):
     def parse_bounds(self, **fallbacks: Any) -> Bounds:
         """Return the bounds. An option that is None takes its value from `fallbacks`. Raises UsageError."""
         values = fallbacks | {name: value for name, value in self.to_dict().items() if name in BOUND_NAMES}
-        values["network"] = parse_network(self.network)
+        values["network"] = parse_network(values["network"])
         return Bounds(**values)
 
     def refuse_for_model(self, allowed: Collection[str]) -> None:

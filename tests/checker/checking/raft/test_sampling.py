@@ -1,15 +1,16 @@
 """The sampled runs of the suite: they draw every bound, find bugs that need odd combinations, and say what they are."""
 
-from dataclasses import fields, replace
+from dataclasses import replace
 
 import msgspec
 import pytest
 
 from raftproof.checking.engine import Result
 from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.bounds import DECLARATIONS
 from raftproof.checking.raft.rules_loader import code_of
 from raftproof.checking.raft.suite import SAMPLED, SUITE
-from raftproof.checking.raft.suite.sampling import CHOICES, SampledCheck, draw_bounds
+from raftproof.checking.raft.suite.sampling import SampledCheck, draw_bounds
 from raftproof.checking.raft.suite.selection import select_explorations
 from raftproof.checking.report.counterexample_file import Recorded, recorded, replay
 from raftproof.common.randomness import Rng
@@ -32,9 +33,10 @@ def sample(variant: str | None, seeds: range = SEEDS, **limits: int) -> Result:
 
 
 def test_the_suite_draws_every_value_of_every_bound() -> None:
-    assert {field.name for field in fields(Bounds)} == CHOICES.keys() | NOT_DRAWN
+    choices = {name: declared.sampled for name, declared in DECLARATIONS.items() if declared.sampled}
+    assert DECLARATIONS.keys() == choices.keys() | NOT_DRAWN
     drawn = [draw_bounds(Rng(seed)) for seed in SEEDS]
-    for name, values in CHOICES.items():
+    for name, values in choices.items():
         assert {getattr(bounds, name) for bounds in drawn} == set(values), name
 
 

@@ -268,7 +268,7 @@ def test_a_sceptic_gets_no_wrong_holds(rules: str) -> None:
     bounds, name = ATTACKS[rules]
     variant = f"{__name__}:{rules}"
     problem = problem_of(bounds, variant, name)
-    assert problem.goes_by_terms
+    assert problem.route.by_terms
     result = problem.search(WHOLE)
     assert result.counterexample.violated == name
     assert_replays(result, variant)

@@ -120,7 +120,7 @@ def test_only_custom_fields_tell_some_messages_apart_so_a_file_without_them_is_r
 
 @pytest.mark.slow
 def test_harm_within_the_bounds_needs_no_luck(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    monkeypatch.setattr("raftproof.checking.raft.stages.pipeline.consequence_of", lambda *_: None)
+    monkeypatch.setattr("raftproof.checking.raft.stages.deviations.consequence_of", lambda *_: None)
     code, document = answer("check --mutant count-old-votes --writes 0 --crashes 0", capsys)
     assert (code, document["counterexample"]["property"]) == (1, "Election Safety")
 
@@ -239,7 +239,7 @@ def test_after_a_deviation_a_false_alarm_about_the_refinement_narrows_no_other_p
 @pytest.mark.slow
 def test_sampled_runs_ignore_a_deviation_only_at_its_own_cluster_size() -> None:
     problem = new_check(Bounds(servers=2, terms=1, writes=0), "half-rounded-down", ["refines-the-specification"])
-    batch = SampledCheck(**vars(problem), seeds=range(50))
+    batch = SampledCheck(**vars(problem) | {"may_go_by_terms": False}, seeds=range(50))
     first = batch.check(())
     known = known_deviation(first.counterexample, Bounds.from_dict(first.bounds), problem.rules())
     assert replace(batch, known_deviations=(known,)).check(()).counterexample != first.counterexample

@@ -77,7 +77,7 @@ def cases_in_this_process(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_only_unnamed_bounds_grow(
     named: dict[str, Any], by_terms: bool, expected: list[tuple[int, int, int]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(RaftCheck, "goes_by_terms", by_terms)
+    monkeypatch.setattr("raftproof.checking.raft.stages.pipeline.suits_terms", lambda *_: by_terms)
     plan = plan_levels(problem_within(replace(DEFAULTS, **named)), named)
     assert [(level.bounds.terms, level.bounds.writes, level.bounds.crashes) for level in plan] == expected
     assert [level for level in plan if level.traces_code] == plan[-1:]
@@ -86,7 +86,7 @@ def test_only_unnamed_bounds_grow(
 def test_no_level_allows_more_crashes_than_the_last() -> None:
     """The smaller levels have no second term, and so no fixed candidate that would prevent the search by terms."""
     plan = plan_levels(problem_within(Bounds(crashes=1, candidates={2: 1})), named=())
-    assert [level.goes_by_terms for level in plan] == [False] * 3
+    assert [level.route.by_terms for level in plan] == [False] * 3
 
 
 def test_a_level_without_the_requested_property_is_skipped() -> None:
@@ -193,7 +193,7 @@ def test_a_violation_beyond_a_level_is_not_attributed_to_that_level(capsys: Capt
 
 @pytest.mark.slow
 def test_a_deviation_is_still_reported_after_a_limit(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    monkeypatch.setattr("raftproof.checking.raft.stages.pipeline.consequence_of", lambda *_: None)
+    monkeypatch.setattr("raftproof.checking.raft.stages.deviations.consequence_of", lambda *_: None)
     fail_at(2, KeyboardInterrupt, monkeypatch)
     code, document = answer("check --servers 3 --mutant vote-for-whoever-asks-first", capsys)
     assert (code, verdicts(document)) == (3, ["deviates", "inconclusive"])

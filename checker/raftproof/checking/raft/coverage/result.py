@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, timers_of
 from raftproof.checking.engine import Result, Simulation
-from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, Coverage, coverage_of, options_for, uncalled_rules
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.checking.raft.properties import raft_properties
@@ -14,23 +14,9 @@ from raftproof.checking.raft.rules_loader import Variant, variant_named
 from raftproof.common.wording import counted, listed
 from raftproof.model import PropertyKind
 
-FEATURE_NAMES = {
-    "writes": "writes",
-    "crashes": "crashes",
-    "changes": "membership changes",
-    "reads": "reads",
-    "compactions": "snapshots",
-    "pre_vote": "PreVote",
-    "heartbeats": "heartbeats",
-    "transfers": "leadership transfers",
-    "quorum_timeouts": "CheckQuorum",
-    "forwarding": "forwarded requests",
-    "learners": "learners",
-    "joint": "joint consensus",
-    "crash_points": "crashes in the middle of a step",
-}
+MAIN_FEATURES = ("writes", "crashes", "changes", "reads", "compactions", "pre_vote")
+FEATURE_NAMES = {name: words for name in (*MAIN_FEATURES, *DECLARATIONS) if (words := DECLARATIONS[name].feature)}
 """The feature that each bound turns on. The most important come first, because a short report names only a few."""
-
 
 BEYOND_SUITE = ("larger bounds", "most combinations of many features")
 

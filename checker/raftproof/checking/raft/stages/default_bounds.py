@@ -11,7 +11,7 @@ from itertools import product
 from typing import Any
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.liveness.recovery import RECOVERY
 from raftproof.checking.raft.liveness.synchrony import LIVENESS
 from raftproof.checking.raft.properties.reachability import may_install_snapshots
@@ -30,28 +30,7 @@ The user is told that any other check will be long.
 """
 
 SMALL_CHECK_S = 0.7
-"""The CPU time of three servers with two terms and no other event. The factors below were measured around that check;
-`benchmarks.first_checks` compares the estimates with real times."""
-
-FACTORS = {
-    "writes": 5.5,
-    "crashes": 2,
-    "reads": 4.5,
-    "heartbeats": 4,
-    "compactions": 5.5,
-    "transfers": 4.5,
-    "quorum_timeouts": 1.2,
-    "changes": 9,
-    "spares": 2.7,
-    "learners": 1.5,
-    "joint": 3,
-    "redundant_changes": 2,
-    "pre_vote": 2.7,
-    "crash_points": 8,
-    "saved_commits": 1.2,
-    "lost_entries": 1.2,
-}
-"""By how much each event or feature multiplies the time."""
+"""The CPU time of three servers with two terms and no other event. Each bound multiplies it by its `cost`."""
 
 PROPERTY_FACTORS = {LIVENESS: 2.3, RECOVERY: 6}
 
@@ -61,8 +40,8 @@ EXACT_CHECK_S = {Network.FIFO: 0.4, Network.DUPLICATING: 1, Network.UNORDERED: 1
 
 def estimate_seconds(problem: RaftCheck) -> float:
     """Return a rough estimate of a check's CPU time. Far from the measured bounds, it may be wrong many times over."""
-    bounds, by_terms = problem.bounds, problem.goes_by_terms
-    counts = {name: getattr(bounds, name) for name in FACTORS}
+    bounds, by_terms = problem.bounds, problem.route.by_terms
+    counts = {name: getattr(bounds, name) for name, declared in DECLARATIONS.items() if declared.cost != 1}
     if not bounds.spares:  # only removals are possible, and they soon leave a cluster with few states
         counts["changes"] = min(bounds.changes, max(1, bounds.servers - 2))
     if by_terms:  # only the first event of these kinds costs time, and crashes cost none
@@ -75,7 +54,7 @@ def estimate_seconds(problem: RaftCheck) -> float:
         (server_factor, bounds.servers - 3),
         (term_factor, bounds.terms - 2),
         (0.5, len(bounds.candidates) + len(bounds.cut)),
-        *((FACTORS[name], count) for name, count in counts.items()),
+        *((DECLARATIONS[name].cost, count) for name, count in counts.items()),
     ]
     # Logarithms, because bounds in the thousands would overflow.
     growth = math.exp(min(100, sum(exponent * math.log(factor) for factor, exponent in powers)))
@@ -145,7 +124,7 @@ def next_larger_bounds(problem: RaftCheck, named: Collection[str]) -> Bounds | N
     """Return the bounds with one unnamed bound raised by one, or None if the user has named all that matter."""
     bounds = problem.bounds
     free = [name for name in CHOSEN if name not in named]
-    if problem.goes_by_terms and bounds.crashes and "crashes" in free:  # they are unlimited already
+    if problem.route.by_terms and bounds.crashes and "crashes" in free:  # they are unlimited already
         free.remove("crashes")
     if not free:
         return None

@@ -6,15 +6,15 @@ bounds. They consist of macro steps within a partition: most violations require 
 servers, which single random steps rarely complete.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
-from raftproof.checking.engine import Counterexample, Event
+from raftproof.checking.engine import Counterexample, Event, Result, Simulation
 from raftproof.checking.engine.counterexamples import counterexample, execute, explained
 from raftproof.checking.engine.execution import MAX_CACHED, TakenEvent
 from raftproof.checking.engine.property_monitor import Monitor
@@ -30,11 +30,13 @@ from raftproof.checking.raft.properties.refinement import NAME, last_step, refin
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.errors import UsageError
 from raftproof.common.randomness import Rng
-from raftproof.common.resource_limits import Budget
+from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitError, LimitKind
 from raftproof.model import Property, PropertyKind
 from raftproof.oracle.actions import GuardViolation
 from raftproof.proving.flexible_quorums import flexible_quorums
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
+
+R = TypeVar("R", Result, Simulation)
 
 CONTINUATIONS = 300
 LEADERSHIPS = 3
@@ -129,6 +131,57 @@ def tightened(bounds: Bounds, variant: type[Raft], events: Sequence[Event]) -> B
                     bounds = smaller
                     break
     return bounds
+
+
+def has_deviation_to_follow(result: Result | Simulation) -> bool:
+    """Return whether a search has ended at a deviation. If it checks nothing else, that is already its answer."""
+    invariants = [checked for checked in result.properties if checked.kind is PropertyKind.ALWAYS]
+    return is_deviation(result.counterexample) and len(invariants) > 1
+
+
+def follow_deviation(
+    first: R,
+    variant: type[Raft],
+    names: Collection[str],
+    budget: Budget,
+    search_others: Callable[[float | None], R],
+    property_result: Callable[[str, PropertyKind, Any], Any],
+) -> R:
+    """Search for a violation after a deviation, for `check` and for `simulate`.
+
+    Random continuations come first. If they violate nothing, the search is repeated without the refinement property. If
+    that finds no violation either, the returned result reports the deviation.
+
+    Args:
+        first: The result whose counterexample is the deviation.
+        variant: The rules that have deviated.
+        names: The names of the checked properties.
+        budget: The time and the memory for everything that remains.
+        search_others: Repeats the search without the refinement property, within a number of seconds.
+        property_result: The class of the items in `first.properties`.
+    """
+    deviation = first.counterexample
+    assert deviation is not None
+    try:
+        found = consequence_of(deviation, Bounds.from_dict(first.bounds), variant, names, budget)
+    except (LimitError, KeyboardInterrupt) as error:
+        limit = error.limit if isinstance(error, LimitError) else INTERRUPTED
+        return replace(first, counterexample=None, deviation=deviation, limit=limit, properties=())
+    if found:
+        violated = property_result(found.counterexample.violated, PropertyKind.ALWAYS, "violated")
+        return replace(
+            first, counterexample=found.counterexample, bounds=found.bounds.to_dict(), properties=(violated,)
+        )
+    result = in_remaining_time(search_others, budget)
+    return result if result.verdict == "violated" else replace(result, deviation=deviation, bounds=first.bounds)
+
+
+def in_remaining_time(search: Callable[[float | None], R], budget: Budget) -> R:
+    """Run a second search in the time that is left. If that runs out, the result names the user's whole limit."""
+    result = search(budget.remaining_limits().max_seconds)
+    if result.limit and result.limit.kind is LimitKind.TIME:
+        return replace(result, limit=Limit.at(LimitKind.TIME, budget.limits.max_seconds))
+    return result
 
 
 def consequence_of(

@@ -6,9 +6,10 @@ requested bounds, whereas only the last level can show that they hold.
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from typing import Any
 
 from raftimpl.core.raft import Raft
-from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
+from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.properties import on_request, raft_properties
 from raftproof.checking.raft.property_selection import select_properties
 from raftproof.common.errors import UsageError
@@ -53,10 +54,9 @@ def has_properties(bounds: Bounds, names: Sequence[str]) -> bool:
 
 def reduce_bounds(bounds: Bounds, ceilings: dict[str, int]) -> Bounds:
     """Lower the terms, writes and crashes to their ceilings, as far as the other bounds allow."""
-    terms = min(bounds.terms, ceilings.get("terms", MAX_COUNT))
-    writes = min(bounds.writes, ceilings.get("writes", MAX_COUNT))
-    crashes = min(bounds.crashes, ceilings.get("crashes", MAX_COUNT))
-    if bounds.crash_points or bounds.saved_commits or bounds.lost_entries:
-        crashes = max(crashes, 1)
-    candidates = {term: server for term, server in bounds.candidates.items() if term <= terms}
-    return replace(bounds, terms=terms, writes=writes, crashes=crashes, candidates=candidates)
+    needed = {DECLARATIONS[name].needs for name in bounds.changed}
+    lower: dict[str, Any] = {
+        name: min(getattr(bounds, name), max(most, int(name in needed))) for name, most in ceilings.items()
+    }
+    terms = lower.get("terms", bounds.terms)
+    return replace(bounds, candidates={term: pid for term, pid in bounds.candidates.items() if term <= terms}, **lower)

@@ -3,20 +3,18 @@
 `raftproof check`, the suite, `raftproof mutants` and `check_raft` all use this pipeline. So does the safety check of
 each row of `raftproof fault-tolerance`, although its cells list their states with the engine directly.
 
-Each stage calls the next one, and the functions below are in the same order:
+A check first gets its `Route`, which says whether it goes term by term, and which bounds its verdict covers. Then each
+stage calls the next one, and the functions below are in the same order:
 
 1. **Levels** (`run_levels`). If the user has left some bounds unset, smaller bounds are explored first. Each set of
    bounds is a *level*. The check ends when it finds a violation, or reaches any limit other than the depth limit.
 2. **Cases** (`run_cases`). A large level is divided into independent parts, which run on workers. Each *case* fixes the
    terms in which some events occur. A case that runs out of memory is divided again.
-3. **Deviations** (`check_case`). A *deviation* is a step that the specification forbids. If the search finds one,
-   random runs continue from that step to look for a violation. If they find none, the case is searched again without
-   the refinement property.
+3. **Deviations** (`check_case`). If the search finds a step that the specification forbids, `follow_deviation` looks
+   for a violation after it.
 4. **Symmetry** (`search_case`). If the rules treat the servers differently, the search is repeated without symmetry.
-5. **Searches** (`run_searches`). The term-by-term search is tried first, if it applies. It covers any number of crashes
-   and similar events. If it gives up, the usual searches of `raftproof.checking.engine.modes` run instead. They allow
-   only as many events as the bounds specify, and they use the smaller bounds in `RaftCheck.fallback` if those are set.
-   They may therefore cover less than the check has announced, in which case the result contains a `Narrowing`.
+5. **Searches**. The route leads either to `search_by_terms`, or directly to the usual searches of
+   `raftproof.checking.engine.modes`.
 
 The suite and `raftproof mutants` set all their bounds, and run each exploration on a single worker. Their checks
 therefore have only one level and one case, and start at stage 3.
@@ -55,8 +53,9 @@ from raftproof.checking.raft.rules_loader import Variant, code_of, needs_full_au
 from raftproof.checking.raft.stages.cases import CaseConstraint, case_name, smaller_cases
 from raftproof.checking.raft.stages.deviations import (
     KnownDeviation,
-    consequence_of,
-    is_deviation,
+    follow_deviation,
+    has_deviation_to_follow,
+    in_remaining_time,
     tightened,
     tolerating,
 )
@@ -70,13 +69,12 @@ from raftproof.common.resource_limits import (
     INTERRUPTED,
     Budget,
     Limit,
-    LimitError,
     LimitKind,
     SearchLimits,
     SearchProgress,
 )
 from raftproof.common.worker_pool import Tasks, WorkerLostError
-from raftproof.model import Network, Property, PropertyKind, System
+from raftproof.model import Network, Property, System
 from raftspec.properties import CATALOGUE
 
 LARGE_SIZE = 24
@@ -91,6 +89,18 @@ IGNORED_DEVIATIONS = "known deviations were ignored"
 ShowProgress = Callable[[SearchProgress], None]
 
 
+class Route(NamedTuple):
+    """How a check searches.
+
+    Attributes:
+        by_terms: Whether it goes term by term, which covers any number of crashes and similar events at no extra cost.
+        announced: The bounds that its verdict is meant to cover.
+    """
+
+    by_terms: bool
+    announced: Bounds
+
+
 @dataclass(frozen=True)
 class RaftCheck:
     """The description of a check, as plain values that can be sent to a worker. It implements `Splittable`.
@@ -102,11 +112,12 @@ class RaftCheck:
         code: The hash of the variant's code, from `code_of`. It ensures that workers and checkpoints use the same code.
         traces_code: Whether to measure which lines of the rules have run, which takes time.
         tour: The name of a tour (one long, predefined run) to follow instead of exploring all behaviours.
-        fallback: Smaller bounds, with fixed candidates or cut links. They replace `bounds` if the term-by-term search
-            does not apply or gives up.
+        fallback: Smaller bounds, with fixed candidates or cut links, for when the term-by-term search gives up.
         known_deviations: The kinds of deviation that the refinement property ignores, because an earlier check of the
             same rules has already searched for their consequences.
         custom_properties: The properties that the user has defined in Python. They cannot be sent to a worker.
+        may_go_by_terms: False for a smaller level of a check that does not go term by term. The level would otherwise
+            allow more crashes than the check.
     """
 
     bounds: Bounds
@@ -120,17 +131,23 @@ class RaftCheck:
     fallback: Bounds | None = None
     known_deviations: tuple[KnownDeviation, ...] = ()
     custom_properties: tuple[Property, ...] = ()
+    may_go_by_terms: bool = True
 
     @property
-    def goes_by_terms(self) -> bool:
-        """Whether the check explores term by term, which covers any number of crashes at no extra cost."""
-        # That search reorders steps and keeps another history, which a predicate could notice.
-        if self.custom_properties:
-            return False
-        return self.mode is None and self.tour is None and suits_terms(self.bounds, self.properties)
+    def route(self) -> Route:
+        """The route of this check. No other code decides whether a check goes term by term."""
+        # That search reorders steps and keeps another history, which a user's predicate could notice.
+        is_free = self.may_go_by_terms and not (self.mode or self.tour or self.custom_properties)
+        if is_free and suits_terms(self.bounds, self.properties):
+            return Route(by_terms=True, announced=without_counts(self.bounds))
+        return Route(by_terms=False, announced=self.bounds)
+
+    def with_fallback(self, smaller: Bounds | None) -> "RaftCheck":
+        """Return a check that uses the `smaller` bounds whenever it cannot go term by term."""
+        return replace(self, fallback=smaller) if self.route.by_terms else replace(self, bounds=smaller or self.bounds)
 
     def parts(self, case: Case) -> list[Case]:
-        return smaller_cases(case, self.bounds, counts_crashes=not self.goes_by_terms)
+        return smaller_cases(case, self.bounds, counts_crashes=not self.route.by_terms)
 
     def name(self, case: Case) -> str:
         return case_name(case, self.bounds)
@@ -282,14 +299,10 @@ class CheckObserver:
 
 def plan_levels(problem: RaftCheck, named: Collection[str], only: Sequence[str] = ()) -> list[RaftCheck]:
     """Return checks with growing bounds, ending with `problem`. Bounds that the user has `named` stay the same."""
-    fixed = {*named, "crashes"} if problem.goes_by_terms else named  # term by term, crashes cost nothing
-    levels = []
-    for bounds in smaller_levels(problem.bounds, fixed, only):
-        level = replace(problem, bounds=bounds, traces_code=False)
-        if level.goes_by_terms and not problem.goes_by_terms:  # it must not allow more crashes than the last level
-            level = replace(level, mode="abstraction")
-        levels.append(level)
-    return [*levels, problem]
+    by_terms = problem.route.by_terms
+    fixed = {*named, "crashes"} if by_terms else named  # term by term, crashes cost nothing
+    level = replace(problem, traces_code=False, may_go_by_terms=by_terms)
+    return [*(replace(level, bounds=bounds) for bounds in smaller_levels(problem.bounds, fixed, only)), problem]
 
 
 def run_levels(
@@ -390,64 +403,32 @@ def is_worth_dividing(level: RaftCheck) -> bool:
 
 
 def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Result:
-    """Explore one case, passing `options` to `run_check`, and search for the consequences of any deviation.
-
-    If the refinement is the only property that must always hold, a deviation is itself the counterexample.
-    """
-    if problem.fallback and not problem.goes_by_terms:
-        problem = replace(problem, bounds=problem.fallback, fallback=None)
+    """Explore one case, passing `options` to `run_check`, and search for the consequences of any deviation."""
     budget = Budget(SearchLimits(max_seconds=options.get("max_seconds"), max_memory=options.get("max_memory")), None)
-    result = problem.search(case, **options)
-    invariants = [checked for checked in result.properties if checked.kind is PropertyKind.ALWAYS]
-    if is_deviation(result.counterexample) and len(invariants) > 1:
-        result = replace(follow_deviation(problem, case, options, result, budget), seconds=budget.seconds)
+    others = replace(problem, properties=tuple(name for name in problem.properties if name != NAME))
+
+    def search_others(seconds: float | None) -> Result:
+        return others.search(case, **options | {"max_seconds": seconds})
+
+    result = first = problem.search(case, **options)
+    if has_deviation_to_follow(first):
+        rules = variant_named(problem.variant)
+        result = follow_deviation(first, rules, problem.properties, budget, search_others, PropertyResult)
+        refinement = [replace(checked, verdict="deviates") for checked in first.properties if checked.name == NAME]
+        properties = (*result.properties, *refinement)
+        result = replace(
+            result, properties=properties, complete=result.complete and not result.limit, seconds=budget.seconds
+        )
     elif problem.known_deviations:  # the refinement has ignored some steps, so it has not been shown to hold
         if any(narrowing.reason.alarm == NAME for narrowing in result.narrowings):
             # A false alarm about the refinement has reduced the bounds for all properties. The others can do better.
-            result = search_without_refinement(problem, case, options, budget)
-        others = tuple(checked for checked in result.properties if checked.name != NAME)
-        result = replace(result, properties=others, warning=None if result.counterexample else IGNORED_DEVIATIONS)
+            result = in_remaining_time(search_others, budget)
+        rest = tuple(checked for checked in result.properties if checked.name != NAME)
+        result = replace(result, properties=rest, warning=None if result.counterexample else IGNORED_DEVIATIONS)
     found = result.counterexample or result.deviation
     if problem.tour and found:  # report the counts that the counterexample needs, not those of the whole tour
         bounds = tightened(Bounds.from_dict(result.bounds), variant_named(problem.variant), found.events)
         result = replace(result, bounds=bounds.to_dict())
-    return result
-
-
-def follow_deviation(problem: RaftCheck, case: Case, options: dict[str, Any], first: Result, budget: Budget) -> Result:
-    """Search for a violation after the deviation that the result `first` contains.
-
-    Random continuations come first. If they violate nothing, the case is searched again without the refinement
-    property. If that finds no violation either, the returned result reports the deviation.
-    """
-    deviation = first.counterexample
-    assert deviation is not None
-    (refinement,) = [replace(checked, verdict="deviates") for checked in first.properties if checked.name == NAME]
-    bounds = Bounds.from_dict(first.bounds)
-    try:
-        found = consequence_of(deviation, bounds, variant_named(problem.variant), problem.properties, budget)
-    except (LimitError, KeyboardInterrupt) as error:
-        limit = error.limit if isinstance(error, LimitError) else INTERRUPTED
-        result = replace(first, counterexample=None, complete=False, limit=limit, properties=())
-    else:
-        if found:
-            violated = PropertyResult(found.counterexample.violated, PropertyKind.ALWAYS, "violated")
-            properties = (violated, refinement)
-            return replace(
-                first, counterexample=found.counterexample, bounds=found.bounds.to_dict(), properties=properties
-            )
-        result = search_without_refinement(problem, case, options, budget)
-    if result.counterexample:
-        return result
-    return replace(result, properties=(*result.properties, refinement), deviation=deviation, bounds=bounds.to_dict())
-
-
-def search_without_refinement(problem: RaftCheck, case: Case, options: dict[str, Any], budget: Budget) -> Result:
-    """Search a case a second time, for all other properties, in the time that is left."""
-    others = replace(problem, properties=tuple(name for name in problem.properties if name != NAME))
-    result = others.search(case, **options | {"max_seconds": budget.remaining_limits().max_seconds})
-    if result.has_reached(LimitKind.TIME):
-        return replace(result, limit=Limit.at(LimitKind.TIME, options["max_seconds"]))
     return result
 
 
@@ -459,7 +440,7 @@ def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resu
 
     If the rules turn out to treat the servers differently, the search starts again without symmetry reduction.
     """
-    bounds, rules = problem.bounds, problem.rules()
+    bounds, rules, route = problem.bounds, problem.rules(), problem.route
     recovery = RecoveryMonitor(bounds, rules)
     properties = properties_of(problem, recovery)
     options = {
@@ -469,7 +450,13 @@ def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resu
         "tour": TOURS[problem.tour].for_engine() if problem.tour else None,
         **options,
     }
-    search = partial(run_searches, problem, case, properties)
+
+    def search(**options: Any) -> Result:
+        system = problem.system(case)  # new rules each time, because a search may have changed their attributes
+        if route.by_terms:
+            return search_by_terms(problem, route.announced, case, system, properties, options)
+        return run_check(system, properties, **options)
+
     if RECOVERY in problem.properties:  # Recovery's random choices depend on the order of the servers
         return replace(search(symmetry=False, **options), counts=asdict(recovery.survey.counts))
     with suppress(AsymmetryError):
@@ -501,15 +488,21 @@ def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Propert
 # 5. Searches
 
 
-def run_searches(problem: RaftCheck, case: Case, properties: Sequence[Property], **options: Any) -> Result:
-    """Search term by term if that applies, and then run the usual searches until one reaches a verdict."""
-    system = problem.system(case)  # new rules each time, because a search may have changed their attributes
-    if not problem.goes_by_terms:
-        return run_check(system, properties, **options)
-    announced = without_counts(problem.bounds)
+def search_by_terms(
+    problem: RaftCheck,
+    announced: Bounds,
+    case: Case,
+    system: System,
+    properties: Sequence[Property],
+    options: dict[str, Any],
+) -> Result:
+    """Search term by term. If that gives up, run the usual searches, which may cover less than the `announced` bounds.
+
+    They allow only as many events as the bounds specify, and use `RaftCheck.fallback` if it is set.
+    """
     narrower = problem.fallback or problem.bounds
 
-    def search_by_terms(search_options: SearchOptions) -> SearchAttempt:
+    def first_attempt(search_options: SearchOptions) -> SearchAttempt:
         # The exact counts give simpler counterexamples, so an alarm is first confirmed with them.
         uncounted = [] if announced == problem.bounds else [replace(system, constraint=BoundsConstraint(announced))]
         confirming = replace(search_options, confirming_systems=(system, *uncounted))
@@ -517,7 +510,7 @@ def run_searches(problem: RaftCheck, case: Case, properties: Sequence[Property],
 
     # All searches share their processes, because the audit watches the attributes of those objects.
     exact = replace(system, constraint=BoundsConstraint(narrower), permute=None) if problem.fallback else system
-    result = run_check(exact, properties, first_attempt=search_by_terms, **options)
+    result = run_check(exact, properties, first_attempt=first_attempt, **options)
     if result.counterexample:
         return replace(result, bounds=bounds_containing(result.counterexample, problem).to_dict())
     if result.clock_failure and not result.by_epochs and narrower != announced:
@@ -541,8 +534,8 @@ def narrowed(result: Result, bounds: Bounds) -> Result:
 
 def bounds_containing(found: Counterexample, problem: RaftCheck) -> Bounds:
     """Return the bounds of a check, with the `UNCOUNTED` bounds raised far enough to allow the behaviour `found`."""
-    announced = without_counts(problem.bounds)
-    if not problem.goes_by_terms or announced == problem.bounds:
+    announced = problem.route.announced
+    if announced == problem.bounds:
         return problem.bounds
     needed = tightened(announced, variant_named(problem.variant), found.events)
     counts: dict[str, Any] = {name: max(getattr(problem.bounds, name), getattr(needed, name)) for name in UNCOUNTED}

@@ -9,13 +9,13 @@ enough to interact. The seeds are fixed and the work is counted in events, so th
 """
 
 import gc
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, fields, replace
 from typing import Any
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
-from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
+from raftimpl.core.raft import MAX_SERVERS, Raft
 from raftproof.checking.engine import Result
 from raftproof.checking.engine.case_split import Case
 from raftproof.checking.engine.counterexamples import counterexample, explained
@@ -23,7 +23,7 @@ from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import blank_result
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
-from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.liveness.synchrony import LIVENESS, StuckError, SynchronousCluster, liveness_property
 from raftproof.checking.raft.macro_steps import Group, RandomRun, kind_of_input
 from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest
@@ -34,47 +34,7 @@ from raftproof.checking.raft.system import raft_system
 from raftproof.common.errors import ModelError, UsageError
 from raftproof.common.randomness import Rng
 from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
-from raftproof.model import DEFER, Deferral, Deliver, Network, Property, Step
-
-NONE_FEW_OR_MANY = (0, 1, 2, 30, 30, 30)
-OFTEN = (False, True)
-RARELY = (False, False, False, True)
-
-CHOICES: Mapping[str, Sequence[Any]] = {
-    "servers": (1, 2, 2, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7, 9),
-    "terms": (1, 2, 4, 30, 30, 30),
-    "writes": (0, 1, 3, 30, 30, 30),
-    "crashes": NONE_FEW_OR_MANY,
-    "reads": NONE_FEW_OR_MANY,
-    "heartbeats": (0, 2, 99, 99, 99, 99),
-    "compactions": NONE_FEW_OR_MANY,
-    "transfers": NONE_FEW_OR_MANY,
-    "quorum_timeouts": NONE_FEW_OR_MANY,
-    "changes": (0, 1, 2, 4, 30),
-    "spares": (0, 1, 1, 2, 3),
-    "forwarding": OFTEN,
-    "learners": OFTEN,
-    "promotions_only": RARELY,
-    "joint": OFTEN,
-    "replacements_only": RARELY,
-    "redundant_changes": RARELY,
-    "pre_vote": OFTEN,
-    "crash_points": RARELY,
-    "saved_commits": OFTEN,
-    "lost_entries": OFTEN,
-    "batch": (1, 1, 2, 2, 3, 8),
-    "batch_bytes": (1, 2, 3, 5, MAX_APPEND_BYTES, MAX_APPEND_BYTES),  # a command has 2 or 3 bytes
-    "network": (Network.DUPLICATING, Network.DUPLICATING, Network.DUPLICATING, Network.UNORDERED, Network.FIFO),
-    "lossy": (True, True, True, False),
-}
-"""The values from which each bound is drawn. A value that is listed several times is more likely."""
-
-
-NEEDS = {
-    "changes": ("spares", "learners", "joint", "redundant_changes", "promotions_only", "replacements_only"),
-    "crashes": ("crash_points", "saved_commits", "lost_entries"),
-}
-"""The options that are left at their defaults if a bound is 0."""
+from raftproof.model import DEFER, Deferral, Deliver, Property, Step
 
 MAX_SERVERS_FOR_ANY_JOINT_CHANGE = 6
 """With n servers there are about 3^n joint changes, so larger clusters only replace a voter."""
@@ -111,8 +71,8 @@ BURSTS = (1, 1, 2, 4)
 def draw_bounds(rng: Rng) -> Bounds:
     """Return random, valid bounds."""
     while True:
-        drawn = {name: rng.one_of(values) for name, values in CHOICES.items()}
-        pointless = [option for bound, options in NEEDS.items() if not drawn[bound] for option in options]
+        drawn = {name: rng.one_of(declared.sampled) for name, declared in DECLARATIONS.items() if declared.sampled}
+        pointless = [name for name, declared in DECLARATIONS.items() if declared.needs and not drawn[declared.needs]]
         try:
             bounds = Bounds(**{name: value for name, value in drawn.items() if name not in pointless})
         except UsageError:
@@ -209,10 +169,7 @@ class SampledCheck(RaftCheck):
     """A batch of sampled runs, one for each seed. Each run draws its own bounds, so `bounds` has no effect."""
 
     seeds: range = range(0)
-
-    @property
-    def goes_by_terms(self) -> bool:
-        return False
+    may_go_by_terms: bool = False
 
     def search(self, case: Case, **options: Any) -> Result:
         """Take the runs up to the first violation or deviation."""

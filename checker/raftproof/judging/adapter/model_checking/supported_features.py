@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from dataclasses import replace
 
-from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.bounds import DECLARATIONS, MAIN_BOUNDS, Bounds
 from raftproof.checking.raft.suite import BY_HAND, Exploration
 from raftproof.checking.raft.suite.explorations import FIVE_SERVER_ELECTIONS, for_writes_among
 from raftproof.common.errors import UsageError, known_name
@@ -27,8 +27,22 @@ SUBJECTS = {
 DETAILS = {"quorum_timeouts": "check_quorum", "crash_points": "crash_after"}
 """The capability that each minor bound needs. If the adapter lacks it, explorations run without that bound."""
 
-OF_OUR_CORE = ("saved_commits", "lost_entries", "redundant_changes", "batch_bytes", "election_rule", "commit_rule")
-"""The bounds that apply only to our own core, and never to an adapter."""
+ALWAYS_SUPPORTED = (
+    *MAIN_BOUNDS,
+    "heartbeats",
+    "forwarding",
+    "promotions_only",
+    "replacements_only",
+    "batch",
+    "network",
+    "lossy",
+    "candidates",
+    "cut",
+)
+"""The bounds that need no capability."""
+
+OF_OUR_CORE = tuple(name for name in DECLARATIONS if name not in (*ALWAYS_SUPPORTED, *SUBJECTS, *DETAILS))
+"""All other bounds. An adapter's check would ignore them, so it refuses them."""
 
 FAULTS = (Network.FIFO, Network.UNORDERED, Network.DUPLICATING)
 """The kinds of network, from the most reliable to the least reliable."""
@@ -86,8 +100,8 @@ def require_capable(capabilities: Capabilities, bounds: Bounds) -> None:
         raise UsageError(
             f"{capabilities.library} does not support --network {bounds.network}: give --network {network}"
         )
-    for bound in OF_OUR_CORE:
-        if getattr(bounds, bound) != getattr(Bounds(), bound):
+    for bound in bounds.changed:
+        if bound in OF_OUR_CORE:
             raise UsageError(f"--{bound.replace('_', '-')} applies only to raftproof's own Raft, not to an adapter")
 
 
