@@ -47,26 +47,25 @@ class ServerProcess(NamedTuple):
     name: str
     client_url: str
     log: Path
-    """The file that receives its stderr."""
+    """The file that receives the process's stderr."""
     options: tuple[str, ...]
-    """The arguments of `raftserver serve`."""
     log_offset: int
-    """The bytes of the log before this offset are from earlier processes."""
+    """The offset in the log file at which this process's output begins."""
     process: subprocess.Popen[bytes]
 
     def has_exited(self) -> bool:
         return self.process.poll() is not None
 
     def could_not_start(self) -> bool:
-        """Return whether it has exited because of invalid options, or an unusable disk or address."""
+        """Return whether the server has exited because of invalid options, or an unusable disk or address."""
         return self.process.poll() == EXIT_UNUSABLE
 
     def was_removed(self) -> bool:
-        """Return whether it has exited because it is no longer a member of the cluster."""
+        """Return whether the server has exited because it is no longer a member of the cluster."""
         return self.process.poll() == 0 and (self.log.parent / self.name / REMOVED).exists()
 
     def is_serving(self) -> bool:
-        """Return whether it has logged that it serves. Until then, another program may answer at its address."""
+        """Return whether the server has logged that it is serving. Until then, another program may own its port."""
         return "serving" in map(message_of, self.log_lines())
 
     def log_lines(self) -> list[str]:
@@ -75,7 +74,7 @@ class ServerProcess(NamedTuple):
             return log.read().decode("utf-8", "replace").splitlines()
 
     def known_leader(self) -> str | None:
-        """Return the member id of the leader that it knows; None if it knows none, or does not answer."""
+        """Ask the server for its leader's member id. Return None if it knows no leader, or does not answer."""
         request = urllib.request.Request(f"{self.client_url}/v3/maintenance/status", data=b"{}")
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))  # a proxy cannot reach a local server
         try:
@@ -85,7 +84,7 @@ class ServerProcess(NamedTuple):
             return None
 
     def exit_text(self) -> str:
-        """Return how it has exited; after an error, with the last message of its log."""
+        """Describe how the server has exited. After an error, include the last message in its log."""
         if self.was_removed():
             return f"{self.name} was removed from the cluster"
         code = self.process.returncode
@@ -194,7 +193,6 @@ def start_cluster(directory: Path, ports: Sequence[Ports], more_options: Sequenc
 
 
 def launch(name: str, client_url: str, log: Path, options: tuple[str, ...]) -> ServerProcess:
-    """Start a server that appends to a log."""
     log.parent.mkdir(parents=True, exist_ok=True)
     with open(log, "ab", opener=open_for_owner) as stderr:
         log_offset = stderr.tell()

@@ -34,6 +34,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def exit_on_signals() -> None:
-    """Let a server that is still loading stop at once: it has nothing to save. Later it installs its own handlers."""
+    """Make SIGTERM and SIGINT exit at once while the server is loading. It installs its own handlers later."""
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: os._exit(0))

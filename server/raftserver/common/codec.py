@@ -23,11 +23,11 @@ class Layout(NamedTuple):
     """
 
     length_bytes: int = 0
-    """The size of the length field. If there is none, the first byte implies `length`."""
+    """The size of the length field, or 0 if the value's first byte already implies `length`."""
     length: int = 0
     fixed_bytes: int = 0
     values_per_item: int = 0
-    """1 for an array and 2 for a map, whose length counts items. Otherwise it is 0, and the length counts bytes."""
+    """The number of nested values per item: 1 for an array, 2 for a map, and 0 if the length counts bytes instead."""
 
 
 LAYOUTS = {
@@ -45,7 +45,7 @@ LAYOUTS = {
 }
 
 NO_CONTAINER = bytes(first for first, layout in LAYOUTS.items() if not layout.values_per_item)
-"""The bytes with which no array or map begins."""
+"""All first bytes of MessagePack values other than arrays and maps."""
 
 
 def decoder(kind: type[T], error_text: str) -> Callable[[bytes | bytearray], T]:

@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 Result = TypeVar("Result")
 
 Steps = Generator[Any, None, Result]
-"""Work that can be interrupted at each yield. It yields None, or a future that its next step would wait for."""
+"""A generator that does long work in steps. Each step yields None, or a future that the next step must wait for."""
 
 
 def result_of(work: Steps[Result]) -> Result:

@@ -21,7 +21,7 @@ MAX_NESTED_TXNS = 49
 """Maximum nesting of transactions. Protobuf decodes 100 levels of a response, where each transaction takes two."""
 
 ENVELOPE_BYTES = 17
-"""Bytes that etcd adds to a request before it checks the size: a tag and an id."""
+"""The number of bytes that etcd adds to a request before it checks the size: a tag and an id."""
 
 
 class ApiOptions(NamedTuple):
@@ -138,10 +138,10 @@ async def one_by_one(items: Iterable[Item]) -> AsyncIterator[Item]:
 
 
 LEADER_TIMEOUT_S = 3.0
-"""Time without a leader after which streams that require one end: three election timeouts, as in etcd."""
+"""How long a server may lack a leader before it ends streams that require one: 3 election timeouts, as in etcd."""
 
 LEADER_CHECKS = 3
-"""Number of checks in that time."""
+"""How many times the server checks for a leader within LEADER_TIMEOUT_S."""
 
 
 class LeaderMonitor:

@@ -39,7 +39,7 @@ from raftserver.etcd.wire.grpc_calls import CALLS, CONTENT_TYPE, end_with_error,
 from raftserver.etcd.wire.http_server import Http2PageHandler, HttpRequest, HttpResponse, plain
 
 STOP_CHECK_S = 0.01
-"""Time between checks whether all calls have ended."""
+"""How often a stopping server checks whether all calls have ended."""
 
 VERSIONS = {"etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0", "raftproof": __version__}
 """The etcd versions that clients check, and the version of raftproof."""
@@ -47,7 +47,7 @@ VERSIONS = {"etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0", "raftproof": __v
 PAGES = ("/version", "/metrics", *HEALTH_PATHS)
 
 MAX_MONITORS = 20
-"""Connections to an address that has only the pages. They use the reserved file descriptors."""
+"""The most connections to a metrics address (--listen-metrics-urls). They use the reserved file descriptors."""
 
 
 def is_monitoring(request: HttpRequest) -> bool:

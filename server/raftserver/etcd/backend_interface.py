@@ -37,7 +37,7 @@ class Backend(Protocol):
     member_id: int
     quota_bytes: int
     diverged: asyncio.Event
-    """Set while a majority has other data than this server. Clients must then not see its `store`."""
+    """An event that is set while this server's data differs from the majority's. Clients must not see `store` then."""
 
     @property
     def cluster_id(self) -> int:
@@ -49,7 +49,7 @@ class Backend(Protocol):
 
     @property
     def raft_term(self) -> int:
-        """The current term."""
+        """The server's current Raft term."""
 
     @property
     def leader(self) -> int:

@@ -19,13 +19,13 @@ from raftserver.etcd.http2.transport import Http2Connection
 Result = TypeVar("Result")
 
 SLICE_S = 0.0003
-"""Duration of a slice: about as long as a small request."""
+"""How long a large request may run before others are served: about as long as a small request takes."""
 
 PAUSE_RATIO = 4
-"""Duration of the pause after a long step, relative to that step."""
+"""How long large requests pause after a slow step, as a multiple of that step's duration."""
 
 TURNS: WeakKeyDictionary[asyncio.AbstractEventLoop, Turns] = WeakKeyDictionary()
-"""The turns of large work in each event loop."""
+"""For each event loop, the queue in which large requests wait for their next time slice."""
 
 
 def enqueue(work: Callable[[], object]) -> None:
@@ -71,7 +71,7 @@ CONNECTION: ContextVar[Http2Connection | None] = ContextVar("CONNECTION", defaul
 """The connection of the current task's call. None for HTTP/1.1, whose calls are sequential."""
 
 LARGE_RESPONSES: WeakKeyDictionary[Http2Connection, asyncio.Lock] = WeakKeyDictionary()
-"""Held by the call that produces a large response."""
+"""A lock for each connection, so that only one of its calls at a time produces a large response."""
 
 
 async def wait_for_capacity(is_large: bool = False) -> None:
@@ -92,7 +92,7 @@ async def wait_for_capacity(is_large: bool = False) -> None:
 
 
 RESERVATIONS: WeakKeyDictionary[Http2Connection, asyncio.Lock] = WeakKeyDictionary()
-"""Held by the stream that waits for memory, so that the many streams of one connection cannot take all of it."""
+"""A lock for each connection, held while a stream waits for memory, so that one connection cannot reserve it all."""
 
 
 @asynccontextmanager

@@ -14,7 +14,7 @@ from raftserver.etcd.wire.http_server import HttpRequest, HttpResponse, plain
 from raftserver.etcd.wire.json_codec import written
 
 READ_TIMEOUT_S = 1.0
-"""Time in which a healthy server can confirm a read."""
+"""How long a health check waits for a linearizable read before it fails."""
 
 CHECKS = {
     "/livez": ["serializable_read"],
@@ -31,7 +31,7 @@ SERVICE_UNKNOWN = 3
 STATUS_POLL_S = 1.0
 
 DISPUTE = "ALARM CORRUPT (undecided): the servers' data differs, and no majority has decided which is right"
-"""The checks report a dispute but still pass, because a load balancer would otherwise remove every server."""
+"""The warning that health checks show during a dispute. They still pass, or a load balancer would drop every server."""
 
 
 async def answer_health_check(backend: Backend, request: HttpRequest) -> HttpResponse:

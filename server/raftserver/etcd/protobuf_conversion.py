@@ -68,7 +68,7 @@ def txn_request(message: rpc.TxnRequest, max_operations: int, level: int = 1) ->
 
 
 MAX_NESTED_OPERATIONS = 3_000
-"""Operations in a transaction, including those of nested transactions, unless --max-txn-ops allows more."""
+"""The most operations in a transaction, counting nested transactions. A large --max-txn-ops raises this limit."""
 
 
 def count_operations(message: rpc.TxnRequest, max_txn_ops: int) -> int:
@@ -128,7 +128,7 @@ def event(change: store.KeyEvent, with_prev_kv: bool) -> mvcc.Event:
 
 
 STEP_KEYS = 50
-"""Keys to convert in one step, which takes about 0.15 ms."""
+"""How many keys are converted to protobuf in one step, which takes about 0.15 ms."""
 
 
 def response_message(response: store.Response, header: rpc.ResponseHeader) -> Steps[Any]:
@@ -175,10 +175,10 @@ class ResponseConversion(NamedTuple):
     """How to convert one type of the store's responses."""
 
     txn_field: str
-    """The field of `rpc.ResponseOp` that contains it in the response of a transaction."""
+    """The field of `rpc.ResponseOp` that holds this type of response inside a transaction's response."""
     message_type: type[Any]
     fill: Callable[[Any, Any], Iterable[None]]
-    """Copies the fields of a response to its message, in steps."""
+    """A generator function that copies the fields of a store response into its protobuf message, in steps."""
 
 
 RESPONSES: dict[type, ResponseConversion] = {

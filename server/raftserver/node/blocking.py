@@ -21,7 +21,7 @@ T = TypeVar("T")
 P = ParamSpec("P")
 
 Reply = SimpleQueue[asyncio.Task[Any] | None]
-"""Receives a call's finished task, or None if the node stopped before the call began."""
+"""A queue on which a blocked caller receives its finished task, or None if the node stopped before the call began."""
 
 
 def blocking(

@@ -33,7 +33,7 @@ from raftspec.quorum import majority
 Numbers = TypeVar("Numbers", Timing, Limits)
 
 NO_SERVER = -1
-"""The sender and the receiver of the questions of a server without a data directory."""
+"""The placeholder for an unknown server number in the handshakes of a server that has no data directory yet."""
 
 JOIN_ATTEMPTS = 3
 

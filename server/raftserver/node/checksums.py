@@ -23,25 +23,25 @@ from uuid import UUID
 import msgspec
 
 CHECKSUM_FORMAT = 1
-"""Nodes compare only checksums of the same format. Increase it whenever the checksum of any result or state changes,
-including the store's, or a rolling upgrade would outvote healthy nodes. tests/data/encodings records each format."""
+"""The version of the checksum algorithm. Nodes compare only checksums of the same version. Increase it whenever any
+checksum changes, even the store's, or a rolling upgrade would outvote healthy nodes. See tests/data/encodings."""
 
 SORTING_ENCODER = msgspec.msgpack.Encoder(order="deterministic")
-"""Sorts the keys of dicts. That alone is not canonical: it tells 1 from 1.0, and cannot order sets of sets."""
+"""An encoder that sorts dict keys. That alone is not canonical: 1 differs from 1.0, and nested sets are unordered."""
 
 SCALARS = frozenset({type(None), int})
-"""The types whose values are always canonical. A bool is not, because a snapshot may turn True into 1."""
+"""The types that are checksummed without conversion. bool is excluded, because a snapshot may turn True into 1."""
 
 MAX_COMPARED_VALUES = 10_000
-"""A result with more values is not compared. A machine may return its whole state from each command."""
+"""The most values that a result may contain and still be compared. A command could return the whole state."""
 
 MAX_COMPARED_DEPTH = 32
 
 SHORT_TEXT = 100
-"""A longer string or bytes object is replaced by its CRC, and counts as one value for each part of this length."""
+"""The length above which a string or bytes object is replaced by its CRC, and counts as several values."""
 
 SMALL_RESULT_VALUES = 32
-"""A larger result is replaced by its CRC, so that the results of a batch need little memory."""
+"""The number of values above which a result is replaced by its CRC, so that a batch's results need little memory."""
 
 MAX_DECIMAL_EXPONENT = 1_000
 
@@ -52,7 +52,7 @@ KNOWN_EQUALITIES = frozenset(
         *(list, tuple, set, frozenset, dict, OrderedDict),
     )
 )
-"""A subclass that inherits one of these methods, such as a named tuple or an IntEnum, is compared like its base."""
+"""The `__eq__` methods of the supported types. A subclass that inherits one, like IntEnum, is treated as its base."""
 
 
 class IncomparableError(Exception):
@@ -63,7 +63,7 @@ class ResultChecksum:
     """A running CRC-32 of the results since the last comparison point. `select` picks the compared part of a result.
 
     Attributes:
-        obstacle: Why the first result that could not be compared has cancelled its checksum; empty if none has.
+        obstacle: Why a result could not be checksummed, for the first such result; otherwise an empty string.
     """
 
     def __init__(self, select: Callable[[Any], Any] | None) -> None:

@@ -22,7 +22,7 @@ from raftserver.node.replica import Replica
 from raftspec.quorum import majority
 
 MAX_READ_ELECTION_TIMEOUTS = 2
-"""Time for the read by which a learner shows that it has caught up: an election timeout for each round trip."""
+"""For how many election timeouts a learner's test read may run if it is to count as caught up: one per round trip."""
 
 
 class MembershipView(NamedTuple):
@@ -230,7 +230,7 @@ def lagging_learner_progress(view: MembershipView, before: ServerState, now: Ser
 def needless_guests(
     raft: Raft, state: ServerState, guests: Collection[int], has_answered: Callable[[int], bool]
 ) -> list[int]:
-    """Return the guests to forget now that there is a leader: all except the guests needed to keep a leader."""
+    """Return the guests to forget now that there is a leader: all but the leader, and voters that its quorum needs."""
     needless = set(guests) - {state.leader_id}
     if state.role is Role.LEADER:
         others = (peer for peer in raft.peers(state) if peer not in needless)

@@ -53,23 +53,23 @@ MAX_INCARNATION_INCREASE = 2**32
 must not use up the numbers."""
 
 LENGTH_BYTES = 4
-"""A snapshot begins with the length of its Sessions record. The pieces of the state machine follow that record."""
+"""The size of the length prefix of a snapshot's Sessions record. The state machine's pieces follow that record."""
 
 BatchNumber = tuple[int, int]
-"""The incarnation and the sequence number of a batch; later batches are greater. A plain tuple, because every log entry
-makes one."""
+"""A batch's (incarnation, sequence number), which is greater for later batches. It is a plain tuple for speed, because
+every log entry creates one."""
 
 NO_BATCH: BatchNumber = (0, 0)
 
 ENVELOPE_SCHEMA = schema_of(BatchWithIds[msgspec.Raw])
 
 NewMachine = Callable[[], Any]
-"""Returns a `StateMachine` or a `SteppedMachine` in its initial state."""
+"""A factory that returns a `StateMachine` or a `SteppedMachine` in its initial state."""
 
 MAX_REQUEST_ID_BYTES = 128
 
 MAX_RESULT_BYTES = 1 << 10
-"""A larger result is not kept: every node has the results in memory, and in its snapshots."""
+"""The largest encoded result that is stored for retries. Every node keeps these results in memory and in snapshots."""
 
 
 def valid_request_id(request_id: object) -> str:
@@ -137,16 +137,16 @@ class Replica:
         self.stepped = made if isinstance(made, SteppedMachine) else InOneStep(made)
         self.on_disk = made if isinstance(made, OnDisk) else None
         self.machine: Any = self.on_disk.thread.machine if self.on_disk else made
-        """The object of the user."""
+        """The user's state machine, without any of our wrappers."""
         self.sessions: dict[int, BatchNumber] = {}
-        """The last applied batch of each server."""
+        """The number of the last applied batch from each server."""
         self.applied_index = 0
         self.members: dict[int, Member] = {}
         """The members that have changed since the cluster began, by number."""
         self.last_change = 0
-        """The index of the last entry that has changed them."""
+        """The index of the last log entry that changed `members`."""
         self.cluster_id: int | None = None
-        """None before the first entries, and in a cluster that an earlier version has bootstrapped."""
+        """The cluster's random id. None until it is applied, and in clusters that an earlier version bootstrapped."""
         self.requests = AppliedRequests(result_type_of(self.machine))
         self.offers_hash = callable(getattr(self.machine, "state_hash", None))
         self.comparison_version = str(getattr(self.machine, "comparison_version", ""))
@@ -247,7 +247,7 @@ class Replica:
         return batch
 
     def _unknown_field(self, content: bytes, batch: BatchWithIds[Any]) -> str | None:
-        """Check each command exactly as `propose` did, so that its neighbours in the batch cannot matter."""
+        """Return the path of an undeclared field in a batch, if any. Each command is checked alone, as in `propose`."""
         if encodes_as(batch.as_sent(), content):
             return None
         envelope = decode_envelope_with_ids(content)
@@ -302,7 +302,7 @@ class Replica:
         return tuple(results)
 
     def _change_members(self, index: int, content: bytes | None, configuration: Configuration) -> None:
-        """Update the data of the members. Of two concurrent updates, the second has no effect."""
+        """Apply a membership change to the member records. Of two concurrent updates, the second has no effect."""
         with suppress(MalformedInputError):  # the entries of joint consensus have no such data
             change = decode_member_change(content or b"")
             if change.member.number not in self.members or change.last_change == self.last_change:

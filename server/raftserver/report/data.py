@@ -19,7 +19,7 @@ MAX_SHOWN_DAMAGE = 10
 """The number of damaged places that the short report lists for each directory."""
 
 MAX_DETAILED_DIRECTORIES = 3
-"""With more directories, the short report gives an intact one a single line."""
+"""The most directories that the short report describes in full. With more, each intact one gets a single line."""
 
 
 class StoreReport(msgspec.Struct, frozen=True):
@@ -149,7 +149,6 @@ def salvage_document(report: DirectoryReport, target: Path) -> dict[str, Any]:
 
 
 def inspection_text(reports: Sequence[DirectoryReport], verbose: bool) -> str:
-    """Describe each directory, and end with the conclusion."""
     is_crowded = len(reports) > MAX_DETAILED_DIRECTORIES and not verbose
     brief = [report for report in reports if is_crowded and not (report.damage or warnings_about(report))]
     paragraphs = [join_lines(directory_lines(report, verbose)) for report in reports if report not in brief]

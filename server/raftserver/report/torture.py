@@ -61,7 +61,7 @@ COUNTER_LABELS = {
 """Labels for the counters whose JSON keys would be unclear in the text report."""
 
 MAX_DETAIL_LINES = 30
-"""Lines of a violation that are shown after its first; the commands below it show the rest."""
+"""How many lines of a violation's details the report shows. The commands printed below them show the rest."""
 
 
 @dataclass(frozen=True)
@@ -95,7 +95,6 @@ def mutant_list() -> str:
 
 
 def run_summary(run: TortureRun) -> str:
-    """Return the line that is printed when a run has finished."""
     work = f"{counted(run.operations.total(), 'request')}, {counted(run.faults.total(), 'fault')}"
     return f"seed {run.seed}: {run.verdict} ({work}, {run.seconds:.0f} s)"
 

@@ -21,7 +21,7 @@ POLL_INTERVAL_S = 0.05
 
 MIN_CONFIGURATIONS = 100_000
 CONFIGURATIONS_PER_EVENT = 100
-"""The limit of the search for a linearization is this for each event, and at least MIN_CONFIGURATIONS."""
+"""How many configurations the linearizability check may explore per history event, above MIN_CONFIGURATIONS."""
 
 T = TypeVar("T")
 
@@ -33,7 +33,7 @@ class TortureViolation(NamedTuple):
     """The name of the check, as in docs/server/torture.md."""
     text: str
     is_inconclusive: bool = False
-    """The check could neither confirm nor exclude a violation."""
+    """Whether the check could neither confirm nor exclude a violation."""
 
 
 def conclusion_of(claim: str, violations: Sequence[TortureViolation]) -> Conclusion:
@@ -56,9 +56,9 @@ HISTORY_FILE = "history.jsonl"
 TRACE_FILE = "trace.jsonl"
 FAULTS_FILE = "faults.txt"
 LOG_FILE = "servers.log"
-"""In a simulated run: the logs of all servers, the faults and the calls of operators, in virtual time."""
+"""The file in which a simulated run logs its servers, faults and administrative calls, in virtual time."""
 LIBRARY_LOG_FILE = "library.log"
-"""The same for the nodes of the library."""
+"""The file in which a simulated run logs its library nodes and their faults, in virtual time."""
 
 
 async def poll_until_gone(problem: Callable[[], Awaitable[T]], timeout_s: float) -> T:

@@ -8,13 +8,13 @@ from raftproof.checking.raft.liveness.lasting_faults import LastingFault, draw_f
 from raftserver.torture.nemesis import Link
 
 RESUME_TIMEOUTS = 100
-"""Election timeouts within which the last outage must end."""
+"""Within how many election timeouts writes must resume for good after links are cut."""
 
 STEADY_TIMEOUTS = 20
-"""Election timeouts for which writes must then continue. A simulated connection over a cut link breaks sooner."""
+"""For how many election timeouts writes must continue once they resume. Connections over a cut link break sooner."""
 
 MAX_GAP_TIMEOUTS = 3
-"""A longer time without a successful write is an outage."""
+"""The longest gap between successful writes, in election timeouts, that does not count as an outage."""
 
 
 def draw_cut(random: Random, servers: int, quorum: Collection[int]) -> frozenset[Link]:

@@ -9,10 +9,10 @@ from random import Random
 from typing import Generic, NamedTuple, TypeVar
 
 Link = tuple[int, int]
-"""The sender and the receiver."""
+"""A one-way network link, as the positions of its sender and its receiver."""
 
 LEADER = -1
-"""The victim of a fault that affects the current leader."""
+"""The special value of `Fault.victim` that stands for the current leader."""
 
 EARLIEST_START_S = 0.5
 MIN_DURATION_S = 0.1
@@ -23,16 +23,16 @@ class Fault(NamedTuple):
     """A fault of a schedule. All kinds have the same fields, and each ignores those that it does not need."""
 
     at: float
-    """Its start, in seconds since the start of the run."""
+    """The time at which the fault begins, in seconds since the start of the run."""
     kind: str
     victim: int
     """The position of the affected server in the cluster, or LEADER."""
     other: int
     """A second server, such as the other end of a link."""
     seconds: float
-    """Its duration."""
+    """How long the fault lasts."""
     amount: float
-    """A random number from 0 to 1. Each kind derives its strength or its variant from it."""
+    """A random number from 0 to 1, from which each kind of fault derives its strength or its variant."""
 
     def __str__(self) -> str:
         victim = "the leader" if self.victim == LEADER else f"s{self.victim}"
@@ -72,9 +72,9 @@ class FaultKind(NamedTuple, Generic[Target]):
     """A kind of faults, for clusters of the type `Target`."""
 
     weight: int
-    """Its relative frequency in schedules."""
+    """The relative frequency of this kind of fault in random schedules."""
     inject: Callable[[Target, Fault], Awaitable[None]]
-    """Takes the cluster and a fault. It starts the fault, waits for its duration, and ends it."""
+    """A coroutine function that starts a fault in a cluster, waits for the fault's duration, and ends it."""
 
 
 FaultKinds = Mapping[str, FaultKind[Target]]

@@ -18,7 +18,7 @@ from raftserver.etcd.store.requests import (
 )
 
 KEYS = ("key/a", "key/b", "key/c", "key/d")
-"""There are few keys, so that clients conflict."""
+"""The keys that clients read and write. There are only a few, so that requests conflict."""
 
 PREFIX = "key/"
 PREFIX_END = "key0"

@@ -62,15 +62,15 @@ VIRTUAL_SECONDS = 15.0
 """Duration of the requests and faults in a simulated run."""
 
 MAX_STEPS_PER_SERVER = 1_000_000
-"""Callbacks after which a simulation counts as stuck. An ordinary one needs a few percent of these."""
+"""How many callbacks per server a simulation may run before it counts as stuck. A normal run needs a few percent."""
 
 REAL_SECONDS_PER_FAULT = 2.0
 
 STEADY_UNDER_CUT = "runs with steady writes under the given cut"
-"""A key of `TortureRun.counts`."""
+"""The name of the counter, in `TortureRun.counts`, of runs that kept committing writes despite --cut."""
 
 LOAD_PAUSE_S = 0.03
-"""Between the writes under which members must catch up. A simulated log is then compacted about once a second."""
+"""The pause between background writes while members catch up. A simulated log is then compacted about once a second."""
 
 
 @dataclass(frozen=True)
@@ -81,9 +81,9 @@ class TorturePlan:
     servers: int = 3
     mutant: ServerMutant | None = None
     seconds: float | None = None
-    """The duration of a run with real processes; None for a simulated run."""
+    """The duration of a run with real processes, or None for a simulated run."""
     faults: int | None = None
-    """Limits a simulated run to the first faults of its schedule. It changes no other random choice."""
+    """How many faults of its schedule a simulated run injects; None for all. No other random choice depends on it."""
     cut: frozenset[Link] = frozenset()
     """Links that stay cut during all other faults. The members then never change, so that the topology is fixed."""
 
@@ -108,7 +108,6 @@ class TorturePlan:
 
     @property
     def command(self) -> tuple[str, ...]:
-        """The command that repeats the run."""
         seed = ["--seed", str(self.seed)]
         cluster = ["--servers", str(self.servers)]
         if self.cut:
@@ -127,20 +126,20 @@ class TortureRun(BaseResult):
 
     seed: int
     repeat: tuple[str, ...]
-    """The command that repeats it."""
+    """The command line that reproduces the run."""
     directory: Path
-    """The place of its history, its trace, its list of faults, and its logs."""
+    """The directory with the run's history, trace, list of faults, and logs."""
     violations: Sequence[TortureViolation]
     operations: Counter[str] = field(default_factory=Counter)
-    """The requests of clients, by function."""
+    """The number of client requests, by operation type."""
     successes: Counter[str] = field(default_factory=Counter, kw_only=True)
-    """The requests that got a result, by function."""
+    """The number of successful client requests, by operation type."""
     outcomes: Counter[str] = field(default_factory=Counter)
-    """The requests by outcome, in Jepsen's words: ok, fail, or info for unknown."""
+    """The number of client requests by outcome, in Jepsen's words: ok, fail, or info for unknown."""
     faults: Counter[str] = field(default_factory=Counter)
-    """The faults by kind."""
+    """The number of injected faults, by kind."""
     counts: Counter[str] = field(default_factory=Counter)
-    """Events of the servers, such as crashes and elections. They show that the faults had an effect."""
+    """Counts of server events, such as crashes and elections. They show that the faults had an effect."""
     changes: Changes | None = None
     """The writes of each revision, as the servers have them at the end."""
     seconds: float = 0.0

@@ -17,12 +17,12 @@ HEADER = msgspec.json.encode({"schema": "raftproof/history/1"}) + b"\n"
 """The first line of a history."""
 
 MAX_LEASES = 4
-"""Leases that a client creates."""
+"""The most leases that one client creates."""
 
 LEASE_TTL_S = 2
 
 MAX_IMPATIENT_S = 0.05
-"""The longest time after which an impatient client cancels its write."""
+"""The longest time that a client waits before it deliberately cancels a write."""
 
 
 class RefusedError(Exception):
@@ -41,7 +41,7 @@ class Servers(Protocol):
 
     @property
     def servers(self) -> int:
-        """Their number."""
+        """The number of servers."""
 
     async def send_request(self, server: int, request: Write | Range) -> Any:
         """Send a request to a server; return the response. Raises RefusedError or UnknownOutcomeError."""
@@ -73,7 +73,6 @@ class HistoryRecorder:
         self._values = 0
 
     def new_value(self) -> str:
-        """Return a new unique value."""
         self._values += 1
         return f"v{self._values}"
 
@@ -106,7 +105,7 @@ class WorkloadClient:
         self.random = random
         self.history = history
         self.known_value = "v1"
-        """The value that it has read last. A compare-and-set with this value has a chance to succeed."""
+        """The value that this client read last. A compare-and-set with this value has a chance to succeed."""
         self._servers = servers
         self._leases: list[int] = []
 

@@ -14,7 +14,8 @@ from raftserver.common.net.tls import CLOCK_CHECK_S, RenewingContext
 WARNING_PERIOD_S = 30 * 24 * 3600
 
 WARNING_SHARE = 1 / 4
-"""At most this share of a lifetime has warnings, so a short-lived certificate that is renewed in time causes none."""
+"""The largest fraction of a certificate's lifetime during which its expiry causes warnings. Without this limit, a
+short-lived certificate would cause warnings even if it is renewed in time."""
 
 REPEAT_INTERVAL_S = 3600
 

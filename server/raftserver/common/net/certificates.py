@@ -20,7 +20,7 @@ TIME_WITHOUT_CENTURY = 0x17
 TEXT_ENCODINGS = {0x14: "latin-1", 0x1C: "utf-32-be", 0x1E: "utf-16-be"}
 
 LONG_LENGTH = 0x80
-"""Marks a byte that gives the size of a length instead of the length itself."""
+"""The DER flag for a long-form length: the flagged byte gives the size of the length, not the length itself."""
 
 BASIC_CONSTRAINTS = b"\x55\x1d\x13"
 """The object identifier of the extension that says whether a certificate is an authority."""
@@ -71,7 +71,7 @@ def parse_certificate(file: Path, data: bytes) -> Certificate:
 
 
 def lacks_basic_constraints(data: bytes) -> bool:
-    """Return whether a certificate has extensions, but not this one. Raises ValueError if it is malformed."""
+    """Return whether a certificate has extensions but no basic constraints. Raises ValueError if it is malformed."""
     for field in split_fields(data):
         if field.tag == EXTENSIONS:
             [extensions] = split_elements(field.content)

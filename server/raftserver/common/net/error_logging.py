@@ -9,16 +9,16 @@ from typing import Any, NamedTuple
 from raftserver.common.json_logging import logger
 
 WARNING_INTERVAL_S = 60.0
-"""An unchanged warning is logged again after this time."""
+"""The time for which repetitions of a warning are suppressed, and the interval to which MAX_LINES applies."""
 
 MAX_LINES = 60
 """The most lines that one `RateLimitedWarning` logs in any interval."""
 
 MAX_SIMILAR_LINES = 20
-"""The share of MAX_LINES that one host or one reason can take, so that a flood leaves room for other warnings."""
+"""The most lines per interval for one host or one reason, so that a flood leaves room for other warnings."""
 
 MAX_FIELD_CHARACTERS = 500
-"""Longer fields are shortened, because strangers choose some of their text, such as the names in a certificate."""
+"""The maximum length of a logged field. Untrusted hosts control some fields, such as the names in a certificate."""
 
 
 def report(error: BaseException) -> None:

@@ -16,7 +16,8 @@ from typing import Any
 from weakref import WeakSet
 
 MAX_FORK_DELAY_S = 1.0
-"""A fork waits this long for descriptors that are being opened or closed. In a signal handler, it would never end."""
+"""How long a fork waits for descriptors that are being opened or closed. Without a limit, a fork in a signal handler
+would wait forever."""
 
 
 class PrivateDescriptors:

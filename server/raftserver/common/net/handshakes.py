@@ -22,7 +22,7 @@ from raftserver.common.net.listener import oldest_of_busiest_host
 WAITING_TIMEOUT_S = 60.0
 
 TURN_S = 2.0
-"""Time after which an unfinished handshake may lose its place to a connection that waits."""
+"""How long a TLS handshake may run before it can be dropped in favour of a waiting connection."""
 
 
 @dataclass
@@ -33,7 +33,7 @@ class PendingHandshake:
     start: Callable[[], None]
     waiting_timeout: asyncio.TimerHandle
     turn_ends_at: float = inf
-    """When the running handshake may lose its place, in the event loop's time."""
+    """The event loop time after which this handshake can be dropped in favour of a waiting connection."""
 
 
 class ByHost(dict[str, OrderedDict[socket.socket, None]]):
@@ -84,7 +84,7 @@ class HandshakeQueue:
         loop.add_reader(connected.fileno(), self._on_first_bytes, connected)
 
     def finish(self, connected: socket.socket) -> None:
-        """Note that a connection has ended, or has shown that it is more than a handshake."""
+        """Free a connection's handshake slot, because the connection has ended or is past its handshake."""
         if self._running.pop(connected, None):
             self._give_turn_soon()
 
@@ -116,7 +116,7 @@ class HandshakeQueue:
         self._next_turn = asyncio.get_running_loop().call_soon(self._give_turn)
 
     def _give_turn(self) -> None:
-        """Start at most one handshake, so that requests are served in between, and plan when to try again."""
+        """Start the next waiting handshake, and schedule another attempt. Starting one leaves time for requests."""
         if not self._ready_by_host:
             return
         loop = asyncio.get_running_loop()

@@ -15,7 +15,7 @@ Address = tuple[str, int]
 Connection = TypeVar("Connection")
 
 ACCEPTS_PER_ITERATION = 32
-"""Connections to accept in one iteration of the event loop. With fewer, a flood would fill the kernel's queue."""
+"""The most connections to accept per iteration of the event loop. With fewer, a flood would fill the kernel's queue."""
 
 ACCEPT_PAUSE_S = 1.0
 """Time to pause accepting after the system has run out of descriptors or memory."""
@@ -35,7 +35,6 @@ class Listener:
 
     @property
     def addresses(self) -> list[Address]:
-        """The addresses that are bound, with the actual ports."""
         return [listening.getsockname()[:2] for listening in self._sockets]
 
     async def bind(self, host: str, port: int) -> None:

@@ -18,7 +18,7 @@ from raftimpl.escapes import escape_unprintable
 MAX_QUEUED_CHARACTERS = 1_000_000
 
 FINAL_CHARACTERS = 4000
-"""How much of the end of the log a slow reader still gets when the server exits."""
+"""How many characters at the end of the log are still written to a slow reader when the server exits."""
 
 DRAIN_TIMEOUT_S = 2.0
 """How long an exiting server waits for the whole queue to be written, and then again for the end of the queue."""

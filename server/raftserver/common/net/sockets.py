@@ -13,8 +13,8 @@ from raftserver.common.net.threads import to_thread
 from raftserver.common.net.tls import RenewingContext
 
 BACKLOG = 1024
-"""Connections that the kernel queues until they are accepted, unless its own limit is lower. When the queue is full,
-the kernel drops the packets of every host alike, and clients retry only after seconds."""
+"""How many connections the kernel may queue until they are accepted, unless its own limit is lower. When the queue is
+full, the kernel drops the packets of every host alike, and clients retry only after seconds."""
 
 NEXT_ADDRESS_DELAY_S = 0.25
 """How long to wait for one address of a host before trying the next one as well (RFC 8305, "Happy Eyeballs")."""

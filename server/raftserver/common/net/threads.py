@@ -13,7 +13,7 @@ T = TypeVar("T")
 THREAD_NAME = "raftimpl call"
 
 MAX_THREADS = 64
-"""For calls of `to_thread`. While a name server is down, lookups may be started faster than they end."""
+"""The most `to_thread` calls that may run at once. Lookups would otherwise pile up while a name server is down."""
 
 
 class ThreadPool(Executor):

@@ -20,7 +20,7 @@ from raftserver.common.net.certificates import Certificate, lacks_basic_constrai
 from raftserver.common.net.error_logging import RateLimitedWarning
 
 CLOCK_CHECK_S = 10.0
-"""Timers notice neither a change of the date nor a suspended machine, so an idle connection checks the date too."""
+"""How often an idle connection checks certificate expiry. A single timer would miss a clock change or a suspend."""
 
 
 class TlsFiles(NamedTuple):

@@ -41,16 +41,16 @@ class BudgetExceededError(ConnectionFailure):
 # Memory
 
 MAX_RUNNING_HANDSHAKES = 128
-"""TLS connections that have not begun a request, each of which takes about 300 KiB. Others wait for their turn."""
+"""The most TLS connections that may be in their handshake or awaiting their first request. Each takes 300 KiB."""
 
 MAX_WAITING_HANDSHAKES = 2048
-"""Connections that wait for their TLS handshake. A further one displaces the oldest from the host that has the most."""
+"""The most connections that may wait for a TLS handshake. A further one evicts the oldest of the busiest host."""
 
 MAX_STREAMS = 10_000
-"""Open streams of a connection. A client may wait for thousands of responses on one."""
+"""The most open streams per connection. A client may wait for thousands of responses on one connection."""
 
 STREAM_BYTES = 4 * KIB
-"""Memory counted for a stream, in addition to its request."""
+"""The memory overhead that each stream is charged, in addition to the size of its request."""
 
 STREAM_WINDOW_BYTES = 11 * MIB
 """Flow-control window of a stream: more than the largest request."""
@@ -58,49 +58,48 @@ STREAM_WINDOW_BYTES = 11 * MIB
 CONNECTION_WINDOW_BYTES = 64 * MIB
 
 MAX_BODY_BYTES = 4 * MIB
-"""Size of a request in JSON, unless the server allows larger ones."""
+"""The maximum size of a JSON request, unless the server's options allow larger requests."""
 
 MAX_REQUEST_BYTES_PER_CONNECTION = 64 * MIB
-"""Requests in memory, incomplete or in progress. A call beyond the limit is refused; the client may retry it."""
+"""The memory limit for one connection's unfinished requests. Calls beyond it are refused, and may be retried."""
 
 MAX_REQUEST_BYTES = 128 * MIB
-"""The same for all connections together. Beyond it, the connection with the most request bytes is closed."""
+"""The memory limit for the requests of all connections. Beyond it, the connection that holds the most is closed."""
 
 MAX_RESPONSE_BYTES_PER_CONNECTION = 16 * MIB
-"""Responses that the client has not read yet. Beyond the limit, other calls of the connection wait."""
+"""The memory limit for responses that one client has not read yet. Beyond it, the connection's other calls wait."""
 
 MAX_RESPONSE_BYTES = 128 * MIB
-"""The same for all connections together. Beyond it, large responses are refused, and large events wait."""
+"""The memory limit for all clients' unread responses. Beyond it, large responses are refused and large events wait."""
 
 SMALL_RESPONSE_BYTES = 64 * KIB
-"""Responses up to this size are never refused."""
+"""The size up to which a response is never refused for lack of memory."""
 
 STUCK_TIMEOUT_S = 10.0
-"""Time without reading after which a client is closed while MAX_RESPONSE_BYTES is exceeded."""
+"""How long a client may read nothing before it is disconnected. Applies only while MAX_RESPONSE_BYTES is exceeded."""
 
 MAX_UNREAD_BYTES = 64 * KIB
-"""Received bytes that may wait for their connection's turn; beyond the limit, the server stops reading."""
+"""The most unprocessed input to buffer for a connection. Beyond it, the server stops reading from the socket."""
 
 MAX_GATHERED_BYTES = 256 * KIB
-"""Output to gather before sending. Only sending shows whether the client reads."""
+"""The most output to buffer before writing it to the socket. Only a write shows whether the client is reading."""
 
 # Headers
 
 MAX_HEADER_BYTES = 64 * KIB
-"""The headers of a request, both compressed and decompressed."""
+"""The maximum size of a request's headers, both before and after decompression."""
 
 HEADER_FIELD_BYTES = 256
-"""Bytes counted for a field, in addition to its name and value. References to the HPACK table put thousands of fields
-into few bytes, and each takes time.
-"""
+"""The overhead that each header field is charged, in addition to its name and value. References to the HPACK table can
+pack thousands of fields into a few bytes, and each field takes time to process."""
 
 # Time
 
 REQUEST_TIMEOUT_S = 60.0
-"""Time for a connection to show its protocol, and for a request to arrive completely."""
+"""How long a client may take to send the first bytes that identify its protocol, or to send a complete request."""
 
 CLOSE_TIMEOUT_S = 5.0
-"""Time for a client to read the remaining bytes of a connection that the server closes."""
+"""How long a client may take to read the remaining output once the server closes its connection."""
 
 # CPU
 
@@ -115,34 +114,34 @@ class Rate(NamedTuple):
 
 
 CONTROL_FRAMES = Rate(BudgetName.CONTROL_FRAMES, burst=10_000, per_second=100, per_response=10)
-"""Frames without a request: pings, settings, priorities, resets, window updates, empty and unknown frames.
+"""The rate limit for frames that carry no request, such as pings, settings, resets and window updates.
 
 Clients send a few for each DATA frame that they receive: two window updates, and a ping that measures bandwidth.
 """
 
 ABANDONED_CALLS = Rate(BudgetName.ABANDONED_CALLS, burst=1_000, per_second=100, per_response=1)
-"""Calls that end before their response: reset by the client, or by the server because of a client error."""
+"""The rate limit for calls that are reset before their response, by the client or because of a client error."""
 
 TURN_FRAMES = 100
-"""Frames of one connection to process before other connections get their turn."""
+"""How many frames of one connection are processed before other connections get their turn."""
 
 CONTROL_FRAME_FRAMES = 3
-"""A control frame counts as this number of additional frames, so that a flood of them delays others less."""
+"""The extra cost of a control frame, counted against TURN_FRAMES, so that a flood of them delays others less."""
 
 CALL_FRAMES = 10
-"""The start of a call counts as this number of frames."""
+"""The cost of starting a call, counted against TURN_FRAMES."""
 
 ABANDONED_CALL_FRAMES = 20
-"""An abandoned call counts as this number of additional frames: its work has to be stopped."""
+"""The extra cost of an abandoned call, counted against TURN_FRAMES, because its work has to be stopped."""
 
 CHANGED_WINDOWS_PER_FRAME = 20
-"""Number of streams whose windows change in the time that one frame takes."""
+"""How many stream windows a SETTINGS frame can resize for the cost of one frame, counted against TURN_FRAMES."""
 
 LONG_STEP_S = 0.001
-"""Duration of a step after which `Turns` may pause."""
+"""The duration above which a function that `Turns` calls counts as slow, and is followed by a pause."""
 
 YIELD_S = 0.000001
-"""Pause between turns, so that the disk thread gets the interpreter: the event loop itself releases it too briefly."""
+"""A short sleep between turns that lets the disk thread take the GIL, which the event loop releases too briefly."""
 
 
 class TokenBucket:
@@ -272,7 +271,7 @@ class SharedBudgets:
         return size <= SMALL_RESPONSE_BYTES or self.response_bytes <= MAX_RESPONSE_BYTES
 
     def _watch_stuck(self) -> None:
-        """After STUCK_TIMEOUT_S, close stuck connections if the budget is still exceeded."""
+        """Schedule a check that disconnects clients which read nothing for STUCK_TIMEOUT_S while memory is short."""
         if self._stuck_check is None:
             before = {client: client.bytes_read() for client in self._connections() if client.response_bytes}
             loop = asyncio.get_running_loop()

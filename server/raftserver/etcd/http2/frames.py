@@ -13,7 +13,7 @@ HEAD = struct.Struct(">BHBBI")
 HEAD_BYTES = 9
 
 SETTING = struct.Struct(">HI")
-"""A setting: name, value."""
+"""The binary layout of one entry in a SETTINGS frame: its identifier and its value."""
 
 FRAME_BYTES = 16384
 """Maximum size of a received frame: the default of HTTP/2."""

@@ -22,7 +22,7 @@ MAX_CONTINUATION_BYTES = 5
 """Maximum number of continuation bytes of an integer; no valid length or index needs more."""
 
 MAX_REMEMBERED_BYTES = 256
-"""Size of the largest block to remember: no budget counts this memory, and there may be thousands of connections."""
+"""The size of the largest header block to cache. No budget counts this memory, and there may be many connections."""
 
 
 class HeaderError(ConnectionFailure):

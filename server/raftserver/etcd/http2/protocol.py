@@ -16,7 +16,7 @@ from raftserver.etcd.http2.frames import ConnectionFailure, ErrorCode, Setting
 from raftserver.etcd.http2.hpack import HeaderDecoder, Headers, request_fields
 
 PARTIAL_FRAME = 0
-"""A frame or header block that is incomplete, among the ids of streams with incomplete requests."""
+"""A placeholder stream id that stands for an incomplete frame or header block in the set of incomplete requests."""
 
 OUR_SETTINGS = {
     Setting.MAX_CONCURRENT_STREAMS: budgets.MAX_STREAMS,
@@ -36,9 +36,9 @@ class Stream:
     receive_window: int
     """The number of bytes that the client may still send."""
     handler: Any = None
-    """For the user of the protocol. It is removed with the stream, as they may refer to each other."""
+    """The object that handles this stream's request. It is cleared when the stream ends, to break a reference cycle."""
     has_deadline: bool = True
-    """Whether the request must be complete before a timeout. Not so if it lasts as long as the response."""
+    """Whether the request must arrive completely within a timeout. False for a call that streams its requests."""
     is_client_done: bool = False
     is_answering: bool = False
     request_bytes: int = 0
@@ -145,7 +145,7 @@ class Http2Protocol:
         self._initial_window = h2.DEFAULT_WINDOW
         self.frame_bytes = h2.FRAME_BYTES
         self.is_paused = False
-        """Set by the user while the client does not read: data then waits."""
+        """Whether sending is suspended. The transport sets this flag while the client is not reading."""
         self.is_going_away = False
         self.is_full = False
         """Whether the client must read half of the pending responses before the server produces more."""
@@ -407,7 +407,7 @@ class Http2Protocol:
             self._new_settings.update(h2.client_settings(payload))
 
     def _apply_settings(self) -> None:
-        """Apply the client's latest settings, and acknowledge all. So windows change only once."""
+        """Apply the client's latest settings, so windows are resized only once, and acknowledge every frame."""
         self.frame_bytes = self._new_settings.get(Setting.MAX_FRAME_SIZE, self.frame_bytes)
         more = self._new_settings.get(Setting.INITIAL_WINDOW_SIZE, self._initial_window) - self._initial_window
         if more:
@@ -502,10 +502,10 @@ class Http2Protocol:
 
 
 FIXED_SIZES = {h2.PRIORITY: 5, h2.RST_STREAM: 4, h2.PING: 8, h2.WINDOW_UPDATE: 4}
-"""The frames that must have a certain size."""
+"""The required payload size of each frame type that has a fixed size."""
 
 ABOUT_THE_CONNECTION = {h2.SETTINGS, h2.PING, h2.GOAWAY}
-"""Frames that must be on stream 0. WINDOW_UPDATE may be, and all others must not be."""
+"""The frame types that must be sent on stream 0. Of the other types, only WINDOW_UPDATE may use that stream."""
 
 HANDLERS: dict[int, Callable[[Http2Protocol, int, int, bytes], Http2Event | None]] = {
     h2.DATA: Http2Protocol._on_data,
@@ -519,4 +519,4 @@ HANDLERS: dict[int, Callable[[Http2Protocol, int, int, bytes], Http2Event | None
     h2.WINDOW_UPDATE: Http2Protocol._on_window_update,
     h2.CONTINUATION: Http2Protocol._on_continuation,
 }
-"""By type of frame. Other types are ignored."""
+"""The method that handles each frame type. Frames of other types are ignored."""

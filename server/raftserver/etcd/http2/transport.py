@@ -40,7 +40,6 @@ class StreamHandler:
         self.task = asyncio.get_running_loop().create_task(work)
 
     async def sent(self) -> None:
-        """Wait until all data has been sent."""
         if self.stream.pending:
             self._sent = asyncio.get_running_loop().create_future()
             await self._sent
@@ -51,7 +50,7 @@ class StreamHandler:
 
 
 Accept = Callable[["Http2Connection", Stream, Headers], StreamHandler]
-"""Returns the handler of a new request."""
+"""A callback that returns the handler for a new request."""
 
 
 class Http2Connection(asyncio.Protocol):

@@ -23,7 +23,7 @@ from raftserver.node.storage.snapshots import MAX_SNAPSHOT_BYTES
 HASH_BYTES = hashlib.sha256().digest_size
 
 FORMAT_END = 64
-"""The name of the format is in the first record, before this offset."""
+"""How many bytes at the start of a backup are searched for the name of its format."""
 
 BBOLT_MAGIC = bytes.fromhex("edda0ced")
 BBOLT_MAGIC_OFFSET = 16

@@ -13,10 +13,10 @@ from raftserver.etcd.store.store import Store
 from raftserver.node import Node, RequestFailedError
 
 MAX_EXPIRED = 500
-"""Leases to end in one heartbeat interval."""
+"""The most expired leases that the leader revokes per heartbeat interval."""
 
 MIN_STALE_DEADLINES = 1_000
-"""Outdated deadlines that may remain in the queue, in addition to one for each lease."""
+"""How many outdated deadlines the expiry queue may hold, beyond one per lease, before it is rebuilt."""
 
 
 class Deadline(NamedTuple):
@@ -67,7 +67,7 @@ class Lessor:
                 self._set_deadlines({id: kept for id, kept in self._deadlines.items() if self._is_alive(kept)})
 
     def _is_alive(self, deadline: Deadline) -> bool:
-        """Return whether a lease exists and has not been renewed since."""
+        """Return whether a deadline still applies: its lease exists, and has not been renewed since it was set."""
         lease = self._store.lease(deadline.id)
         return lease is not None and lease.renewal == deadline.renewal
 

@@ -18,12 +18,12 @@ from raftserver.node import Member, Node, OutcomeUnknownError, Reason, RequestFa
 T = TypeVar("T")
 
 DEFAULT_QUOTA_BYTES = 2 * 2**30
-"""As in etcd."""
+"""The storage quota if --quota-backend-bytes is not set. etcd has the same default."""
 
 FSYNC_METRIC = "etcd_disk_wal_fsync_duration_seconds"
 
 FSYNC_BUCKETS_S = [0.001 * 2**power for power in range(14)]
-"""The same as in etcd."""
+"""The bucket bounds of the fsync duration histogram, which are the same as etcd's."""
 
 ERRORS = {
     Reason.INVALID_COMMAND: errors.invalid_request,

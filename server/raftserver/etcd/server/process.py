@@ -49,7 +49,7 @@ ETCD_WORDS = {
     "`force_new_cluster=True`": "--force-new-cluster",
     "`token`": "--initial-cluster-token",
 }
-"""The errors of a node name the calls of the library. An operator of this server has these instead."""
+"""Maps the library calls that a node's error messages mention to the equivalent commands and options of etcd."""
 
 SWITCH_INTERVAL_S = 0.0001
 """How long a thread waits for the interpreter while another one computes.
@@ -59,7 +59,7 @@ latency each time.
 """
 
 GARBAGE_THRESHOLDS = (50_000, 20, 100)
-"""Run the garbage collector rarely: there are few cycles, and it visits all keys and versions."""
+"""Thresholds that make Python's garbage collector run rarely. It finds few cycles, but visits all keys and versions."""
 
 
 EXIT_UNUSABLE = 2

@@ -22,10 +22,10 @@ BLOB_BYTES = 32 * 1024
 """Maximum size of the pieces of a snapshot."""
 
 PAGE_BYTES = 512
-"""The size of a snapshot is a multiple of this."""
+"""The block size to which a backup is padded, because etcdctl detects the trailing hash from the file's size."""
 
 MAX_SNAPSHOTS = 4
-"""Snapshots to send at a time: each holds a copy of the store's maps."""
+"""The most backups that a server sends at once, because each holds a copy of the store's maps."""
 
 STALE_BACKUP = (
     "raftproof: this server reaches no majority, so its backup could lack acknowledged writes: use another server; if"
@@ -104,7 +104,6 @@ class MaintenanceService:
         return header(self._backend, self._backend.store.revision)
 
     async def alarm(self, message: rpc.AlarmRequest) -> rpc.AlarmResponse:
-        """List the alarms, or activate or deactivate an alarm."""
         activates = message.action == rpc.AlarmRequest.ACTIVATE
         if activates and message.alarm != rpc.AlarmType.NOSPACE:
             raise not_supported("other alarms than NOSPACE")

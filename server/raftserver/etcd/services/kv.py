@@ -17,15 +17,15 @@ from raftserver.etcd.store.requests import Compaction, DeleteRange, Put, Range, 
 from raftserver.etcd.store.validation import check, is_read_only
 
 LARGE_READ_KEYS = 300
-"""A read of more keys is large. A connection gets one large response at a time."""
+"""The number of keys above which a read counts as large. A connection gets one large response at a time."""
 
 LARGE_TXN_OPERATIONS = 200
 
 LARGE_TXN_KEYS = 10_000
-"""A write transaction that processes more keys takes 3 ms or more, so a pause follows it."""
+"""The number of keys above which a write transaction is followed by a pause, because it takes 3 ms or more."""
 
 MAX_TXN_KEYS = 100_000
-"""Keys that a transaction may process. Operations count as keys too (see `Store.work_of`)."""
+"""The most keys that a transaction may process. Operations count as keys too (see `Store.work_of`)."""
 
 KEY_S = 1e-6
 """Upper bound of the time in seconds to process one key."""

@@ -15,19 +15,19 @@ from raftserver.etcd.proto import rpc_pb2 as rpc
 from raftserver.etcd.store.requests import LeaseGrant, LeaseKeepAlive, LeaseResponse, LeaseRevoke, Response
 
 NO_SUCH_LEASE = -1
-"""The time to live of an unknown lease."""
+"""The TTL that is reported for a lease that does not exist."""
 
 MAX_RENEWALS = 1000
 """Maximum number of concurrent renewals in a stream. Clients use one stream for all leases."""
 
 MAX_RENEWALS_PER_CONNECTION = 500
-"""Renewals in progress on all streams of a connection; further ones wait. The log has a queue of 20,000 writes."""
+"""The most lease renewals in progress per connection, so that one client cannot fill the queue of 20,000 writes."""
 
 IN_PROGRESS: WeakKeyDictionary[Http2Connection, asyncio.Semaphore] = WeakKeyDictionary()
-"""Limits the renewals of each connection."""
+"""A semaphore for each connection, which limits its concurrent lease renewals."""
 
 STARTS_PER_TURN = 10
-"""Renewals of a stream to start before other requests are served. The first one is followed by a turn, too."""
+"""How many lease renewals a stream starts before it yields to other requests. It also yields after the first."""
 
 
 class LeaseService:
@@ -68,7 +68,6 @@ class LeaseService:
         )
 
     async def time_to_live(self, message: rpc.LeaseTimeToLiveRequest) -> rpc.LeaseTimeToLiveResponse:
-        """Return the remaining time of a lease, and its keys if requested."""
         await self._backend.confirm_read()
         lease = self._backend.store.lease(message.ID)
         remaining = await self._backend.remaining_ttl(message.ID) if lease else NO_SUCH_LEASE

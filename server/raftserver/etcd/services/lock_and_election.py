@@ -31,7 +31,7 @@ DEFAULT_TTL_S = 60
 NOT_LEADER = "election: not leader"
 
 Ticket = election.LeaderKey
-"""A place in a queue: the queue's name, and a key with its create revision (`rev`) and lease."""
+"""A client's place in the queue of a lock or election: its name, and a key with its create revision and lease."""
 
 
 class KeyQueues:
@@ -46,7 +46,7 @@ class KeyQueues:
         self._withdrawals: set[asyncio.Task[None]] = set()
 
     async def _acquire(self, name: bytes, lease: int, value: bytes | None, expired: str) -> election.CampaignResponse:
-        """Enter a queue, and wait to be first. A value of None keeps that of an existing key.
+        """Add a key to a lock's or election's queue, and wait until it is first. A `value` of None keeps the old one.
 
         Raises RequestError, with the text `expired` if the key was deleted in the meantime.
         """
@@ -75,7 +75,7 @@ class KeyQueues:
         return election.CampaignResponse(header=entered.header, leader=ticket)
 
     async def _wait_for_predecessors(self, ticket: Ticket) -> None:
-        """Watch only the direct predecessor, so that a deletion wakes one client. Stale reads only delay it."""
+        """Wait until all earlier keys in the queue are gone. Watch only the last, so a deletion wakes one client."""
         while True:
             found = await self._read(ticket.name, SortOrder.DESCEND, max_create_revision=ticket.rev - 1)
             if not found.kvs:
@@ -196,7 +196,7 @@ async def without_code(call: Awaitable[object]) -> object:
 
 
 def range_of(name: bytes) -> tuple[bytes, bytes]:
-    """Return the range of the keys with the prefix NAME/. The character 0 follows the slash."""
+    """Return the key range for the prefix `name` + "/". It ends at "0", the character after the slash."""
     return name + b"/", name + b"0"
 
 

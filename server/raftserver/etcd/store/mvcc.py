@@ -32,13 +32,13 @@ VERSION_OVERHEAD_BYTES = 200
 """Approximate memory of a version, in addition to its key and value, in bytes."""
 
 MIN_TTL_S = 2
-"""etcd's minimum is one and a half election timeouts; with its default settings, this value."""
+"""The shortest TTL that a lease is granted. It equals etcd's default minimum: 1.5 election timeouts, rounded up."""
 
 MAX_TTL_S = 9_000_000_000
-"""As in etcd."""
+"""The longest TTL that a lease may have, as in etcd."""
 
 STEP = 200
-"""Keys or revisions that one step looks at. A step takes at most about 0.2 ms."""
+"""How many keys or revisions a long operation processes before it yields, which takes at most about 0.2 ms."""
 
 mod_revision = attrgetter("kv.mod_revision")
 
@@ -62,7 +62,7 @@ class Leases(dict[int, Lease]):
     """
 
     last_renewal = 0
-    """The number of the last grant or renewal of any lease."""
+    """The sequence number of the most recent grant or renewal of any lease."""
 
     def grant(self, id: int, ttl: int) -> None:
         """Create a lease with a TTL of at least MIN_TTL_S.
@@ -98,14 +98,14 @@ class Contents:
         self.compact_revision = NEVER_COMPACTED
         self.size = 0  # of all versions that are not compacted, with the uncommitted ones
         self.obsolete_size = 0
-        """The part of `size` that the compact revision has replaced. It counts as free: see `set_compact_revision`."""
+        """The bytes in `size` of versions replaced at the compact revision. They count as free space in the quota."""
         self.current: dict[bytes, StoredKeyValue] = {}
         # The keys of `current`, for ranges; a dict is faster for single keys.
         self.keys: SortedList[bytes] = SortedList()
         self.deleted: SortedList[bytes] = SortedList()
-        """Deleted keys that existed at a readable revision."""
+        """The keys that are deleted now, but still exist at some revision that has not been compacted."""
         self.history: list[tuple[KeyEvent, ...]] = []
-        """The changes of each revision; the last are those of `revision`."""
+        """The changes of each uncompacted revision, oldest first, ending with those of `revision`."""
         self.leases = Leases()
         self.alarms: frozenset[int] = frozenset()
         # Oldest first, with the uncommitted ones. A key without any is the same at all readable revisions.
@@ -113,7 +113,7 @@ class Contents:
         self.uncommitted: list[KeyEvent] = []
         """The changes of the write in progress."""
         self.garbage: list[tuple[KeyEvent, ...]] = []
-        """Compacted revisions whose changes are still in the lists of their keys. No read can reach them."""
+        """The changes of compacted revisions, which no read can reach, until `collect_garbage` frees them."""
         self._freed_bytes = array("q")  # for each revision in the history: the bytes that its compaction frees
         self._uncommitted_freed_bytes = 0
 
@@ -345,7 +345,7 @@ class Contents:
 
 
 def freed_by(event: KeyEvent) -> int:
-    """Return the bytes that the compaction of a change frees."""
+    """Return how many bytes are freed when a change is compacted."""
     return (size_of(event.prev_kv) if event.prev_kv else 0) + (size_of(event.kv) if event.is_deletion else 0)
 
 

@@ -17,10 +17,10 @@ from raftserver.etcd.store import requests as api
 from raftserver.etcd.store.mvcc import STEP, Contents
 
 KEYS_PER_OPERATION = 30
-"""An operation takes about as long as reading this number of keys."""
+"""The cost of one operation in a transaction, as the number of keys that could be read in the same time."""
 
 KEYS_PER_OLD_KEY = 5
-"""Reading a key at an old revision takes about as long as reading this number of current keys."""
+"""The cost of reading a key at an old revision, as the number of current keys that could be read in the same time."""
 
 
 def work_of(contents: Contents, request: api.Operation) -> int:
@@ -150,7 +150,7 @@ DELETIONS: dict[type, Callable[[Contents, Any], Steps[Any]]] = {
     api.LeaseRevoke: revoke_lease,
     api.LeaseExpire: expire_lease,
 }
-"""A small request can delete any number of keys, so these writes take steps."""
+"""The handlers of the requests that delete keys. They run in steps, because one request can delete many keys."""
 
 
 def write(contents: Contents, request: api.Write, with_reads: bool = True) -> Steps[Any]:
@@ -166,7 +166,7 @@ def write(contents: Contents, request: api.Write, with_reads: bool = True) -> St
 # Ranges
 
 bounds_of = attrgetter("min_mod_revision", "max_mod_revision", "min_create_revision", "max_create_revision")
-"""Returns the bounds of a range request; 0 means none."""
+"""Returns the minimum and maximum mod and create revisions by which a range request filters; 0 means no filter."""
 
 
 def read_range(contents: Contents, request: api.Range, newest: int) -> Steps[api.RangeResponse]:
@@ -212,7 +212,7 @@ def readable_revision(contents: Contents, revision: int, newest: int) -> int:
 
 
 def _keys_to_fetch(request: api.Range) -> int | None:
-    """Return the number of keys to read, None for all: one more than the limit shows whether there are more.
+    """Return how many keys a range request must read, or None for all. One key beyond the limit determines `more`.
 
     As in etcd, this also holds if a sort target but no sort order is given: the first keys are fetched, then sorted.
     """
@@ -247,7 +247,6 @@ def _merge_sort(items: list[Any], key: Any = None, reverse: bool = False) -> Ste
 
 
 def _collected(kvs: Iterator[api.StoredKeyValue]) -> Steps[list[api.StoredKeyValue]]:
-    """Return the items of an iterator, computed in steps."""
     result: list[api.StoredKeyValue] = []
     while part := list(islice(kvs, STEP)):
         result += part

@@ -16,7 +16,7 @@ from typing import Annotated
 import msgspec
 
 Int64 = Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)]
-"""An integer in etcd's API. A larger one, from a faulty server, could not be sent to clients."""
+"""A signed 64-bit integer, as in etcd's API. A larger value from a faulty server could not be sent to clients."""
 
 
 class SortOrder(enum.IntEnum):

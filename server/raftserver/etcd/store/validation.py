@@ -79,7 +79,7 @@ class Deletions:
     def __init__(self) -> None:
         self.ranges: list[tuple[bytes, bytes]] = []
         self._furthest: list[bytes] = []
-        """For each of the sorted ranges: the greatest end up to it, so that one binary search finds a key."""
+        """The running maximum of the sorted ranges' ends, so that a binary search tells if a key is covered."""
 
     def add(self, ranges: Sequence[tuple[bytes, bytes]]) -> None:
         """Add ranges, as pairs of first key and `range_end`."""

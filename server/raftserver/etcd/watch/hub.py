@@ -13,10 +13,10 @@ from raftserver.etcd.store.requests import KeyEvent
 from raftserver.etcd.watch.index import Watcher, WatchIndex, indexed
 
 EVENTS_PER_TURN = 1000
-"""Approximate number of events to read from the store before others are served."""
+"""Roughly how many events the hub reads from the store before it yields to other requests."""
 
 WATCHES_AT_ONCE = 10
-"""Watches to notify of a revision at once; others follow in slices."""
+"""How many watches are notified of a revision without interruption. The rest are notified in time slices."""
 
 
 class SyncWaiter(NamedTuple):
@@ -40,7 +40,7 @@ class WatchHub:
         self._waiters: deque[SyncWaiter] = deque()  # by ascending revision
         self.revision = backend.store.revision
         self._synced = self.revision
-        """The last revision that all watches here have received. While one is being sent, it is behind `revision`."""
+        """The last revision that was sent to all of the hub's watches. It lags behind `revision` during a delivery."""
 
     def join(self, watcher: Watcher) -> bool:
         """Add a watch if it has received all events up to `revision`. Return whether the watch was added."""
@@ -56,7 +56,6 @@ class WatchHub:
         return True
 
     def leave(self, watcher: Watcher) -> None:
-        """Remove a watch. The hub's task ends when no watch is left."""
         self._index.discard(watcher)
         if not self._index and self._following is not None:
             self._following.cancel()
@@ -73,7 +72,7 @@ class WatchHub:
             self._waiters.append(SyncWaiter(revision, report))
 
     def _report(self) -> None:
-        """Call the functions that wait for the last revision sent."""
+        """Call the `when_synced` callbacks whose revision has now been sent to all watches."""
         while self._waiters and self._waiters[0].revision <= self._synced:
             self._waiters.popleft().report(self._synced)
 

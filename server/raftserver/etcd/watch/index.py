@@ -43,7 +43,7 @@ class Watcher:
     in_fragments: bool = False
     wants_progress: bool = False
     was_notified: bool = False
-    """Whether anything was sent since the last progress notification."""
+    """Whether this watch has received a response since the last round of progress notifications."""
 
     def wanted(self, events: Sequence[KeyEvent]) -> Sequence[KeyEvent]:
         """Return the events that have not been sent yet and pass the filters."""
@@ -59,7 +59,7 @@ class WatchIndex:
 
     def __init__(self) -> None:
         self._groups: dict[tuple[bytes, bytes], dict[Watcher, None]] = {}
-        """The watches by key and range_end."""
+        """The watches, grouped by their key and `range_end`."""
         self._ranges: RangeTree[dict[Watcher, None]] = RangeTree()
 
     def __bool__(self) -> bool:
@@ -145,6 +145,5 @@ def indexed(events: Sequence[KeyEvent]) -> Steps[EventBatch]:
 
 
 def size_of(event: KeyEvent) -> int:
-    """Return the approximate size of an event in bytes."""
     before = len(event.prev_kv.value) if event.prev_kv else 0
     return len(event.kv.key) + len(event.kv.value) + before + EVENT_BYTES

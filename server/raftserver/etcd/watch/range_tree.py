@@ -16,10 +16,10 @@ from typing import Generic, TypeVar
 Value = TypeVar("Value")
 
 FROM_KEY = b"\0"
-"""As `range_end`: no upper bound."""
+"""The special `range_end` that selects all keys from the start key on, as in etcd."""
 
 End = tuple[bool, bytes]
-"""The end of a range: whether it is unbounded, and the key. Ends are ordered."""
+"""The end of a key range, as (is unbounded, key), so that an unbounded end sorts after all others."""
 
 Position = tuple[bytes, End]
 """The start and the end of a range, by which the tree is sorted."""
@@ -60,7 +60,6 @@ class RangeTree(Generic[Value]):
         self._root: Subtree[Value] = None
 
     def add(self, start: bytes, range_end: bytes, value: Value) -> None:
-        """Add a range that is not in the tree."""
         node = RangeNode(position_of(start, range_end), value)
         lower, greater = split(self._root, node.position)
         self._root = merged(merged(lower, node), greater)
@@ -73,7 +72,6 @@ class RangeTree(Generic[Value]):
         self._root = merged(lower, greater)
 
     def containing(self, key: bytes) -> Iterator[Value]:
-        """Yield the values of all ranges that contain a key."""
         point = (False, key)
         subtrees = [self._root]
         while subtrees:

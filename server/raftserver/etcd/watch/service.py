@@ -17,10 +17,10 @@ from raftserver.etcd.watch.range_tree import FROM_KEY
 from raftserver.etcd.watch.stream import NO_WATCH, WatchStream
 
 REQUESTS_PER_TURN = 20
-"""Requests of a stream to process before others are served."""
+"""How many requests of a watch stream are processed before the server yields to other clients."""
 
 MAX_FILTERS = 100
-"""Maximum number of filters of a watch; a request has space for a million."""
+"""The most filters that a watch may have. Without a limit, one request could contain a million."""
 
 
 class WatchService:

@@ -25,16 +25,16 @@ from raftserver.etcd.watch.hub import EVENTS_PER_TURN, WATCHES_AT_ONCE, WatchHub
 from raftserver.etcd.watch.index import EventBatch, Watcher, WatchIndex, indexed, size_of
 
 MAX_QUEUE_BYTES = 2 * 1024 * 1024
-"""Size at which the queue is full; the last response may exceed it."""
+"""The size at which a stream's response queue counts as full. The last response may exceed it."""
 
 RESPONSE_BYTES = 200
 """Approximate size of a response without keys and values."""
 
 REMOVALS_PER_TURN = 100
-"""Watches of a closed stream to remove before others are served."""
+"""How many watches of a closed stream are removed before the server yields to other clients."""
 
 RESPONSES_PER_ITERATION = 100
-"""Responses of a stream that are sent in one iteration of the event loop."""
+"""The most responses that a stream sends in one iteration of the event loop."""
 
 NO_WATCH = -1
 """The id in responses that concern no watch, or all watches."""
@@ -47,7 +47,7 @@ class QueuedResponse(NamedTuple):
     size: int = RESPONSE_BYTES
     events: Sequence[KeyEvent] = ()
     prev_kv_after: float = inf
-    """Events after this revision have their previous version."""
+    """The revision after which events include `prev_kv`; infinity if the watch has not asked for previous values."""
     fragment_bytes: float = inf
 
     def messages(self) -> Steps[deque[rpc.WatchResponse]]:
@@ -87,7 +87,7 @@ class WatchStream:
         self._queue_bytes = 0
         self._progress_requested = False  # several requests that wait get one response
         self._min_progress = 0
-        """A progress notification must not name an earlier revision: the client has already seen this one."""
+        """The lowest revision that a progress notification may report, because the client has already seen it."""
         self._work = asyncio.Event()  # wakes `responses`
         self._fell_behind = asyncio.Event()  # wakes `catch_up`
         self._has_capacity = asyncio.Event()  # set exactly while `_queue_bytes` is below MAX_QUEUE_BYTES
@@ -166,7 +166,6 @@ class WatchStream:
     # Responses
 
     def send(self, watch_id: int, revision: int | None = None, **fields: Any) -> None:
-        """Append a response to the queue, by default with the current revision."""
         head = header(self._backend, self.revision if revision is None else revision)
         self._enqueue(QueuedResponse(rpc.WatchResponse(header=head, watch_id=watch_id, **fields)))
 
@@ -208,9 +207,9 @@ class WatchStream:
                 await self._work.wait()
 
     def _answer_progress(self, revision: int) -> None:
-        """Send the revision up to which all events have been sent, and none later.
+        """Answer a progress request with `revision`, if the client has received exactly the events up to it.
 
-        A client resumes all its watches there. So, as in etcd, there is no answer while one starts in the future.
+        Clients resume all watches at that revision, so, as in etcd, do not answer while a watch starts in the future.
         """
         if self._behind or revision < self._min_progress:
             self.request_progress()
@@ -302,7 +301,7 @@ class WatchStream:
 
 
 def within_size(changes: Iterable[tuple[int, Sequence[KeyEvent]]]) -> Iterator[tuple[int, Sequence[KeyEvent]]]:
-    """Yield revisions until their events fill the queue."""
+    """Yield revisions with their events, and stop once the events would fill a stream's response queue."""
     size = 0
     for revision, events in changes:
         yield revision, events

@@ -14,7 +14,7 @@ CORS_HEADERS = {
     "Access-Control-Allow-Headers": "accept, content-type, authorization",
     "Access-Control-Allow-Methods": "POST, GET, OPTIONS, PUT, DELETE",
 }
-"""The same values as in etcd's responses."""
+"""The CORS headers of responses to allowed origins, with the same values as in etcd."""
 
 FOREIGN_HOST = "the Host header is not in --host-whitelist, which prevents DNS rebinding attacks"
 FOREIGN_ORIGIN = "the Origin header is not in --cors"

@@ -25,13 +25,13 @@ from raftserver.etcd.wire.http_server import Application, HttpConnection
 HTTP1_LINE = re.compile(rb"[^ ]+ [^ ]+ HTTP/1\.[01]\r?\n")
 
 MAX_LINE_BYTES = 4096
-"""A longer first line is passed to HTTP/1.1, which refuses it."""
+"""The most bytes of a connection's first line to read when detecting its protocol. HTTP/1.1 refuses longer lines."""
 
 RESERVED_DESCRIPTORS = 150
 """File descriptors reserved for the disk, the other servers and the process itself."""
 
 KEEPALIVE_IDLE_S = 30
-"""Idle time before the kernel sends a TCP keepalive packet. So lost clients are noticed, even if they only watch."""
+"""The idle time before the kernel sends a TCP keepalive, which detects lost clients even if they only watch."""
 
 
 class Connections:
@@ -111,7 +111,7 @@ class Connections:
     def _on_handshake(
         self, connected: socket.socket, remote: Address, sniffer: "ProtocolSniffer", task: asyncio.Task[Any]
     ) -> None:
-        """Forget a connection whose TLS handshake has failed. The others wait for their first bytes."""
+        """Clean up a connection if its TLS handshake has failed or was cancelled."""
         self._handshakes.discard(task)
         error = None if task.cancelled() else task.exception()
         if isinstance(error, OSError):
@@ -168,7 +168,7 @@ class ProtocolSniffer(asyncio.Protocol):
             protocol.data_received(self._received)
 
     def _detect(self, transport: asyncio.Transport) -> asyncio.Protocol | None:
-        """Return the client's protocol, None if it is unknown; close the connection if invalid."""
+        """Return the protocol that the first bytes indicate, or None if undecided. Close an invalid connection."""
         received = self._received
         connections = self._connections
         if len(received) < len(PREFACE) and PREFACE.startswith(received):

@@ -162,13 +162,13 @@ async def body_of(response: Message) -> bytes:
 
 
 COUNTED_BYTES = 64 * 1024
-"""Bytes to scan before each check of the limit."""
+"""How many bytes of a JSON body are scanned at a time while counting its values against MAX_VALUES."""
 
 LARGE_TEXT_CHARACTERS = 1_000
-"""A longer text is parsed in a turn of its own."""
+"""The length above which a JSON request waits for its own time slice before it is parsed."""
 
 MAX_VALUES = 10_000
-"""JSON values in a request. A value of a few bytes can take much time to convert."""
+"""The most JSON values that a request may contain, because even a tiny value can be slow to convert."""
 
 
 def text_of(body: bytes) -> str:

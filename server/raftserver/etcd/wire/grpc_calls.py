@@ -33,10 +33,10 @@ AUTH = "/etcdserverpb.Auth/"
 TIMEOUT = re.compile(rb"([0-9]{1,8})([HMSmun])")
 
 UNITS = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b"n": 1e-9}
-"""Units of `grpc-timeout` in seconds."""
+"""The length in seconds of each unit that the `grpc-timeout` header can use."""
 
 TRY_ANOTHER_SERVER = RequestError(Code.UNAVAILABLE, "there is no connection available")
-"""The only error after which etcd's Go client repeats a write at another endpoint. It must have had no effect."""
+"""The only error that makes etcd's Go client retry a write elsewhere. Use it only if the write had no effect."""
 
 KEY_WRITES = ("Put", "DeleteRange", "Txn", "Compact")
 
@@ -143,7 +143,6 @@ class GrpcCall(StreamHandler):
             self.start(self._run(request))
 
     def finish(self) -> None:
-        """Reject the call if it has no request."""
         if self.task is None:
             self._refuse(no_message(self._method.request))
 
@@ -179,7 +178,7 @@ class GrpcCall(StreamHandler):
             end_with_error(self.stream, refusal)
 
     def _ends_with(self, code: int) -> bool:
-        """Count the call with its status code. Return False if it had ended already."""
+        """Mark the call as ended, and count its status code in the metrics. Return False if it had already ended."""
         if self._has_ended:
             return False
         self._has_ended = True

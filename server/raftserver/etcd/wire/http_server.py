@@ -24,7 +24,7 @@ from raftserver.etcd.http2.transport import Http2Connection, StreamHandler
 PLAIN_TEXT = "text/plain; charset=utf-8"
 
 MAX_QUERY_LENGTH = 500
-"""The rest of a longer query is ignored: parsing it would delay other clients."""
+"""The length at which a URL's query string is cut off, because parsing a long one would delay other clients."""
 
 
 class HttpRequest(NamedTuple):
@@ -36,7 +36,7 @@ class HttpRequest(NamedTuple):
     body: bytes
     query: str = ""
     messages: AsyncIterator[bytes] | None = None
-    """Present if the client asks for a WebSocket. A streaming response with status 101 accepts it."""
+    """The client's WebSocket messages, if it asks for an upgrade. A streaming response with status 101 accepts it."""
 
 
 class HttpResponse(NamedTuple):

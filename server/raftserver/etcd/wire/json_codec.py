@@ -28,7 +28,7 @@ def to_json(message: Message) -> str:
 
 
 PIECE_ELEMENTS = 20
-"""List elements to write in one piece, which takes about 0.1 ms."""
+"""How many list elements are encoded as JSON in one piece, which takes about 0.1 ms."""
 
 
 def pieces(message: Message) -> Iterator[str]:
@@ -103,7 +103,7 @@ def parse(text: str, position: int) -> tuple[object, int]:
 
 
 NOT_AN_INTEGER = object()
-"""Stands for a number with a fraction, an exponent or too many digits. It is only allowed in an unknown field."""
+"""A placeholder for a JSON number with a fraction, an exponent or too many digits. Only unknown fields may hold it."""
 
 MAX_DIGITS = 20
 """Maximum length of a 64-bit number, including its sign."""
@@ -175,11 +175,11 @@ ENUM_NUMBERS = range(-(2**31), 2**31)
 BYTE_VALUES = range(256)
 
 QUOTED_INTEGER = re.compile(r"-?(0|[1-9][0-9]*)")
-"""An integer in a string, the usual form of 64-bit numbers: JavaScript would round them."""
+"""Matches an integer inside a JSON string. 64-bit numbers are usually quoted, because JavaScript would round them."""
 
 
 LONE_SURROGATE = re.compile("[\ud800-\udfff]")
-"""JSON can express these, but UTF-8 cannot. Like Go, we replace them."""
+"""Matches unpaired UTF-16 surrogates, which JSON can express but UTF-8 cannot. Like Go, we replace them."""
 
 
 def scalar(field: FieldDescriptor, value: object) -> object:
@@ -219,7 +219,7 @@ def enum_number(field: FieldDescriptor, value: object) -> int:
 
 
 BASE64 = re.compile(r"[A-Za-z0-9+/]*+={0,2}")
-"""Base64, if its length is a multiple of 4. Even with `validate`, some versions of `b64decode` accept more padding."""
+"""Matches base64 text, except for its length. Some versions of `b64decode` accept excess padding despite `validate`."""
 
 
 def bytes_from(field: FieldDescriptor, value: object) -> bytes:

@@ -23,7 +23,7 @@ from raftserver.node.replica import NO_BATCH, NewMachine, Replica
 MachineOutput = core.Apply | core.Restore | core.ReadReady
 
 MAX_HASH_SHARE = 0.2
-"""The share of its time beyond which a node skips state hashes, as when it catches up over many comparison points."""
+"""The largest fraction of its time that a node spends hashing its state. It skips further hashes, as in a catch-up."""
 
 
 class ClientRequests(NamedTuple):
@@ -193,7 +193,7 @@ class Applier:
             self._clients.writes.on_applied(applied, entry.command)
 
     def _hash_state(self, replica: Replica, index: int) -> Steps[None]:
-        """Hash the state at a comparison point. The queue is idle, so the first piece precedes the next entry."""
+        """Hash the state at a comparison point. The hash begins before the next entry is applied."""
         state_hash = StateHash(replica.machine.state_hash, self._now)
         thread = replica.on_disk.thread if replica.on_disk else None
         if thread:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from raftserver.node.limits import Timing
 
 MIN_WAIT_S = 0.0001
-"""A timer without any delay could fire again and again before it is due by the clock."""
+"""The shortest delay of the batch timer. Without a delay, it could fire repeatedly before the clock has advanced."""
 
 
 class BatchTimer:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from raftserver.node.records import Checksum, ChecksumKind
 
 MAX_CHECKSUMS = 8_192
-"""Checksums to keep of each server: over an hour of writes, for a node that catches up from the log."""
+"""How many checksums are kept per server: over an hour's worth, for a node that is catching up from the log."""
 
 Servers = frozenset[int]
 

@@ -56,10 +56,10 @@ from raftserver.node.records import ClusterId, Member, ReplicaReport
 from raftserver.node.replica import NO_BATCH, NewMachine, Replica, valid_request_id
 
 RECONNECT_ELECTION_TIMEOUTS = 2
-"""For this time, a leader still keeps the entries for a follower whose connection has ended."""
+"""For how many election timeouts a leader keeps the log entries that a disconnected follower still needs."""
 
 MAX_UNAPPLIED_READS = 32
-"""With this many ReadIndex answers waiting for entries, further requests would only fill the memory."""
+"""The most confirmed ReadIndex requests that may wait for entries to be applied. More would only fill the memory."""
 
 REMOVED = (
     "this server was removed from the cluster, by a membership change or by a forced new cluster at another server."
@@ -78,10 +78,10 @@ class Driver:
     """
 
     require = staticmethod(require_invariants)
-    """Checks the invariants after every step. Tests of other checkers replace it."""
+    """The function that checks the invariants after every step. Tests of other checkers replace it."""
 
     applier_class = Applier
-    """Mutants replace it."""
+    """The class that applies committed entries. Mutants replace it."""
 
     stops_at_contradictions = False
     """Whether to stop if a message contradicts this server's state. Only for tests: in production, one faulty server
@@ -424,7 +424,7 @@ class Driver:
             self._step(core.ClientRequest(ENCODER.encode(ClusterId(self.random.randrange(1, 2**64)))))
 
     def _is_needed_by_follower(self, index: int) -> bool:
-        """Whether this server leads, and a live follower lacks an entry. One that loads a snapshot may be silent."""
+        """Return whether this server leads and a live follower, even a silent one, still lacks the entry at `index`."""
         return self.is_leader and any(
             self.transport.is_connected(peer) or self._timers.has_answered(peer, RECONNECT_ELECTION_TIMEOUTS)
             for peer in self.raft.peers(self.state)
@@ -455,7 +455,7 @@ class Driver:
         self.disk.append(core.Persist(state.current_term, state.voted_for, log.last_index + 1, snapshot=log.snapshot))
 
     def _updated(self, input: core.Input) -> core.Input:
-        """Return an input with the news since it was queued: a transfer may have ended, or a leader has been heard."""
+        """Refresh a queued input, because a snapshot transfer may have ended or a leader been heard in the meantime."""
         if isinstance(input, core.HeartbeatTimeout):
             return core.HeartbeatTimeout(self.transport.snapshots_in_flight())
         if isinstance(input, core.Receive) and isinstance(input.message, core.VoteRequest):
@@ -504,7 +504,7 @@ class Driver:
 
     @property
     def _holds_writes(self) -> bool:
-        """Whether new entries wait, so that another server or the state machine can catch up."""
+        """Whether new entries are held back, during a leadership transfer or while the state machine is overloaded."""
         return self._transferring or self.applier.is_overloaded
 
     def _propose_client_requests(self) -> None:

@@ -7,7 +7,7 @@ from raftimpl.core import types as core
 from raftserver.node.limits import Limits
 
 ClockedInput = tuple[core.Input, int]
-"""An input, and for a message its sender's logical clock. A plain tuple, because every message makes one."""
+"""An input for the core, with the sender's logical clock if it is a message. A plain tuple is cheapest to create."""
 
 
 class Inbox:

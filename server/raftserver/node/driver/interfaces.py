@@ -23,7 +23,7 @@ class Disk(Protocol):
     """The size of the snapshot in `durable`."""
 
     commit_index: int | None
-    """The last index of `record_commit` before the disk was opened; None if that record was lost."""
+    """The commit index that `record_commit` last stored before the disk was opened; None if it was lost."""
 
     divergence: ReplicaDivergence | None
     """Why a majority has outvoted this server's replica; None if it has not."""

@@ -10,24 +10,24 @@ from raftserver.node.limits import Timing
 from raftserver.node.membership import MembershipView, lagging_learner_progress
 
 WRITE_SHARE = 0.25
-"""The part of a lagging learner's throughput that new entries may use, so catching up takes about a third longer."""
+"""The fraction of a lagging learner's throughput that new entries may use. Catching up takes a third longer."""
 
 RESERVE_SHARE = 0.1
-"""The part of the recent throughput that remains for small writes when large ones have used up the budget."""
+"""The fraction of recent throughput that is reserved for small writes once large ones have used up the budget."""
 
 SMALL_WRITE_SHARE = 0.1
-"""The part of the remaining reserve that one write may take, so that it always leaves room for smaller writes."""
+"""The largest fraction of the remaining reserve that one write may take, which leaves room for smaller writes."""
 
 OVERDUE_SHARE = 0.25
-"""After this part of the request timeout, a held write joins the next release, so that it does not time out."""
+"""The fraction of the request timeout after which a throttled write is released with the next batch."""
 
 MAX_SAMPLE_PERIODS = 4
-"""A learner that acknowledges nothing for this many election timeouts counts as down, and no longer slows writes."""
+"""For how many election timeouts a learner may be silent before it counts as down and no longer slows writes."""
 
 WARNING_INTERVAL_S = 60.0
 
 ENTRY_OVERHEAD_BYTES = 16
-"""About the size of an entry's term and framing in a message."""
+"""The approximate size of an entry's term and framing in a message."""
 
 
 class CatchUpThrottle:

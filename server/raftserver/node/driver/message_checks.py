@@ -66,7 +66,7 @@ def require_valid_change(change: core.Change | core.JointChange, content: bytes)
 
 
 def adds_writes(state: core.ServerState, message: core.Message) -> bool:
-    """Return whether a message extends the log beyond the leader's first entry, which reads need to be committed."""
+    """Return whether a message appends entries after a leader's first one. That one is exempt, since reads need it."""
     return (
         isinstance(message, core.AppendEntries)
         and message.prev_log_index <= state.log.last_index < message.prev_log_index + len(message.entries)

@@ -215,10 +215,10 @@ class PendingWrites:
             refuse((write.future for write in batch.writes), Reason.TIMED_OUT)
 
     def _take_up_to(self, latest: BatchNumber) -> list[ProposedBatch]:
-        """Remove and return the batches that cannot be applied after the batch `latest`.
+        """Remove and return the proposed batches up to number `latest`, which can no longer be applied after it.
 
-        Exceed an incarnation that another server has used under this server's name: the replica would treat all later
-        batches as repeated. The new one is random, because an earlier run of this server may have done the same.
+        If `latest` is beyond our own numbers, another server has used our name, and the replica would drop our batches
+        as duplicates. Then jump to a higher incarnation, at random, because an earlier run may have done the same.
         """
         taken = []
         while self.proposed and (self._incarnation, self.proposed[0].sequence) <= latest:
@@ -269,7 +269,7 @@ def first_read_id(server: int, incarnation: int) -> int:
 
 
 READS_PER_ITERATION = 50
-"""Reads that continue in one iteration of the event loop: some milliseconds of work."""
+"""How many confirmed reads are released per iteration of the event loop: a few milliseconds of work."""
 
 
 class PendingReads(ReadIds):

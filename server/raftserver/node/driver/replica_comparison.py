@@ -43,13 +43,13 @@ from raftserver.node.records import (
 from raftspec.quorum import majority
 
 IDLE_ELECTION_TIMEOUTS = 10
-"""The time between comparison points without commands, which still reveal a damaged state. With commands, it is 1."""
+"""The interval between comparison points in an idle cluster, in election timeouts. With commands, the interval is 1."""
 
 HASH_SHARE = 0.01
-"""The share of its time that a leader plans for hashing its state. So a large state is compared less often."""
+"""The fraction of its time that a leader budgets for state hashes, so a large state is compared less often."""
 
 MIN_WITNESSES = 2
-"""A single voter is a majority, but it is no more likely to be right than the learner that disagrees with it."""
+"""The fewest servers that can outvote another. A sole voter is a majority, but no more reliable than a learner."""
 
 GUIDE = 'see "Rebuild a node that has diverged" in the library guide'
 
@@ -100,7 +100,7 @@ class ReplicaComparison:
         self._publish({})
 
     def _resume_disputes(self) -> None:
-        """Continue the disputes with a new replica. Without a state hash, an old checksum may be the only evidence."""
+        """Restore the recorded disputes for a new replica. Without a state hash, they may be the only evidence."""
         replica = self._replica
         disputes = self._disk.disputes
         disputes = tuple(
@@ -258,7 +258,7 @@ class ReplicaComparison:
         return tuple(dispute for dispute in disputes if self._is_open(dispute, self._reconciled_in(dispute)))
 
     def _inherited_disputes(self, view: MembershipView) -> Iterator[ReplicaDispute]:
-        """Yield the disputes of the peers whose state this server's copy may be.
+        """Yield the disputes of each peer from which this server may have copied its state.
 
         Reporting them is not enough, because the dispute must outlast that peer's removal and this server's restarts.
         """
@@ -291,13 +291,13 @@ class ReplicaComparison:
         return descriptions
 
     def _is_open(self, dispute: ReplicaDispute, reconciled: Servers = frozenset()) -> bool:
-        """Return whether a dispute leaves this server's copy in doubt. The `reconciled` servers agree again."""
+        """Return whether a dispute is still undecided. `reconciled` are the opponents that now agree with us."""
         opponents = dispute.opponents - self._configuration.removed - self.diverged_peers - reconciled
         agreeing = self._agreeing_since(dispute.checksum.log_index, dispute.checksum.kind)
         return bool(opponents or dispute.is_final) and not self._is_decisive(agreeing & self._witnesses)
 
     def _reconciled_in(self, dispute: ReplicaDispute) -> Servers:
-        """Return the servers that agree with this one again, unless a snapshot may have made them agree."""
+        """Return the servers that now agree with this one in a dispute, unless a copied snapshot may be the reason."""
         checksum = dispute.checksum
         if dispute.is_inherited:  # an opponent whose state was replaced reports that itself
             return self._agreeing_since(checksum.log_index, checksum.kind)
@@ -343,7 +343,7 @@ class ReplicaComparison:
 
     @property
     def _witnesses(self) -> Servers:
-        """The servers whose checksums count against others. A copy of a damaged snapshot must not make a majority."""
+        """The servers whose checksums can outvote others. Diverged servers and unconfirmed copies do not count."""
         peers = frozenset(peer for peer, report in self._reports.items() if not (report.is_diverged or report.is_copy))
         return peers if self._disk.divergence or self._disk.is_copy else peers | {self._me}
 
@@ -372,7 +372,7 @@ class ReplicaComparison:
         )
 
     def _may_serve_again(self, divergence: ReplicaDivergence) -> bool:
-        """Return whether this server was rebuilt and agrees with a majority, or whether no voter would serve at all."""
+        """Return whether this diverged server may serve again: a majority now agrees, or all voters have diverged."""
         agreeing = self._agreeing_since(divergence.index, divergence.kind)
         is_rebuilt = self._is_majority(agreeing & (self._witnesses | {self._me}))
         return is_rebuilt or self._configuration.all_voters <= self.diverged_peers | {self._me}

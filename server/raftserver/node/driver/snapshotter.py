@@ -20,13 +20,15 @@ from raftserver.node.replica import NewMachine, Replica, from_snapshot
 from raftserver.node.storage.snapshots import snapshot_index
 
 COPIED_BYTES_PER_ENTRY = 16 << 10
-"""A large machine on disk gets fewer snapshots. The log that waits meanwhile takes about 2% of its size in memory."""
+"""The bytes of a disk machine's state per log entry between its snapshots, so a large machine gets fewer snapshots. The
+log that accumulates in the meantime takes about 2% of the machine's size in memory."""
 
 OVERDUE_USAGE = 2
-"""A log that has this many times its usual size at the start is compacted as soon as there is a snapshot."""
+"""The log size at startup, as a multiple of the usual size, from which the log is compacted right after a snapshot."""
 
 FULL_USAGE = 8
-"""At this size, restarts are evidently faster than snapshots, so new entries wait for that compaction."""
+"""The log size at startup, as a multiple of the usual size, from which new entries wait for a compaction. Such a log
+shows that the server restarts before it can finish a snapshot."""
 
 MAX_RETRY_ELECTION_TIMEOUTS = 32
 """The longest wait after a failed snapshot. The wait begins at one election timeout, and doubles with each failure."""
@@ -69,7 +71,7 @@ class Snapshotter:
         usage = self._log_usage(replica, limits.catch_up_entries, limits.catch_up_bytes)
         self._usage_at_start = 0.0 if disk.divergence or disk.disputes else usage  # 0 again after a compaction
         self.error = ""
-        """Why the last snapshot has failed; empty if it has not."""
+        """The error message of the last snapshot, or an empty string if that snapshot succeeded."""
 
     @property
     def _is_overdue(self) -> bool:
@@ -128,7 +130,7 @@ class Snapshotter:
                 yield piece
 
     def _on_failure(self, error: StateMachineError, replica: Replica) -> None:
-        """Try again later, because a snapshot changes no state. Raise the error once the log cannot grow any more."""
+        """Schedule a retry of a failed snapshot, with backoff. Raise the error instead if the log is full."""
         self._bytes += self._earlier_bytes
         self._earlier_bytes = 0
         self._usage_at_start = 0.0

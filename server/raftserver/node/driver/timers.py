@@ -10,7 +10,7 @@ from raftimpl.timers import Expiry, TimerState, timers_of
 from raftserver.node.limits import Timing
 
 MIN_WAIT_S = 0.001
-"""uvloop rounds to milliseconds, so it would repeat a shorter wait without letting time pass."""
+"""The shortest timer delay. uvloop rounds to milliseconds, so a shorter wait would repeat without time passing."""
 
 
 class LoopTimers:
@@ -49,7 +49,7 @@ class LoopTimers:
             self._handle.cancel()
 
     def _present(self) -> tuple[float, TimerState]:
-        """Return the current time, and the timers at that time."""
+        """Return the current time, and the state of the timers advanced to that time."""
         then, timers = self._latest
         now = self._loop.time()
         return now, timers if now == then else self._rules.elapse(timers, now - then)

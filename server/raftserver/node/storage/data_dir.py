@@ -75,14 +75,14 @@ MARKERS = (SALVAGED, UNFINISHED, FORCING, DIVERGED, DISPUTED, COPIED, REMOVED)
 NAMES = (LOCK, IDENTITY, INCARNATIONS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHINE, *MARKERS)
 
 LOST_AND_FOUND = "lost+found"
-"""A new file system has this directory in its root, which operators use as the data directory."""
+"""A directory that is ignored inside a data directory, because the root of a new file system contains it."""
 
 # The last index and term in the snapshot with which a restored cluster begins.
 RESTORED_INDEX = 1
 RESTORED_TERM = 1
 
 MAX_INCARNATIONS = 4_096
-"""How many ids a directory keeps. A server that restarts more often while another one is down is refused by it."""
+"""How many incarnation ids a directory keeps. A peer that misses more restarts than this refuses the server."""
 
 
 class Members(
@@ -174,7 +174,7 @@ class DataDir:
         self.disputes = read_disputes(files, path / DISPUTED) if DISPUTED in names else ()
         self.divergence = files.read_json(path / DIVERGED, ReplicaDivergence) if DIVERGED in names else None
         self.forced_from = files.read_json(path / FORCING, int) if FORCING in names else None
-        """The generation before an unfinished `force_new_cluster`; None if there is no such attempt."""
+        """The cluster generation before an unfinished `force_new_cluster`, or None if none is unfinished."""
         incarnations = files.read_json(path / INCARNATIONS, Incarnations)
         self._peer_incarnation_ids = files.read_json(path / PEERS, dict[int, int])
         self._log = wal.WriteAheadLog(files, path / WAL, path / SYNCED, identity)
@@ -428,7 +428,7 @@ class DataDir:
             raise DiskError(f"{self.path} is unusable since an earlier error: {self._failure}") from self._failure
 
     def _run_guarded(self, work: Callable[..., T], *arguments: object) -> T:
-        """Do some work in this thread, unless an earlier one has failed."""
+        """Run a disk operation in this thread, and record its failure. Refuse to run it after an earlier failure."""
         if not isinstance(self._failure, ClosedError):
             self._require_usable()
         try:
@@ -440,7 +440,7 @@ class DataDir:
             raise
 
     async def _run(self, thread: Executor, work: Callable[..., T], *arguments: object) -> T:
-        """Do some work in another thread, and wait for it. Cancelling this coroutine does not cancel the work."""
+        """Run a disk operation in another thread, and wait for it. It continues even if the wait is cancelled."""
         self._require_usable()
         return await asyncio.shield(asyncio.wrap_future(thread.submit(self._run_guarded, work, *arguments)))
 

@@ -27,7 +27,7 @@ from raftserver.common.net.threads import ThreadPool
 from raftserver.node.errors import DamageError, DiskError
 
 IS_UNIX = hasattr(os, "fork")
-"""Windows cannot run a node, but must be able to import this package, because the proofs read the driver's code."""
+"""Whether this is a Unix system. Windows cannot run a node, but imports this package for the proofs of the driver."""
 
 if IS_UNIX:
     import fcntl
@@ -35,19 +35,19 @@ if IS_UNIX:
 T = TypeVar("T")
 
 CHUNK_BYTES = 1 << 20
-"""Bytes to read at once."""
+"""How many bytes are read from a file at a time."""
 
 FREED_BYTES = 16 << 20
-"""Disk space to free at once. Freeing gigabytes can block all fsyncs for longer than an election timeout."""
+"""How much of a deleted file is freed at a time. Freeing gigabytes can block all fsyncs beyond an election timeout."""
 
 MAX_FILE_BYTES = 2 << 30
-"""More than any log segment has. Without a limit, a sparse file could fill the memory."""
+"""The largest file that is read whole, which exceeds any log segment. A huge sparse file could fill the memory."""
 
 MAX_JSON_FILE_BYTES = 1 << 20
-"""Several times the size of the largest one, `epochs`."""
+"""The size limit for the JSON files in a data directory: several times the size of the largest file, `epochs`."""
 
 FILE_MODE = 0o600
-"""Only the server's user may read the stored data."""
+"""The permissions of new files. Only the server's user may read the stored data."""
 
 TEMPORARY_SUFFIX = ".new"
 """The suffix of files that are being written. They are removed at the next start."""
@@ -56,7 +56,7 @@ DESCRIPTOR_RETRY_S = 0.05
 """The pause between two attempts to open a file while no descriptor is free."""
 
 UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
-"""The errors of a file system without F_FULLFSYNC, such as a network drive. After any other, data may be lost."""
+"""The errnos which mean that a file system lacks F_FULLFSYNC, as network drives do. Other errors may mean data loss."""
 
 ADVICE = {
     errno.ENOSPC: "free some space on this disk, then start again; no acknowledged write is lost",
@@ -109,7 +109,7 @@ class SystemCalls:
     isdir = staticmethod(os.path.isdir)
 
     def fsync(self, descriptor: int) -> None:
-        """On macOS, fsync leaves the data in the drive's cache. Only F_FULLFSYNC survives a power failure."""
+        """Flush a file to stable storage. On macOS that takes F_FULLFSYNC, since fsync stops at the drive's cache."""
         if hasattr(fcntl, "F_FULLFSYNC"):
             try:
                 fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
@@ -164,7 +164,6 @@ def lacks_descriptor(error: DiskError) -> bool:
 
 
 def is_missing(error: DiskError) -> bool:
-    """Return whether an operation failed because its file does not exist."""
     return isinstance(error.__cause__, FileNotFoundError)
 
 

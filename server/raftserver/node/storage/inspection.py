@@ -78,7 +78,7 @@ class Inspection:
         return bool(self.log.entries) and not (self.knows_end and (self._had_last_entry_at_end or is_same_leader))
 
     def _attempt(self, read: Callable[[], T]) -> T | None:
-        """Return the result of `read`; None if its file is damaged or missing, which is noted.
+        """Return the result of `read`. If its file is damaged or missing, record that in `damage` and return None.
 
         Other errors are raised: a file that this user must not read is not lost.
         """
@@ -134,7 +134,7 @@ class Inspection:
         self.highest_index = max(fragments.last.last_index, self.log.last_index)
 
     def _choose_log(self, fragments: Fragments) -> None:
-        """Take the longest log, or else a later snapshot that no record names."""
+        """Set `log` to the longest recoverable log, or to an intact snapshot that is newer than all of its entries."""
         names = {fragments.snapshots[-1].content, *(self.snapshots.names if self.snapshots else ())} - {b""}
         intact = [name for name in sorted(names) if self._is_intact(name)]
         self.log = fragments.longest_log(intact)
@@ -144,7 +144,7 @@ class Inspection:
             self.knows_last_term = False
 
     def _is_intact(self, snapshot: bytes) -> bool:
-        """Return whether a snapshot is usable; b"" stands for none. Its damage is noted."""
+        """Return whether a snapshot is usable, and record any damage. The name b"" stands for no snapshot."""
         snapshots = self.snapshots
         if not snapshot or snapshots is None:
             return not snapshot

@@ -20,10 +20,10 @@ from raftserver.node.storage import wal
 from raftserver.node.storage.files import Files
 
 RECORD_START = re.compile(rb"(?=.{4}[\x02\x03].{4}.\xa4type\xa7Persist)", re.DOTALL)
-"""The length, the kind and the checksum of a record, and the first bytes of a Persist in MessagePack."""
+"""Matches the start of a log record: its length, kind and checksum, and the first bytes of an encoded Persist."""
 
 MAX_SEARCH_BYTES = 8 << 30
-"""Bytes to checksum while searching records after damage. Commands may contain many things that look like a record."""
+"""The most bytes to checksum when searching for valid records after damage. Commands may contain false matches."""
 
 
 @dataclass

@@ -20,13 +20,13 @@ from raftserver.node.storage.files import TEMPORARY_SUFFIX, File, Files, is_link
 T = TypeVar("T")
 
 NAME = re.compile(rb"[0-3][0-9a-f]{15}-[0-9a-f]{64}")
-"""The index, below 2^62, and the SHA-256, both in hexadecimal."""
+"""Matches a snapshot's file name: its index, which is below 2^62, and its SHA-256, both in hexadecimal."""
 
 MAX_SNAPSHOT_BYTES = 8 << 30
 """The limit for a snapshot from another server: the largest store that etcd recommends."""
 
 SYNC_BYTES = 8 << 20
-"""A snapshot is fsynced in parts of this size: the fsyncs of the log may have to wait for all of its unwritten data."""
+"""How many bytes of a snapshot are written between fsyncs, because the log's fsyncs may have to wait for them."""
 
 DAMAGED_SNAPSHOT_ADVICE = (
     "Restore an undamaged copy; other servers with this snapshot have the same file. Do not start the server with an"
@@ -128,7 +128,7 @@ class Snapshots:
             return verified_size(file, name)
 
     def _verified(self, name: bytes) -> Generator[bytes, None, None]:
-        """Yield b"" when the snapshot is open, and again when it is verified; then its content."""
+        """Yield a snapshot's content after two empty pieces: one once it is open, and one once it is verified."""
         self._being_read.append(name)
         try:
             yield from self._verify_and_read(name)
@@ -189,13 +189,12 @@ class SnapshotWriter:
         self._open = contextlib.ExitStack()
         self._sum = hashlib.sha256()
         self.size = 0
-        """The number of bytes written so far."""
         self._lock = threading.RLock()
         self._is_renamed = False
 
     @property
     def _file(self) -> File:
-        """The file, which is created on first use, when the caller already has a writer that it can discard."""
+        """The temporary file. It is created on first use, so that the caller can discard the writer after any error."""
         if self._created is None:
             self._created = self._open.enter_context(self._snapshots.holding(self._snapshots.files.create(self._path)))
         return self._created

@@ -27,15 +27,15 @@ from raftserver.node.errors import DamageError, DiskError
 from raftserver.node.storage.files import CHUNK_BYTES, MAX_FILE_BYTES, TEMPORARY_SUFFIX, File, Files, lacks_descriptor
 
 FORMAT = 1
-"""The version of this format. Directories with another version are refused."""
+"""The version of the on-disk format. Data directories with another version are refused."""
 
 SEGMENT_SUFFIX = ".wal"
 
 MAX_ENTRIES = 1 << 27
-"""Entries in a log. All are in memory, so no valid log has more."""
+"""The most entries that a segment header may claim for the log. A valid log has fewer, because it fits in memory."""
 
 MISSING_ENTRY = Entry(0)
-"""Stands for an entry in a removed segment. A snapshot must cover it."""
+"""A placeholder for an entry whose segment was removed. A snapshot must cover that entry."""
 
 LOST_STATE_ADVICE = (
     "This data was fsynced, so other servers may rely on votes and entries that are now lost. The cluster works without"
@@ -43,14 +43,14 @@ LOST_STATE_ADVICE = (
     " acknowledged writes could be lost. Restore an undamaged copy of exactly this file if there is one; otherwise"
     " replace this server (`remove_member`, `add_member`, `join=True`)"
 )
-"""What to do with a server that has lost a part of its durable state; this follows from Raft."""
+"""The advice in errors about lost durable state. Raft is unsafe if a server forgets its votes or entries."""
 
 UNKNOWN_SEGMENT_ADVICE = (
     "If it was copied there by mistake, move it out of the directory. Otherwise it may contain fsynced data, because a"
     " power failure can reset the recorded position: restore an undamaged copy of exactly this file, or leave this"
     " server off"
 )
-"""What to do with an invalid segment after the synced position. No crash leaves such a segment."""
+"""The advice in errors about an invalid segment after the synced position, which no crash can cause."""
 
 # Records
 
@@ -281,7 +281,7 @@ class RecoveredLog:
         self.segments: list[Segment] = []
         self.end = Position(0, 0, 0, 0)
         self.truncated_bytes = 0
-        """The size of the incomplete write after the end."""
+        """The size of the incomplete write that follows the last valid record."""
         numbers = self._segment_numbers(directory)
         if synced.segment > numbers[-1]:
             raise damaged(segment_path(directory, synced.segment), 0, "the segment is missing")
@@ -297,7 +297,7 @@ class RecoveredLog:
             raise damaged(missing, 0, "the segment is missing, and no snapshot covers its entries")
         begin = synced.offset if synced.segment == numbers[-1] else self._segment_begin
         self.unsynced = bytes(data[begin : self.end.offset])
-        """The bytes of the last segment between the synced position and the end."""
+        """The bytes of the valid records after the synced position in the last segment. `repair` rewrites them."""
 
     def _segment_numbers(self, directory: Path) -> list[int]:
         """Return the sorted numbers of the segments in a directory. Raises DiskError if one is missing."""
@@ -419,7 +419,7 @@ class WriteAheadLog:
     """
 
     segment_bytes = 16 << 20
-    """A new segment is started when the last one has this size."""
+    """The size at which the log starts a new segment."""
 
     def __init__(self, files: Files, directory: Path, synced: Path, identity: Identity) -> None:
         """Read the log. Nothing is changed before `repair`."""
@@ -428,11 +428,10 @@ class WriteAheadLog:
         self._identity = identity
         self._synced_path = synced
         self.recovered = RecoveredLog(files, directory, identity, read_position(files, synced))
-        """The content of the log when it was opened."""
         self._segments = list(self.recovered.segments)
         self._end = self.recovered.end  # of the fsynced records; only the writing thread changes it
         self.hard = self.recovered.hard
-        """The durable state, for other threads."""
+        """The term, vote and log bounds that are durable so far. Other threads may read this attribute."""
         # The end of all records, fsynced or not; only the appending thread changes it.
         self._appended = RecordBatch((), self._end.record, self._end.checksum, self.hard)
         self._waiting: list[bytes] = []  # the records since the last `take_batch`

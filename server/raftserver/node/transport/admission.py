@@ -20,7 +20,7 @@ from raftserver.node.storage.data_dir import Members
 from raftserver.node.transport.protocol import DistrustedError, Handshake, IncarnationProof, PeerError, RemovedPeerError
 
 MAX_ANNOUNCED_URLS = 4
-"""URLs in a handshake that this server tries. It connects to each of them."""
+"""The most URLs from a peer's handshake that this server tries, because each try opens a connection."""
 
 
 def name_of(member: Member) -> str:

@@ -37,13 +37,13 @@ MAX_RETRY_DELAY_S = 1.0
 MIN_RETRY_DELAY_S = 0.05
 
 NO_INCARNATIONS = (0,)
-"""For questions. Their receiver may be any machine, which could impersonate this server with its incarnation ids."""
+"""Dummy incarnation ids for handshakes with unverified hosts, which could use the real ids to impersonate us."""
 
 MIN_RENEWAL_WAIT_S = 0.25
-"""A link whose certificates are about to expire is not replaced more often than this."""
+"""The shortest time before a connection is replaced because its certificates are about to expire."""
 
 MAX_BUFFERED_BYTES = 2 * WINDOW * MAX_APPEND_BYTES
-"""Bytes waiting to be sent to one server. Beyond it, messages are dropped; flow control keeps entries below it."""
+"""The most bytes queued for one peer before messages are dropped. Flow control keeps log entries below this limit."""
 
 TCP_OPTIONS = {
     "TCP_KEEPIDLE": 2,
@@ -52,7 +52,7 @@ TCP_OPTIONS = {
     "TCP_KEEPCNT": 3,
     "TCP_USER_TIMEOUT": 5_000,  # milliseconds for unacknowledged data; only on Linux
 }
-"""Detect a broken network within seconds; the defaults of TCP take minutes. Each system has some of these."""
+"""Socket options, where supported, that detect a broken network within seconds instead of TCP's usual minutes."""
 
 
 def detect_broken_network(writer: asyncio.StreamWriter) -> None:
@@ -97,7 +97,7 @@ class Dialer:
         given_urls: Mapping[str, tuple[str, ...]] | None = None,
     ) -> None:
         self.peers: dict[int, Member] = {}
-        """The other servers by number, each with its valid URLs. The first one is tried next."""
+        """The other servers by number, each with its valid URLs. The next connection attempt uses the first URL."""
         self.guests: dict[int, Member] = {}
         """The guests by number, the oldest first, each with the URL at which it was admitted."""
         self.names: dict[int, str] = {}
@@ -113,16 +113,16 @@ class Dialer:
         self._random = random or SystemRandom()
         self._dialing: dict[int, int] = {}  # token -> the server to connect to
         self.accepts_reports: dict[int, bool] = {}
-        """By server, what its latest answer to a handshake has said."""
+        """For each peer, whether its latest handshake answer said that it accepts `ReplicaReport` messages."""
         self.expires_at: dict[int, float] = {}
-        """By server, when a certificate of the latest connection expires, in Unix time; infinity without TLS."""
+        """For each peer, the Unix time at which a certificate of its latest connection expires, or infinity."""
         self.distrusted_by: dict[int, str] = {}
         self.distrusted: Callable[[Mapping[int, str]], None] = lambda _: None
         self.removed: Callable[[], None] = lambda: None
         self.fail: Callable[[Exception], None] = lambda _: None
-        """Stops this server after an error of its data directory."""
+        """A callback that stops this server after an error in its data directory."""
         self.applied_cluster_id: Callable[[], AppliedClusterId] = AppliedClusterId
-        """A function, because the id is applied after the start, and a snapshot replaces the replica."""
+        """A callback that returns the replica's cluster id, which may be set after startup or by a snapshot."""
 
     @property
     def own(self) -> Members:
@@ -211,7 +211,7 @@ class Dialer:
     def _require_accepted(
         self, handshake: protocol.Handshake, answer: protocol.HandshakeAnswer, is_verified: bool
     ) -> None:
-        """Raise PeerError for a refusal. It can stop this server only if it `is_verified` to come from a member."""
+        """Raise PeerError if a peer refused our handshake. Only a verified member's refusal can stop this server."""
         if handshake.question is None:  # otherwise, the directory is not checked
             self.distrusted_by.pop(handshake.to, None)
         if is_verified and answer.is_removed:

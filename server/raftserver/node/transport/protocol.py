@@ -18,27 +18,27 @@ from raftserver.node.records import Member, ReplicaReport
 from raftserver.node.storage.data_dir import Members
 
 VERSION = 1
-"""Servers of different versions refuse each other.
+"""The version of the peer protocol. Servers with different versions refuse each other.
 
-Handshakes and their answers may get new fields within a version: receivers ignore them. Messages of Raft must not:
-receivers refuse them. tests/data/encodings records the messages of each version.
+Handshakes and their answers may get new fields within a version, because receivers ignore them. Raft messages must not,
+because receivers refuse them. tests/data/encodings records the messages of each version.
 """
 
 HANDSHAKE_TIMEOUT_S = 5.0
-"""For connecting and the handshake."""
+"""The time limit for connecting to a peer and completing the handshake."""
 
 CONFIRMATION_TIMEOUT_S = 3.0
-"""For a server to confirm that a connection is its own. This happens during the handshake."""
+"""How long a server waits, during a handshake, for the claimed sender to confirm that it opened the connection."""
 
 MAX_HANDSHAKE_BYTES = 128 << 10
-"""The incarnation ids of a directory take at most 37 KiB."""
+"""The maximum size of a handshake frame. Its largest part, the incarnation ids, takes at most 37 KiB."""
 
 MAX_FRAME_BYTES = 16 << 20
-"""A longer frame is invalid. A message contains at most one entry of more than 1 MiB; that entry is a batch of at most
-1 MiB and one more command of at most 12 MiB."""
+"""The maximum size of a frame. A message contains at most one entry of more than 1 MiB, and that entry is a batch of at
+most 1 MiB plus one command of at most 12 MiB."""
 
 PIECE_BYTES = 64 << 10
-"""Longer frames are read in pieces of this size, and the progress is reported."""
+"""The size of the pieces in which a long frame is read. Progress is reported after each piece."""
 
 
 class Handshake(
@@ -167,7 +167,7 @@ class FrameError(RaftError, EOFError):
 
 
 NO_CONNECTION = (OSError, EOFError, TimeoutError, PeerError, DiskError, MalformedInputError)
-"""Errors when another server cannot be reached, or its answer is invalid."""
+"""The exceptions which mean that a peer cannot be reached, or that its answer is invalid."""
 
 decode_version = decoder(VersionedHandshake, "not a handshake")
 decode_handshake = decoder(Handshake, "not a handshake")

@@ -23,7 +23,7 @@ from raftserver.node.storage.snapshots import snapshot_index
 from raftserver.node.transport import protocol
 
 KEEPALIVE_INTERVAL_S = 1.0
-"""Between acknowledgements while a snapshot is loaded. Proxies and earlier versions end a silent connection."""
+"""How often a receiver sends keepalives while loading a snapshot. Proxies and old versions drop a silent connection."""
 
 
 async def send_snapshot(

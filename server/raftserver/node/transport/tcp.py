@@ -62,11 +62,11 @@ MAX_UNIDENTIFIED = 64
 displaces the oldest from the host that has the most. A real server is identified within a few round trips."""
 
 MAX_TLS_HANDSHAKES = 24
-"""With TLS, the most unidentified connections that may run their handshake. The others wait for their turn."""
+"""The most unidentified connections that may run their TLS handshake at once. The others wait for their turn."""
 
 MIN_CAPACITY_WAIT_S = 0.001
-"""A full inbox usually has room again after one iteration. With a longer wait, a small inbox would accept messages more
-slowly than heartbeats and retries produce them, and the backlog would grow for ever."""
+"""The first delay before a connection checks again whether a full inbox has room. It is short, because a small inbox
+would otherwise drain more slowly than heartbeats and retries arrive, and the backlog would grow forever."""
 
 MAX_GUESTS = 16
 """The most guests that a server remembers. A further guest displaces the oldest one."""
@@ -202,13 +202,12 @@ class TcpTransport:
         self.listen = self._acceptor.listen
         self.expiry = ExpiryMonitor("peer", tls, dialer.tls)
         self.client_urls: dict[int, tuple[str, ...]] = {}
-        """The client URLs that other servers have announced."""
         self._links: dict[int, Link] = {}  # one for each of the dialer's peers: see `_connect`
         # At most one for each peer; the core repeats no snapshot while it runs.
         self._snapshot_tasks: dict[int, asyncio.Task[None]] = {}
         self._snapshot_receiver = SnapshotReceiver(directory)
         self._incoming: dict[tuple[int, str], asyncio.Task[None]] = {}
-        """The tasks that receive, by sender and purpose: "messages" or "snapshot"."""
+        """The task that reads each incoming connection, by sender and purpose ("messages" or "snapshot")."""
         # One for each known server, and one for all strangers: a flood must not hide another server's warnings.
         self._warn_refused = defaultdict[int | None, RateLimitedWarning](
             lambda: RateLimitedWarning("refused a connection")
@@ -454,7 +453,7 @@ class TcpTransport:
         return protocol.HandshakeAnswer(accepts_reports=True)
 
     def _require_possible_peer(self, handshake: protocol.Handshake) -> None:
-        """Raise PeerError unless a server that knows no incarnation id of this one may still be of the same cluster."""
+        """Raise PeerError if a sender that knows none of our incarnation ids evidently belongs to another cluster."""
         own = self._dialer.own
         if handshake.challenge is not None:
             sender = admission.sender_name(handshake, self.membership_view)
@@ -500,7 +499,7 @@ class TcpTransport:
         self.client_urls[sender.number] = handshake.client_urls
 
     def _use_url(self, sender: Member, url: str) -> None:
-        """Connect to a server where it has confirmed its connection. Raises PeerError if it is too late for a guest."""
+        """Adopt the URL at which a peer confirmed its connection. Refuse an unknown URL if there is a leader now."""
         dialer = self._dialer
         known = dialer.peers.get(sender.number)
         if known is None or url not in known.peer_urls:

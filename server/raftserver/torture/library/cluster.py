@@ -20,7 +20,7 @@ from raftserver.torture.simulated.library_cluster import (
 )
 
 LEDGER_TIMING = TIMING._replace(heartbeat_interval=0.1)
-"""Fewer heartbeats make the simulation cheaper."""
+"""The timing of the ledger's nodes. They send fewer heartbeats, which makes the simulation cheaper."""
 
 MAX_IMPATIENT_S = 0.02
 MAX_ATTEMPTS = 3
@@ -62,7 +62,7 @@ class LedgerCluster(NodeCluster):
 
     @property
     def requests(self) -> Sequence[Request]:
-        """All kinds of requests, each as often as clients choose it."""
+        """The requests from which clients choose at random. A request that is listed twice is twice as likely."""
         return (self.write, self.write, self.write_with_id, self.write_with_id, self.cancel_write, self.read)
 
     async def write(self, host: NodeHost, timeout_s: float | None = None) -> bool:

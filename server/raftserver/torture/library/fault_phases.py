@@ -27,8 +27,8 @@ SETTLING_S = 0.1
 """Time for the lasting faults to take effect before progress is checked."""
 
 MAX_LOADED_CHECK_S = 5.0
-"""How long the other clients continue during a check of progress. A throttled cluster with tiny limits can commit more
-slowly than they send, so that every request times out. That is overload, and must end when the load does."""
+"""How long background clients keep sending during a progress check. Their load must end eventually, because a throttled
+cluster with tiny limits can commit so slowly that every request times out."""
 
 LASTING_S = 3 * PATIENCE_S
 """The duration of a fault that outlasts a check of progress."""

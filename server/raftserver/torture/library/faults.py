@@ -24,7 +24,7 @@ OPERATORS = 4
 MAX_OPERATOR_DELAY_S = 0.01
 
 IMPLAUSIBLE = 2**61
-"""No term, index or clock can have reached this number, although it fits into a message."""
+"""A number that fits into a message, but that no real term, index or logical clock can have reached."""
 
 
 async def slow_machine(cluster: LedgerCluster, fault: Fault) -> None:
@@ -134,7 +134,7 @@ async def start_twice(cluster: LedgerCluster, host: NodeHost) -> None:
 
 
 EMPHASIZED = {"flipped bits": 8, "failed sync": 3, "interrupted write": 3, "hanging disk": 2, "no descriptors": 2}
-"""The weights of the faults that are rare for servers, whose runs concentrate on membership changes."""
+"""The weights of the faults that library runs inject more often than server runs. All other faults have weight 1."""
 
 FAULT_KINDS: FaultKinds[LedgerCluster] = {
     **{
@@ -151,7 +151,7 @@ FAULT_KINDS: FaultKinds[LedgerCluster] = {
 }
 
 MINORITY_FAULTS = ("crash", "pause", "hanging disk", "isolation", "inbound partition", "one-way cut", "cut")
-"""Faults that a minority may suffer for ever, while the majority must make progress."""
+"""The faults that may disable a minority indefinitely, while the majority must still make progress."""
 
 TOLERATED_FAULTS = ("short pauses", "short pauses", "slow lookups", "duplication", "clock rate")
-"""Faults that the majority itself may suffer meanwhile."""
+"""The mild faults that may hit any node during a progress check, even a node of the majority."""

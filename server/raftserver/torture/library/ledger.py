@@ -15,10 +15,10 @@ from raftserver.torture.simulated.slow_failing_disk import ProcessSystem
 
 WITH_ID = "r"
 WITHOUT_ID = "c"
-"""The first letter of a command tells whether it is sent with a request id, which is the command itself."""
+"""The prefixes of commands that are sent with and without a request id. The command serves as its own id."""
 
 DAMAGED = "garbage"
-"""The beginning of what damage to the state leaves in place of a command."""
+"""The prefix of the text with which `corrupt` replaces a command in the ledger."""
 
 REVEALING_INTERVAL = 20
 
@@ -41,12 +41,12 @@ class BaseLedger:
         yield from self._pieces()
 
     def compared_result(self, position: int) -> object:
-        """Let damage change only some results, as in a real machine: it can spread long before a result shows it."""
+        """Return the result to checksum. Only some results reveal damage, so that it can spread unnoticed."""
         return position, self.damage if position % REVEALING_INTERVAL == 0 else ()
 
     @property
     def damage(self) -> tuple[str, ...]:
-        """The traces of all damage that this state has suffered, or has inherited through a snapshot."""
+        """The corrupted commands in this ledger, including those that it received in a snapshot."""
         return tuple(command for command in self.store if DAMAGED in command)
 
     def corrupt(self, random: Random) -> None:
@@ -126,9 +126,9 @@ class Observations:
     """What the clients know about the ledger. The methods raise FailedCheckError for a response that contradicts it."""
 
     remembered_ids: int
-    """The limit `request_ids` of the nodes."""
+    """How many request ids the nodes remember (`Limits.request_ids`)."""
     issued: int = 0
-    """The number of commands that the clients have made up."""
+    """The number of commands that the clients have generated."""
     commands: dict[int, str] = field(default_factory=dict)
     """The command at each position that a response has shown. The first position is 1."""
     length: int = 0
@@ -144,7 +144,7 @@ class Observations:
         return replace(self, commands=dict(self.commands))
 
     def truncate(self, length: int) -> None:
-        """Keep only what still holds in a new cluster that is promised to have the first `length` commands."""
+        """Forget all observations beyond the first `length` commands, which a repaired cluster must still have."""
         self.commands = {position: command for position, command in self.commands.items() if position <= length}
         self.length = length
         self.excluded = frozenset()
@@ -175,7 +175,7 @@ class Observations:
             raise FailedCheckError("ledger", f"{node} has applied {command}, which was refused or reported as lost")
 
     def _require_no_repetition(self, ledger: Sequence[str]) -> None:
-        """A command may occur again only after enough other request ids have displaced its own."""
+        """Fail the check if a command was applied twice, unless the nodes could have forgotten its request id."""
         ids = 0
         ids_until: dict[str, int] = {}
         for command in ledger:

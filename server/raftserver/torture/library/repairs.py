@@ -32,7 +32,7 @@ DAMAGED_COPIES = 4
 MAX_INTERRUPTIONS = 3
 
 WRITES_PER_OPERATION = 50
-"""About as many system calls change or sync files in an operation."""
+"""Roughly how many system calls of a repair operation change or sync files."""
 
 DAMAGED_DIR = Path("/damaged")
 BACKUP_FILE = Path("/backup")
@@ -45,7 +45,7 @@ class LedgerImage(NamedTuple):
     disks: Sequence[Inode]
     observed: Observations
     position: int
-    """The position of that node in the cluster."""
+    """The position in the cluster of the node that the operator repairs."""
     applied: int
     """The number of commands that the node had applied."""
     uncommitted: int
@@ -82,7 +82,7 @@ async def check_repairs(original: LedgerCluster, images: Sequence[LedgerImage]) 
 
 
 class RepairDrill:
-    """A stopped copy of a cluster, and an operator who works on one `host`. The operations raise FailedCheckError.
+    """A stopped copy of a cluster, in which an operator repairs one `host`. The operations raise FailedCheckError.
 
     After each operation, all hosts that are still supervised must serve requests.
     """
@@ -244,7 +244,7 @@ class RepairDrill:
     # Their steps
 
     async def _attempt(self, host: NodeHost) -> BaseException | None:
-        """Start a process by hand, and wait until it serves or has ended. Return its error."""
+        """Start a host's process unsupervised, and wait until it serves or exits. Return its error, if any."""
         host.is_supervised = False
         host.start()
         await self.cluster.require_soon(lambda: host.is_serving or not host.process, "calls", "a start does not return")
@@ -253,7 +253,7 @@ class RepairDrill:
         return host.error
 
     async def _interrupt(self, host: NodeHost, until: Callable[[], bool]) -> None:
-        """Start an operation a few times, each with a crash or an error at a random write, unless it is done."""
+        """Start a host's operation a few times, with a crash or an error at a random write. Stop once `until` holds."""
         for _ in range(self._random.randint(1, MAX_INTERRUPTIONS)):
             if until():
                 return
@@ -263,7 +263,7 @@ class RepairDrill:
                 raise FailedCheckError("repairs", f"the operation fails: {error!r}")
 
     async def _run_tool(self, host: NodeHost, tool: Callable[[ProcessSystem], object]) -> None:
-        """Fill a data directory with interruptions. Repeating the tool must complete the directory."""
+        """Run a restore or salvage with interruptions, and check that running it again completes the data directory."""
 
         def is_filled() -> bool:
             names = entries_of(host.disk.root)
@@ -292,7 +292,7 @@ class RepairDrill:
 
 
 class DrillKind(NamedTuple):
-    """Something that an operator does, with its relative frequency."""
+    """A repair operation, with its relative frequency."""
 
     weight: int
     perform: Callable[[RepairDrill], Awaitable[None]]

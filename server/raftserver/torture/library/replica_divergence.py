@@ -47,11 +47,11 @@ WRITES_PER_S = 15
 BURST_WRITES = 20
 
 SETTLING_S = 2.0
-"""Several comparison points, so that an alarm that lasts is not mistaken for one that a majority is about to decide."""
+"""How long to wait for the nodes' verdicts to settle. It spans several comparison points, so a majority can decide."""
 
 
 async def check_disputes(original: LedgerCluster) -> None:
-    """Run a drill on a new cluster with the same setup, and report its violations to the original cluster."""
+    """Run the dispute scenario on a new cluster with the same setup, and add its violations to the original cluster."""
     logger.warning("a new cluster begins, whose states will be damaged")
     drill = DisputeDrill(f"{original.seed}/disputes", original.servers, original.setup, original.is_on_disk)
     await drill.run()
@@ -118,7 +118,7 @@ class DisputeDrill(LedgerCluster):
 
     @property
     def _trusted(self) -> NodeHost:
-        """The member whose data the operator chooses: it has the least damage, and is a voter if possible."""
+        """The member whose data the operator keeps: preferably a voter that has not diverged, with the least damage."""
 
         def defects(host: NodeHost) -> tuple[bool, bool, int]:
             return node_of(host).is_learner, node_of(host).status().is_diverged, len(damage_of(host))
@@ -152,7 +152,7 @@ class DisputeDrill(LedgerCluster):
                 await self.write(host, timeout_s=POLL_INTERVAL_S)
 
     def _take_down(self) -> None:
-        """Keep a member down, as long as a majority remains. It misses comparisons, and will need a snapshot."""
+        """Crash a member and keep it down, if a majority remains. It misses comparisons, and will need a snapshot."""
         if 2 * (len(self.supervised) - 1) > self.servers:
             host = self.random.choice(self.supervised)
             logger.warning("fault: lasting crash", victim=host.name)
@@ -178,7 +178,7 @@ class DisputeDrill(LedgerCluster):
             self.spawn(self.active[self.leader].call(lambda node: node.resign()))
 
     async def _replace_any(self) -> None:
-        """Replace a member, whether or not it is the wrong one. A new member's state is a copy of the leader's."""
+        """Replace a member that is down, or else any member, damaged or not. The new one copies the leader's state."""
         if await self._serves_soon():
             down = [host for host in self.active if not host.is_supervised]
             await self._remove(self.random.choice(down or self.active))
@@ -197,7 +197,7 @@ class DisputeDrill(LedgerCluster):
             await asyncio.sleep(POLL_INTERVAL_S)
 
     async def _silent_party(self) -> str:
-        """Describe a node that should report a dispute but does not. Return an empty string if there is none."""
+        """Describe a node that should report a dispute but does not, or return an empty string if there is none."""
         parties = [host for host in self._serving if not node_of(host).status().is_diverged]
         for host, other in permutations(parties, 2):
             if damage_of(host) == damage_of(other) or host in self._disputed:
@@ -209,7 +209,7 @@ class DisputeDrill(LedgerCluster):
         return ""
 
     async def _serves_soon(self) -> bool:
-        """Return whether writes succeed. They may not if the only up-to-date server of a quorum has diverged."""
+        """Return whether the cluster soon serves requests. If not, fail the check unless some node has diverged."""
         try:
             await self.require_service(self.supervised, "liveness", "with damaged states")
         except FailedCheckError:
@@ -297,7 +297,7 @@ class DisputeDrill(LedgerCluster):
         await self.require_soon(lambda: host.node and not host.node.is_learner, CHECK, f"{name} does not join")
 
     async def _operate(self, request: Callable[[Node[Any]], Coroutine[Any, Any, None]], problem: str) -> None:
-        """Repeat a membership change at the trusted node until it succeeds."""
+        """Retry a membership change at the node whose data the operator keeps, until the change succeeds."""
         async with within_patience(CHECK, problem):
             while True:
                 with suppress(*REQUEST_FAILURES):

@@ -36,7 +36,7 @@ HEARTBEAT_MS = 100
 ELECTION_TIMEOUT_MS = 600
 
 SNAPSHOT_COUNT = 30
-"""Log entries between snapshots: few, so that logs are compacted and snapshots sent."""
+"""The number of log entries between snapshots. It is small, so that logs are compacted and snapshots sent."""
 
 Process = asyncio.subprocess.Process
 
@@ -55,7 +55,7 @@ class RealCluster(GatewayClient):
     max_pause_s = 0.1
     request_timeout_s = 4.0
     liveness_timeout_s = 60.0
-    """Long, because the machine may be busy."""
+    """How long the cluster may take to recover after the faults. It is generous, because the machine may be busy."""
 
     def __init__(self, directory: Path, servers: int, mutant: str | None, kinds: FaultKinds["RealCluster"]) -> None:
         self.directory = directory
@@ -72,9 +72,8 @@ class RealCluster(GatewayClient):
         self._replacements = [0] * servers
         """How often each server was replaced by a new member."""
         self.is_replacing = False
-        """Two replacements at once could leave too few voters."""
+        """Whether a member is being replaced. Two replacements at once could leave too few voters."""
         self.processes: dict[int, Process] = {}
-        """The process of each server that is up."""
         self.violations: list[TortureViolation] = []
         self.counts: Counter[str] = Counter()
         self.may_stop: set[int] = set()
@@ -82,7 +81,7 @@ class RealCluster(GatewayClient):
         self._locked: set[int] = set()
         """Servers whose files a fault is changing. Other faults must not start or kill them."""
         self._starting = [asyncio.Lock() for _ in range(servers)]
-        """A process enters `processes` only after an await. Meanwhile, no other fault may start a second one."""
+        """A lock for each server, held while its process starts, so that two faults cannot start it twice."""
         self._watching: set[asyncio.Task[None]] = set()
 
     def report(self, check: str, text: str) -> None:
@@ -226,7 +225,6 @@ class RealCluster(GatewayClient):
             self.counts["kills"] += 1
 
     def signal(self, server: int, number: signal.Signals) -> None:
-        """Send a signal to a server, if it is up."""
         if server in self.processes:
             with suppress(ProcessLookupError):
                 self.processes[server].send_signal(number)
@@ -245,14 +243,14 @@ class RealCluster(GatewayClient):
         return [await self.ask(server, path, self.request_timeout_s) for server in range(self.servers)]
 
     async def leases(self) -> list[Any]:
-        """Return the leases on all servers; a server that does not answer counts as one."""
+        """Return the leases of all servers, with a placeholder for each server that does not answer."""
         leases: list[Any] = []
         for response in await self.ask_all("lease/leases"):
             leases += ["unknown"] if response is None else response.get("leases", ())
         return leases
 
     async def different_indexes(self) -> dict[str, int | None]:
-        """Return each server's applied index, None without an answer; nothing if all servers have the same."""
+        """Return each server's applied index (None without an answer), or an empty dict if all indexes are equal."""
         answers = await self.ask_all("maintenance/status")
         indexes = [None if answer is None else int(answer.get("raftAppliedIndex", 0)) for answer in answers]
         is_same = None not in indexes and len(set(indexes)) == 1

@@ -31,7 +31,6 @@ async def pause(cluster: RealCluster, fault: Fault) -> None:
 
 
 async def transfer(cluster: RealCluster, fault: Fault) -> None:
-    """Ask the leader to transfer leadership to another server."""
     leader = await cluster.leader()
     other = fault.other if fault.other != leader else (fault.other + 1) % cluster.servers
     if leader is not None and leader != other:

@@ -5,7 +5,7 @@ from contextlib import ExitStack, suppress
 from random import SystemRandom
 
 PORTS = range(10_000, 32_768)
-"""Below the range from which systems take the ports of outgoing connections: those may be in use at any time."""
+"""The ports to choose from. They are below the ephemeral range, which outgoing connections may use at any time."""
 
 
 def free_ports(count: int) -> list[int]:

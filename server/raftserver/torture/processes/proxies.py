@@ -13,13 +13,12 @@ class Proxy:
 
     def __init__(self, target: int) -> None:
         self.port = 0
-        """The port on which it listens, once started."""
+        """The port on which the proxy listens, once it has started."""
         self.is_blocked = False
-        """Hold back all data, without closing connections."""
+        """Whether the proxy holds back all data, without closing connections."""
         self.has_lasting_cut = False
-        """Like `is_blocked`, but neither `heal` nor the end of a fault resets it."""
+        """Whether the link is cut. Unlike `is_blocked`, neither `heal` nor the end of a fault resets this flag."""
         self.delay_s = 0.0
-        """The delay of each chunk of data."""
         self.bytes_per_s = 0
         """The speed of each connection; 0 for no limit."""
         self._target = target
@@ -36,7 +35,6 @@ class Proxy:
         self.bytes_per_s = 0
 
     def reset(self) -> None:
-        """End all connections."""
         for task in self._tasks:
             task.cancel()
 

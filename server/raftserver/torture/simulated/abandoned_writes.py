@@ -23,7 +23,7 @@ class AbandonedWrite:
     encoded: bytes
     values: list[str]
     decided_at: int | None = None
-    """The revision of the first linearizable read that began later at that server."""
+    """The revision of the first linearizable read on this server after the write was abandoned, if there was one."""
     is_sent_again: bool = False
 
 

@@ -25,7 +25,7 @@ SPARES = 2
 """The number of servers by which operators may grow a cluster."""
 
 TIMEOUTS_S = (0.02, 0.2, 2.0, 2.0)
-"""Each call takes one of these. The short ones leave its outcome unknown."""
+"""The timeouts from which each administrative call picks at random. The short ones leave its outcome unknown."""
 
 RETRY_DELAY_S = 0.1
 
@@ -151,7 +151,7 @@ async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) 
 
 
 def may_grow(cluster: VirtualCluster) -> bool:
-    """The additions of other operators count, finished or not."""
+    """Return whether operators may add another server, counting the additions that are still in progress."""
     pending = cluster.counts["new machines"] + cluster.counts["replaced servers"] - cluster.counts["added servers"]
     return cluster.servers + pending < cluster.initial_size + SPARES
 
@@ -239,7 +239,6 @@ async def backup(cluster: VirtualCluster, fault: Fault) -> None:
 
 
 async def transfer(cluster: VirtualCluster, fault: Fault) -> None:
-    """Ask the leader to transfer leadership to another server."""
     target = cluster.active[fault.other].latest
     if cluster.leader and target:
         try:

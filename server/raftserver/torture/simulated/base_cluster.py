@@ -20,7 +20,7 @@ class SimulatedCluster:
     """Machines on a virtual network. Faults start and crash them through the cluster, which may refuse or count it."""
 
     active: Sequence[VirtualHost]
-    """The machines that faults may hit. A fault names its victim by the position in here."""
+    """The machines that faults may hit. A fault identifies its victim by an index into this sequence."""
 
     def __init__(self, network: VirtualNetwork, random: Random) -> None:
         self.random = random
@@ -66,7 +66,7 @@ class SimulatedCluster:
             host.kill()
 
     def note_disagreement(self) -> None:
-        """Note a moment at which the servers may disagree about the members. Without changes, they never do."""
+        """A hook for moments at which servers may disagree about the membership. By default, it does nothing."""
 
     def end_faults(self) -> None:
         """Reset the network and the disks, and start all machines. One that is slow to restore stays so."""

@@ -37,22 +37,22 @@ from raftserver.torture.simulated.watch_checks import WatchClient
 from raftserver.torture.workload import HistoryRecorder
 
 DISTANCES_S = (0.0002, 0.0002, 0.01, 0.04)
-"""One-way delays between servers, one for each run. With the last, a round trip is longer than a heartbeat interval."""
+"""The one-way network delays from which each run picks one. The largest makes a round trip outlast a heartbeat."""
 
 OPERATORS_TIMEOUT_S = 60.0
-"""Time without faults in which all operators must finish."""
+"""How long administrative operations may take to finish once the faults have ended."""
 
 MAX_DISAGREEMENTS_JUDGED = 5
-"""Images that are checked of those in which servers disagree about the members. Each costs a run of every majority."""
+"""The most disk images to check from moments when servers disagreed about the members. Each runs every majority."""
 
 MAX_CHANGES_JUDGED = 8
-"""Images that are checked of those in which a leader has just stored a change. Changes of the voters come first."""
+"""The most disk images to check from just after a leader stored a membership change. Voter changes take priority."""
 
 MAX_LAG_ENTRIES = 8
-"""A member has caught up if it lacks at most this many committed entries: those that can be in flight."""
+"""The most committed entries that a member may lack and still count as caught up, because they can be in flight."""
 
 MAX_RESTORES = 3
-"""Snapshots that a member may need after the faults: one of an earlier leader, one that is too old, and the last."""
+"""How many snapshots a member may need to catch up: one from an earlier leader, one that is too old, and the latest."""
 
 
 class StoredChange(NamedTuple):
@@ -69,7 +69,7 @@ class VirtualCluster(SimulatedCluster):
     max_pause_s = 0.2
     request_timeout_s = 2.0
     liveness_timeout_s = 10.0
-    """Virtual time within which leases of two seconds must expire, also after a change of leader."""
+    """How long, in virtual time, the cluster may take to recover and to expire two-second leases after the faults."""
 
     names = NAMES
 
@@ -90,11 +90,11 @@ class VirtualCluster(SimulatedCluster):
         self.may_be_removed: set[int] = set()
         """The numbers of the members whose removal was requested, and not refused."""
         self.moving = asyncio.Lock()
-        """Held while an operator changes the address of a server."""
+        """A lock that is held while an operator changes the address of a server."""
         self._seed = seed
         self._kinds = kinds
         self.appended_change = asyncio.Event()
-        """Lets a fault crash the leader between storing a membership change and sending it."""
+        """An event that lets a fault crash the leader between storing a membership change and sending it."""
         self.build = simulated_build(build, self.on_alarm, self.appended_change)
         self._all: list[VirtualServer] = []  # with the retired ones, whose steps belong to the trace
         self._started: list[StartedServer] = []  # with the killed ones: only they may know the latest commit
@@ -115,7 +115,6 @@ class VirtualCluster(SimulatedCluster):
             self.start(self.install(options))
 
     def install(self, options: ServerOptions) -> VirtualServer:
-        """Add a machine with an empty disk."""
         server = VirtualServer(options, self.build, self.network, self._seed)
         server.limits = self.limits
         server.disk.sizes = self.file_sizes
@@ -168,7 +167,7 @@ class VirtualCluster(SimulatedCluster):
             self.report_stop(server, error)
 
     async def end(self) -> list[Replica]:
-        """Stop all servers, and judge the disasters. Return the replicas of the servers that were up."""
+        """Stop all servers, and run the disaster recovery checks. Return the replicas of the servers that were up."""
         for server in self._drivers():
             self.violations += await poll_until_gone(
                 partial(self._watches[server].violations, server.name), self.liveness_timeout_s
@@ -212,7 +211,7 @@ class VirtualCluster(SimulatedCluster):
 
     @property
     def committed(self) -> Configuration:
-        """The latest configuration that the core of any server has applied, regardless of the lists for clients."""
+        """The latest configuration that any server has applied, read from its log instead of its member list."""
         driver = self._best_informed().driver
         return driver.state.log.configuration_at(driver.replica.applied_index) or driver.raft.first_configuration
 
@@ -232,7 +231,7 @@ class VirtualCluster(SimulatedCluster):
         return sorted(leases)
 
     async def different_indexes(self) -> dict[str, int]:
-        """Return the applied index of each server that is up; nothing if all servers have the same."""
+        """Return the applied index of each running server, or an empty dict if all servers are up and agree."""
         indexes = {server.name: driver.replica.applied_index for server, driver in self._drivers().items()}
         return {} if len(indexes) == self.servers and len(set(indexes.values())) == 1 else indexes
 
@@ -298,7 +297,6 @@ class VirtualCluster(SimulatedCluster):
         self.network.lasting_cut = host_links(self.active, cut)
 
     async def inject_faults(self, faults: Sequence[Fault]) -> None:
-        """Start faults at their times."""
         for fault in faults:
             await asyncio.sleep(max(0.0, fault.at - asyncio.get_running_loop().time()))
             self._faults[asyncio.create_task(self._inject(fault))] = fault
@@ -310,7 +308,7 @@ class VirtualCluster(SimulatedCluster):
         self.note_disagreement()
 
     def note_disagreement(self) -> None:
-        """Copy the disks if the servers disagree about the members: a majority then has the hardest task."""
+        """Save the disks for the recovery checks if the servers disagree about the members: the hardest case."""
         drivers = [server.latest.driver for server in self.active if server.latest]
         configurations = frozenset(driver.raft.configuration(driver.state) for driver in drivers)
         if len(configurations) > 1:

@@ -40,10 +40,10 @@ from raftserver.torture.workload import RefusedError, UnknownOutcomeError
 T = TypeVar("T")
 
 TIMING = Timing(heartbeat_interval=0.05, election_timeout=0.3, request_timeout=1.5)
-"""Shorter than in real clusters, so that a run contains more events."""
+"""The timing of simulated nodes. It is faster than in real clusters, so that a run contains more events."""
 
 SLOW_MACHINE_TIMING = TIMING._replace(work_slice=0, work_pause=0.002)
-"""Every entry is applied as if it were large: other requests are served between its steps."""
+"""A timing that makes the state machine pause after every step, as if each entry were large."""
 
 SLOW_MACHINE_PROBABILITY = 0.25
 
@@ -54,7 +54,7 @@ SHUTDOWN_S = 0.01
 """Time for running calls to end when a server stops."""
 
 MAX_UNNOTICED_S = 1.0
-"""Time until other servers notice the lost connections of a machine without power."""
+"""The longest time until other servers notice that a machine's connections broke in a power failure."""
 
 NAMES = [f"s{number}" for number in range(MAX_SERVER_ID + 1)]
 
@@ -90,7 +90,6 @@ class VirtualHost:
         raise NotImplementedError
 
     def start(self) -> None:
-        """Start a process, unless there is one."""
         if self.process is None:
             self.error = None
             self.process = NetworkedProcess(self.clock, self.host_name, self._network)
@@ -163,7 +162,7 @@ async def wait_for_slow_disk(system: ProcessSystem) -> None:
 
 
 async def leftovers(process: NetworkedProcess, system: ProcessSystem) -> FailedCheckError | None:
-    """Check that a stopped node leaves nothing behind, because the program around it may live on."""
+    """Return an error if a stopped node has left open files or unfinished calls in the program that embeds it."""
     if paths := open_data_files(system):
         return FailedCheckError("open files", f"it has stopped, but keeps {', '.join(paths)} open")
     if process.calls:

@@ -27,28 +27,28 @@ from raftserver.torture.simulated.power_loss_filesystem import error
 from raftserver.torture.simulated.slow_failing_disk import MAX_SYNC_S, SYNC_CALLS
 
 POWER_LOSS_ABOVE = 0.3
-"""A crash with a greater `amount` is a loss of power. The others only kill the process."""
+"""The `Fault.amount` above which a crash is a power failure. Other crashes only kill the process."""
 
 MAX_RESTORE_S = 8.0
-"""Longer than every timeout of a server."""
+"""The longest time that a slow server takes to load a snapshot. It exceeds all of a server's timeouts."""
 
 CHANGES_PER_JOIN = 3
-"""The addition, the name, and the promotion."""
+"""The number of membership changes by which a server joins: its addition, its name, and its promotion."""
 
 MESSAGES_PER_CHANGE = 6
-"""About as many messages, one after another, lie between two of these."""
+"""Roughly how many message delays pass between two membership changes of a joining server."""
 
 MAX_LOOKUP_S = 6.0
-"""Longer than the timeout of a handshake, as with a dead name server."""
+"""The longest delay of a name lookup. It exceeds the handshake timeout, as with a dead name server."""
 
 WRITES_PER_START = 20
-"""About as many system calls change or sync files while a server starts."""
+"""Roughly how many system calls change or sync files while a server starts."""
 
 DAMAGE_INTERVAL_S = 0.2
 
 MAX_LOSS = 0.5
 MAX_DELAY_S = 0.4
-"""Longer than the election timeout of a simulated server."""
+"""The longest delay that a network fault adds to a message. It exceeds the simulated election timeout."""
 
 
 # The network
@@ -149,7 +149,6 @@ async def clean_restart(cluster: SimulatedCluster, fault: Fault) -> None:
 
 
 async def quick_restarts(cluster: SimulatedCluster, fault: Fault) -> None:
-    """Crash and restart a server several times in a row."""
     server = cluster.active[fault.victim]
     for _ in range(4):
         cluster.crash(server)
@@ -158,7 +157,6 @@ async def quick_restarts(cluster: SimulatedCluster, fault: Fault) -> None:
 
 
 async def power_failure(cluster: SimulatedCluster, fault: Fault) -> None:
-    """Crash all servers; start them again later, one after another."""
     servers = list(cluster.active)
     for server in servers:
         cluster.crash(server)
@@ -183,7 +181,7 @@ async def pause_for(host: VirtualHost, seconds: float) -> None:
 
 
 def victim_or_all(cluster: SimulatedCluster, fault: Fault) -> list[VirtualHost]:
-    """Return the hosts for a fault whose cause, such as a setting or a batch of bad disks, may be common to all."""
+    """Return either the fault's victim or all hosts, because a bad setting or a bad batch of disks can affect all."""
     return list(cluster.active) if cluster.random.random() < 0.5 else [cluster.active[fault.victim]]
 
 

@@ -17,7 +17,7 @@ from raftserver.torture.simulated.power_loss_filesystem import Inode
 from raftserver.torture.workload import RefusedError, UnknownOutcomeError
 
 ATTEMPTS = 100
-"""To remove a member of the other cluster. A mutant may never succeed."""
+"""How many times to try removing a member from the foreign cluster. With a mutant, the removal may never succeed."""
 
 
 async def foreign_server(cluster: VirtualCluster, fault: Fault) -> None:
@@ -49,7 +49,7 @@ async def foreign_server(cluster: VirtualCluster, fault: Fault) -> None:
 
 
 async def foreign_disk(cluster: VirtualCluster, number: int) -> Inode:
-    """Return the disk of a server of another cluster, which has removed a member whose namesake is one of ours."""
+    """Return the disk of a server from another cluster, which has removed a member named like one of ours."""
 
     async def remove_another(backend: NodeBackend) -> None:
         await backend.confirm_read()

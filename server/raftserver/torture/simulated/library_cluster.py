@@ -27,7 +27,7 @@ from raftserver.torture.simulated.slow_failing_disk import DATA_DIR, ProcessSyst
 T = TypeVar("T")
 
 PATIENCE_S = 30.0
-"""Virtual time within which anything that must happen has to happen: 100 election timeouts."""
+"""How long, in virtual time, a check waits for something that must eventually happen: 100 election timeouts."""
 
 REQUEST_FAILURES = (RequestFailedError, ConnectionError)
 
@@ -199,7 +199,6 @@ class NodeCluster(SimulatedCluster):
     # Faults and clients
 
     async def inject(self, fault: Fault, kinds: FaultKinds[Self]) -> None:
-        """Wait for the time of a fault, and inject it."""
         await asyncio.sleep(fault.at)
         fault = fault.aimed(self.leader, self.servers)
         victim = self.active[fault.victim].name

@@ -12,13 +12,13 @@ from raftserver.node.storage.files import CHUNK_BYTES
 from raftserver.node.storage.wal import WriteAheadLog
 
 LIMITS = Limits(batch_requests=8, append_entries=4, inputs=16, snapshot_entries=12, catch_up_entries=4)
-"""The usual limits are small, so that logs are compacted and snapshots sent all the time."""
+"""The usual limits of simulated nodes. They are small, so that logs are compacted and snapshots sent all the time."""
 
 TINY_COUNTS = (1, 1, 2, 3)
 TINY_BYTES = (1, 100, 1_000)
 
 TINY_USUAL_DEFAULT_WEIGHTS = (3, 16, 1)
-"""How often a limit is tiny, usual, or the default of real nodes. A run with only tiny limits would get little done."""
+"""The odds that a limit is tiny, usual, or the production default. A run with only tiny limits would do little."""
 
 
 class FileSizes(NamedTuple):

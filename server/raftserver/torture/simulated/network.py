@@ -23,7 +23,7 @@ JITTER_S = 0.002
 RETRANSMISSION_S = 0.1
 
 BROKEN_AFTER_S = 5.0
-"""A connection whose data does not arrive ends after this time, as with the socket options of real servers."""
+"""How long a connection's data may go undelivered before it breaks, as with the socket options of real servers."""
 
 
 @dataclass
@@ -47,14 +47,14 @@ class VirtualNetwork:
         self.distance_s = distance_s
         self.conditions = NetworkConditions()
         self.cut: set[tuple[str, str]] = set()
-        """Senders and receivers between which nothing arrives."""
+        """The (sender, receiver) pairs of hosts between which no data arrives."""
         self.lasting_cut: set[tuple[str, str]] = set()
         """Senders whose connections to a receiver are blocked, as by a firewall. `heal` does not change them.
 
         Unlike with `cut`, the receiver can still connect to the sender, so a one-way cut stays one-way after a restart.
         """
         self.bytes_per_s: dict[str, float] = {}
-        """The hosts with a narrow link, and the speed of each of their connections."""
+        """The bandwidth per connection of each host whose link is throttled."""
         self.lookup_s = 0.0
         """The time that the name servers take to answer."""
         self.listeners: dict[Address, VirtualListener] = {}
@@ -124,7 +124,7 @@ class VirtualSocket(asyncio.Transport):
 
     peer: "VirtualSocket"
     has_power = True
-    """False after its host has lost power: the data that is still in flight is dropped."""
+    """Whether this socket's host has power. After a power failure, the data still in flight is dropped."""
 
     def __init__(self, process: NetworkedProcess, link: tuple[str, str]) -> None:
         super().__init__({"socket": self})
@@ -147,7 +147,7 @@ class VirtualSocket(asyncio.Transport):
         return self, protocol
 
     def setsockopt(self, *_: int) -> None:
-        """Do nothing: see BROKEN_AFTER_S."""
+        """Ignore the option. The simulation models keepalive timeouts with BROKEN_AFTER_S instead."""
 
     def is_closing(self) -> bool:
         return self not in self.process.sockets
@@ -245,7 +245,7 @@ class SimulatedTransport(TcpTransport):
 
     driver: Driver
     appended_change: asyncio.Event | None = None
-    """Set when a leader has a membership change on its disk that it has not sent yet."""
+    """An event that is set when a leader has stored a membership change, but has not sent it yet."""
 
     def set_membership_view(self, view: MembershipView) -> None:
         super().set_membership_view(view)

@@ -17,7 +17,7 @@ from raftserver.node.storage.files import SystemCalls
 SECTOR_BYTES = 512
 
 InodeChange = Callable[["Inode", Random | None], None]
-"""A change of a file or directory. With a `Random`, only a random part of it is made."""
+"""A function that changes a file or directory. If it is given a `Random`, it makes only a random part of the change."""
 
 
 class SimulatedCrash(BaseException):
@@ -129,7 +129,7 @@ def truncated(size: int) -> InodeChange:
 
 
 def linked(name: str, inode: Inode | None, old: str = "") -> InodeChange:
-    """Return the change that lets a name refer to a file, or removes it; `old` is removed too."""
+    """Return a directory change that links `name` to `inode`, or unlinks it if that is None. It also unlinks `old`."""
 
     def change(directory: Inode, _: Random | None) -> None:
         directory.entries.pop(old, None)
@@ -146,13 +146,13 @@ class MemoryFileSystem(SystemCalls):
     def __init__(self, root: Inode | None = None) -> None:
         self.root = root or Inode(is_directory=True)
         self.calls = 0
-        """The number of calls so far. The first call has the number 1."""
+        """The number of system calls so far. The first call has the number 1."""
         self.names: list[str] = []
-        """The name of each call so far."""
+        """The name of each system call so far."""
         self.stop_at: int | None = None
-        """The number of the call before which the machine crashes."""
+        """The number of the system call before which the machine crashes."""
         self.fail_at: dict[int, int] = {}
-        """The errno of each call that fails, by its number."""
+        """Maps the number of each system call that should fail to its errno."""
         self._open: dict[int, Inode] = {}
         self._locks: dict[int, Inode] = {}
         self._last_descriptor = 3

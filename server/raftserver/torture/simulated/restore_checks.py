@@ -44,10 +44,10 @@ from raftserver.torture.workload import CompletedOperation, RefusedError, Unknow
 WRITE_TIMEOUT_S = 15.0
 
 LASTING_CUTS = 3
-"""Random cuts in a row. Each begins with the stale logs and the raised terms that the previous one has left."""
+"""How many random sets of links are cut in a row. Each inherits stale logs and raised terms from the one before."""
 
 ELECTION_WAIT_S = 3.0
-"""Time for an election after the first failure of a leader. Without one, there is no second failure."""
+"""How long to wait for a new leader after the first leader fails. If none is elected, the second failure is skipped."""
 
 
 class ServerImage(NamedTuple):
@@ -62,17 +62,17 @@ class ClusterImage(NamedTuple):
 
     time: float
     applied_index: int
-    """The index of the entry after which `member list` has shown these voters."""
+    """The applied index of the server whose member list supplied `voters` and `learners`."""
     voters: dict[int, ServerImage | None]
     """The image of each voter, by its number; None if it has no machine."""
     learners: dict[int, ServerImage]
     """The image of each learner that has a machine."""
     leader: str
-    """Its name; "" if there is none."""
+    """The leader's name, or an empty string if there is no leader."""
     joint: Configuration | None
-    """The configuration, if it is joint. The list of members does not show that."""
+    """The configuration if it is in joint consensus, which the member list does not show; otherwise None."""
     acknowledged: Sequence[CompletedOperation]
-    """The operations that were acknowledged until then."""
+    """The operations that had been acknowledged when the image was taken."""
 
 
 class Backup(NamedTuple):
@@ -162,7 +162,7 @@ class DisasterChecks:
             await asyncio.sleep(1)  # for their tasks to unwind
 
     async def _any_majority(self, images: Sequence[ClusterImage]) -> str:
-        """Any majority of the listed voters, left alone, can write, and has every acknowledged write."""
+        """Check that every majority of the voters, running alone, can write and has every acknowledged write."""
         for image in images:
             for numbers in smallest_quorums(image):
                 title = f"servers {list(numbers)} of the voters {sorted(image.voters)}, alone at {image.time:.2f} s"
@@ -172,7 +172,7 @@ class DisasterChecks:
         return ""
 
     async def _lost_leaders(self, changes: Sequence[ClusterImage]) -> str:
-        """A leader fails within a membership change, and returns. The next one fails permanently as it begins to lead.
+        """Check that the cluster survives when a leader restarts during a membership change and its successor dies.
 
         The other members, with the learners, must keep working. Their logs may then differ in both terms and
         configurations.
@@ -204,7 +204,7 @@ class DisasterChecks:
         return await writes_and_has(servers, image.acknowledged)
 
     async def _lasting_cuts(self, image: ClusterImage) -> str:
-        """Links of a working cluster stay cut, except those within one quorum. Writes must continue."""
+        """Check that writes continue while random links stay cut, as long as one quorum is fully connected."""
         members = {number: disk for number, disk in sorted((image.voters | image.learners).items()) if disk}
         numbers = list(members)
         quorums = [list(map(numbers.index, group)) for group in smallest_quorums(image) if set(group) < members.keys()]
@@ -229,7 +229,7 @@ class DisasterChecks:
         return ""
 
     async def _survivor(self, image: ClusterImage) -> str:
-        """A voter that had all writes gives no stale backup, and has them all after --force-new-cluster."""
+        """Check that a sole surviving voter serves no stale backup, and keeps all writes after --force-new-cluster."""
         survivor = self._random.choice(list(image.voters.values()))
         if survivor is None:
             return ""
@@ -246,7 +246,7 @@ class DisasterChecks:
             return f"{title}, with --force-new-cluster: {problem}" if problem else ""
 
     async def _wiped_majority(self, image: ClusterImage) -> str:
-        """Servers that have lost their disks do not start if a voter in their --initial-cluster runs."""
+        """Check that servers with wiped disks refuse to start while a voter in their --initial-cluster is running."""
         survivor, *others = self._random.sample(list(image.voters.values()), len(image.voters))
         if survivor is None:
             return ""
@@ -264,7 +264,7 @@ class DisasterChecks:
             return f"{title}, and {', '.join(started)} start with empty directories" if started else ""
 
     async def _restore(self, backups: Sequence[Backup]) -> str:
-        """Each backup has the writes before it, and so has a cluster that is restored from the last one."""
+        """Check that each backup contains all earlier writes, and so does a cluster restored from the last backup."""
         for backup in backups:
             problem = lost_in_backup(backup)
             if problem:
@@ -312,10 +312,10 @@ def smallest_quorums(image: ClusterImage) -> list[tuple[int, ...]]:
 
 
 def lacks_next_majority(servers: Sequence[VirtualServer], listed_index: int) -> bool:
-    """Return whether a log that matters has a change after the list of members, in which these servers are no majority.
+    """Return whether these servers lack a majority under a pending membership change in a possible leader's log.
 
-    No Raft can write then: that change may already be committed, so the next leader must complete it. The best log
-    matters. A learner campaigns only if it is asked, so after its log the next best one matters, too.
+    Raft cannot make progress then: the change may be committed, so the next leader must complete it. The most
+    up-to-date log counts. If that is a learner's, the next best counts too, since a learner campaigns only if asked.
     """
     nodes = [server.latest.driver for server in servers if server.latest]
     logs = {node.state.id: node.state.log for node in nodes}

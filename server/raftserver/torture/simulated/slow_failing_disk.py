@@ -32,7 +32,7 @@ SYNC_CALLS = frozenset({"fsync", "fdatasync"})
 CHANGING_CALLS = frozenset({"create", "pwrite", "ftruncate", "rename", "unlink", "mkdir"})
 
 PREEMPTION_PROBABILITY = 0.1
-"""How often other threads run before a thread changes a file. They always run during a sync."""
+"""The probability that other threads run before a thread changes a file. They always run during a sync."""
 
 INJECTED_ERRORS = (errno.ENOSPC, errno.EIO, errno.EMFILE)
 
@@ -50,13 +50,13 @@ class VirtualDisk:
     is_hanging: bool = False
     lacks_descriptors: bool = False
     damage: dict[Inode, int] = field(default_factory=dict)
-    """The offset of a flipped bit in each damaged file. It is in the page cache, so copies of the disk are intact."""
+    """For each damaged file, the offset of its flipped bit. Only the page cache is affected, not copies of the disk."""
     before_write: Callable[[str], object] | None = None
-    """Called with the name of each system call that changes or syncs a file. It may crash the host or raise OSError."""
+    """A hook that gets the name of each system call that writes or syncs. It may crash the host or raise OSError."""
     before_next_sync: Callable[[], object] | None = None
-    """Called once, when data is written but not durable yet."""
+    """A hook that is called once at the next sync, when the data is written but not yet durable."""
     after_log_sync: Callable[[], object] = lambda: None
-    """Called whenever new records of the log are durable."""
+    """A hook that is called whenever new log records have become durable."""
     restore_s: float = 0.0
     """The time that the machine needs to load a snapshot of another server."""
 

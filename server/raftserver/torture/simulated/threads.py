@@ -18,7 +18,7 @@ from greenlet import getcurrent, greenlet
 from raftserver.common.net.threads import resolve
 
 MAX_SKIPPED_SLEEPS = 100_000
-"""An event loop that is still blocked after its threads have woken up this often is taken to be deadlocked."""
+"""How many thread wake-ups a blocked event loop waits for before the simulation reports a deadlock."""
 
 
 class DeadlockError(Exception):

@@ -20,7 +20,7 @@ T = TypeVar("T")
 MAX_VIRTUAL_S = 100_000
 
 UNWINDING_ITERATIONS = 30
-"""The clean-up of a cancelled task may wait again, and a timer may start another process."""
+"""How many loop iterations cancelled tasks get for their clean-up, which may wait again or start another process."""
 
 THREAD_START_S = 0.0002
 
@@ -113,15 +113,14 @@ class HostClock:
         self.true_loop = cast("VirtualTimeLoop", loop)
         self.rate = 1.0
         self._since = loop.time()
-        """The true time of the last change of rate."""
+        """The simulation's true time when this clock's rate last changed."""
         self._shown = self._since
-        """The time that the clock showed then, plus all jumps since."""
+        """This clock's reading when its rate last changed, plus all jumps since then."""
 
     def time(self) -> float:
         return self._shown + (self.true_loop.time() - self._since) * self.rate
 
     def set_rate(self, rate: float) -> None:
-        """Change the speed of the clock from now on."""
         self._shown = self.time()
         self._since = self.true_loop.time()
         self.rate = rate

@@ -16,7 +16,7 @@ from raftserver.etcd.watch.service import WatchService
 from raftserver.torture.checks import TortureViolation
 
 FIRST_REVISION = 1
-"""Watches start at the first revision, which still exists: clients of torture compact nothing."""
+"""The revision at which the watches start. It is always available, because torture clients never compact."""
 
 
 class WatchClient:
@@ -42,7 +42,6 @@ class WatchClient:
 
 
 async def all_keys() -> AsyncIterator[rpc.WatchRequest]:
-    """Create a watch on all keys from the first revision on."""
     create = rpc.WatchCreateRequest(key=FROM_KEY, range_end=FROM_KEY, start_revision=FIRST_REVISION, prev_kv=True)
     yield rpc.WatchRequest(create_request=create)
 
@@ -54,7 +53,7 @@ def received_event(event: mvcc.Event) -> WatchEvent:
 def watch_event(
     new: mvcc.KeyValue | StoredKeyValue, is_deletion: bool, old: mvcc.KeyValue | StoredKeyValue | None
 ) -> WatchEvent:
-    """Nothing is compacted, so an event without a previous value claims that its key is new."""
+    """Convert an event for the watch checker. Nothing is compacted, so a missing previous value means a new key."""
     previous = None if old is None else PreviousValue(repr(old.value), old.mod_revision, old.version)
     value = None if is_deletion else repr(new.value)
     return WatchEvent(new.mod_revision, new.key.decode("latin-1"), value, old is not None, previous)

@@ -31,18 +31,18 @@ from raftserver.torture.state_machine.replica_checker import (
 )
 
 Image = Mapping[str, bytes | None]
-"""The content of each file by its relative path; None for a directory."""
+"""The state of a directory: the content of each file by its relative path, with None for a subdirectory."""
 
 STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 
 IN_MEMORY = (str, bytes, list, tuple, dict, set, type, re.Pattern)
 
 LOST_FILES_PROBABILITY = 0.2
-"""A node then restores its snapshot, which it otherwise rarely needs."""
+"""The probability that a crash loses all of a machine's files, which forces the node to restore its snapshot."""
 
 
 def may_follow_a_write(frame: FrameType, event: str, function: object) -> bool:
-    """Return whether to read the directory at an event of the profiler. Most calls are those of pathlib and json."""
+    """Return whether a profiler event could follow a file write. Most events, as in pathlib and json, cannot."""
     if isinstance(getattr(function, "__self__", None), str | bytes | list | dict | set):
         return False
     file = frame.f_code.co_filename
@@ -146,9 +146,9 @@ class DiskChecker(ReplicaChecker):
     def __init__(self, *arguments: Any) -> None:
         self.crash_points = 0
         self.only_crashed: range | None = None
-        """If set, crashes and snapshots are tried only at these commands, which makes a replay much faster."""
+        """If set, the only commands at which crashes and snapshots are tested, which makes a replay much faster."""
         self.early_image: Image = {}
-        """The files of an earlier state, which the next restore replaces."""
+        """The files of an earlier state, over which the next snapshot is restored."""
         super().__init__(*arguments)
 
     def first_outcome(self) -> CommandOutcome:
@@ -255,7 +255,7 @@ class ObservedDiskMachine:
         return index
 
     def _check_index_at_snapshot(self, index: int) -> None:
-        """A machine may store its index late, but a node rejects a snapshot that begins without the last index."""
+        """Check that `applied_index` is up to date once a snapshot has begun, because a node rejects it otherwise."""
         checker = self._checker
         if checker.violation:
             return
@@ -269,7 +269,7 @@ class ObservedDiskMachine:
             checker.report("wrong index", index, f"applied_index returns {reported!r} during a snapshot: {advice}")
 
     def _check_snapshot(self, index: int) -> None:
-        """Let another copy begin a snapshot before a command, and end it afterwards."""
+        """Check that a snapshot is not affected by a command that is applied while the snapshot is being read."""
         checker = self._checker
         with closing(DiskCopy(checker.new_machine, self._files.images[0])) as copy:
             if index < 2 or checker.violation:
@@ -284,7 +284,7 @@ class ObservedDiskMachine:
         checker.early_image = self._files.images[0]
 
     def _check_restart(self, index: int) -> None:
-        """Open the present files again, apply the missing commands, and close them: a crash may happen there, too."""
+        """Check that the machine survives a crash while it opens or closes its current files."""
         checker = self._checker
         if checker.violation:
             return

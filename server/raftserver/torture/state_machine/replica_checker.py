@@ -43,7 +43,7 @@ class FailingRun(NamedTuple):
 
     @property
     def kind(self) -> object:
-        """What shrinking must preserve."""
+        """The failed check and the exception type, which shrinking must preserve."""
         return self.violation.check, self.exception
 
 
@@ -107,7 +107,6 @@ class ReplicaChecker:
         return self.dump(self.state(machine) if self.state else machine)
 
     def decoded(self, count: int) -> Any:
-        """Return a new copy of a command."""
         return self.decode(self.outcomes[count].command)
 
     def decode(self, command: bytes) -> Any:
@@ -191,7 +190,7 @@ class ReplicaChecker:
             self.report("invariant", count, f"it raises {type(error).__name__}: {error}")
 
     def check_snapshot(self, count: int, copy: Replica) -> None:
-        """Nodes save few states, so a field that is rarely set could go unnoticed."""
+        """Check that a snapshot restores this state. Nodes take few snapshots, and could miss a rarely set field."""
         restored = Replica(self.new_machine)
         restored.stepped.restore_from_pieces(copy.stepped.snapshot_in_pieces())
         self.compare(count, self.state_of(copy.machine), "snapshot changes the state", "the same copy after `snapshot`")

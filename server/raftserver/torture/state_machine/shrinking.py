@@ -21,7 +21,7 @@ MAX_COMMANDS_ON_DISK = 2_000
 COPIES = 3
 
 Simplify = Callable[[list[Any], Callable[[list[Any]], bool]], list[Any]]
-"""Takes failing commands and a test for failure, and returns simpler commands that fail."""
+"""A function that takes failing commands and a test for failure, and returns simpler commands that still fail."""
 
 
 def apply_to_new_copy(checker: ReplicaChecker, commands: Sequence[bytes]) -> None:

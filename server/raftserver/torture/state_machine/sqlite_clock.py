@@ -30,7 +30,7 @@ PYTHON_CLOCK = Clock(read_python_clock)  # SQLite keeps only a pointer, so this 
 
 
 def find_default_vfs() -> Vfs | None:
-    """Return None if this build of Python hides the symbols of SQLite."""
+    """Return SQLite's default VFS, or None if it is too old or this build of Python hides SQLite's symbols."""
     try:
         find = ctypes.CDLL(getattr(_sqlite3, "__file__", None)).sqlite3_vfs_find
     except (AttributeError, OSError):

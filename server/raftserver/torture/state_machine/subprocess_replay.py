@@ -34,7 +34,7 @@ CLOCK_AHEAD = timedelta(days=3_653, hours=5, minutes=7)
 
 
 def pickled(new_machine: Callable[..., Any], state: Callable[[Any], object] | None) -> bytes:
-    """Return a machine for another process. Raises UsageError if that cannot import it."""
+    """Pickle the machine factory and `state` for another process. Raises UsageError if it could not import them."""
     try:
         if getattr(new_machine, "__module__", "") == "__main__":
             raise pickle.PicklingError("it is in __main__")

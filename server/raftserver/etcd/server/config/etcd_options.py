@@ -27,7 +27,7 @@ WITHOUT_EFFECT = {
     "auth-token.*|bcrypt-cost": "there are no users and roles",
     "proxy-.*|discovery-(fallback|proxy)|self-signed-cert-validity|initial-election-tick-advance": "it does not apply",
 }
-"""Patterns of the options that are accepted with a warning, and its reason."""
+"""The etcd options that are ignored with a warning. Maps a pattern of option names to the reason in the warning."""
 
 UNSUPPORTED = {
     "(peer-)?auto-tls": "false",
@@ -36,7 +36,7 @@ UNSUPPORTED = {
     "proxy": "off",
     "tls-min-version": "TLS1.2",
 }
-"""Patterns of the options that must not be ignored, for the sake of data or security, and their harmless value."""
+"""The etcd options that are refused, since ignoring them is unsafe. Maps a name pattern to the one accepted value."""
 
 UNIT_S = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 DURATION_PART = rf"([0-9]{{1,18}}(?:\.[0-9]{{1,9}})?)({'|'.join(UNIT_S)})"
