@@ -85,6 +85,6 @@ def require_shallow(encoded: bytes) -> None:
             unread_outside.append(unread)
             unread = length * values_per_item
         else:
-            raise RecursionError(f"more than {MAX_DEPTH} levels")
+            raise RecursionError(f"the value is nested more than {MAX_DEPTH} levels deep")
         while not unread and unread_outside:
             unread = unread_outside.pop()

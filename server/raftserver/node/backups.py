@@ -148,7 +148,7 @@ def verified_snapshot(backup: File) -> Iterator[bytes]:
     """Yield the snapshot in a backup, in pieces. A checksum mismatch raises DiskError only after the last piece."""
     start, chunks = split(backup.chunks(), len(FORMAT))
     if start != FORMAT:
-        raise DiskError(f"{backup.path} is no backup: expected a file of `Node.backup`")
+        raise DiskError(f"{backup.path} is not a backup: expected a file written by `Node.backup`")
     checksum = hashlib.sha256(FORMAT)
     end = b""
     for chunk in chunks:

@@ -119,7 +119,7 @@ class BlockingNode(Generic[Machine]):
             raise RequestRefusedError(Reason.WRONG_LOOP, FORKED)
         on_disk = self._node.driver.replica.on_disk
         if threading.current_thread() is self._thread or (on_disk and on_disk.thread.is_current):
-            raise RequestRefusedError(Reason.WRONG_LOOP, "a state machine or a function of read cannot call its node")
+            raise RequestRefusedError(Reason.WRONG_LOOP, "a state machine or read function cannot call its node")
 
     def _post(self, *work: Any) -> None:
         with suppress(RuntimeError):  # the loop has ended, and `_run` answers
@@ -169,7 +169,7 @@ class BlockingNode(Generic[Machine]):
         directly, because the node's thread keeps applying commands.
         """
         if not callable(function):
-            raise TypeError(f"expected a function of the machine, got {function!r}")
+            raise TypeError(f"expected a function that takes the state machine, got {function!r}")
         raised: list[BaseException] = []
 
         def guarded(machine: Machine) -> Any:

@@ -95,7 +95,7 @@ def valid(numbers: Numbers, kind: type[Numbers]) -> Numbers:
         if not (isinstance(number, float | int if isinstance(numbers, Timing) else int) and number > 0):
             raise ConfigurationError(f"invalid {name} {number!r}: expected a number above 0")
     if isinstance(numbers, Timing) and numbers.election_timeout < 2 * numbers.heartbeat_interval:
-        raise ConfigurationError(f"invalid election_timeout {numbers.election_timeout}: expected several heartbeats")
+        raise ConfigurationError(f"invalid election_timeout {numbers.election_timeout}: expected 2 heartbeats or more")
     if isinstance(numbers, Limits) and numbers.batch_bytes > Limits().batch_bytes:
         raise ConfigurationError(f"invalid batch_bytes {numbers.batch_bytes}: expected at most {Limits().batch_bytes}")
     return numbers

@@ -141,7 +141,7 @@ class MachineThread:
         except Exception as error:
             raise StateMachineError(
                 f"the machine has failed to open {self.directory}: {name_of(error)}: {error}. If its files are damaged,"
-                " delete that directory: the node fills it again"
+                " delete that directory: the node then rebuilds it"
             ) from error
         require_methods(self.machine, METHODS, "disk machine")
         self._is_open = True
@@ -165,7 +165,7 @@ class MachineThread:
             raise failure(self.machine, doing, error) from error
 
     def _reported_index(self) -> int:
-        index: object = self._guarded("tell its index", self.machine.applied_index)
+        index: object = self._guarded("report its applied index", self.machine.applied_index)
         if not (isinstance(index, int) and index >= 0):
             raise StateMachineError(f"{name_of(self.machine)}.applied_index returns {index!r}: expected 0 or more")
         return index
@@ -175,7 +175,7 @@ class MachineThread:
         if (reported := self._reported_index()) != index:
             raise StateMachineError(
                 f"{name_of(self.machine)} has index {reported} after it has restored the snapshot of index {index}:"
-                " a snapshot must have the index, and all its pieces must be of the state at the first one"
+                " a snapshot must include the applied index, and all its pieces must come from the same state"
             )
         self.applied = index
 
@@ -278,7 +278,7 @@ class OnDisk:
         """Adopt a snapshot's index, and restore the disk machine only if it is behind that index."""
         start, rest = split(pieces, len(MARK) + INDEX_BYTES)
         if not start.startswith(MARK):
-            raise ConfigurationError("the snapshot is of a machine in memory: expected one of a disk machine")
+            raise ConfigurationError("the snapshot comes from an in-memory state machine: expected a disk machine's")
         self.index = int.from_bytes(start[len(MARK) :])
         if self.thread.applied < self.index:
             self.thread.call(self.thread.restore, self.index, rest)

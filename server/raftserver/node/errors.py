@@ -77,8 +77,8 @@ class Reason(enum.Enum):
     NOT_A_LEARNER = "the member is not a learner"
     LEARNER_BEHIND = "the learner has not caught up"
     TOO_MANY_LEARNERS = "the cluster has too many learners"
-    TOO_FEW_STARTED = "too few voters would be left that have started"
-    TOO_FEW_CONNECTED = "too few voters would be left that this node reaches"
+    TOO_FEW_STARTED = "too few of the remaining voters have started"
+    TOO_FEW_CONNECTED = "too few of the remaining voters are reachable from this node"
 
     # The request may have taken effect, or may still do so
     TIMED_OUT = "no quorum has answered in time"

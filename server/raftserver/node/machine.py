@@ -211,11 +211,13 @@ def result_of_read(function: Callable[[Any], T], machine: object) -> T:
     try:
         result = function(machine)
     except StopIteration as error:  # a future cannot carry it
-        raise RuntimeError("the function of read has raised StopIteration") from error
+        raise RuntimeError("the function passed to `read` raised StopIteration") from error
     try:
         return deepcopy(result)
     except Exception as error:
-        raise TypeError(f"cannot copy the {name_of(result)} that read returns: expected plain data") from error
+        raise TypeError(
+            f"cannot copy the {name_of(result)} that the read function returned: expected plain data"
+        ) from error
 
 
 def takes(function: Callable[..., object], arguments: int) -> bool:
@@ -249,7 +251,7 @@ def require_methods(machine: object, names: Iterable[str], kind: str) -> None:
     for name in names:
         method = getattr(machine, name, None)
         if not callable(method) or inspect.iscoroutinefunction(method):
-            raise ConfigurationError(f"{name_of(machine)} is no {kind}: expected a method {name}, without async")
+            raise ConfigurationError(f"{name_of(machine)} is not a {kind}: expected a non-async method `{name}`")
 
 
 def command_type_of(machine: object, parameters: int = 1) -> Any:
@@ -302,9 +304,9 @@ class CommandEncoder:
             raise refusal(command, str(error)) from error
         if decoded != command and not look_alike(decoded, command):  # NaN and some records equal only themselves
             got = abbreviate(decoded)
-            raise refusal(command, f"the machine would get {got}: see the annotation of its method apply")
+            raise refusal(command, f"the machine would get {got}: check the type annotation of `apply`")
         if field := dropped_field(encoded, decoded, self._type):  # every node would stop at this command
-            raise refusal(command, f"the annotation of the machine's method apply has no field {field}")
+            raise refusal(command, f"the command type that `apply` declares has no field {field}")
         return msgspec.Raw(encoded)
 
 

@@ -56,7 +56,7 @@ class MembershipView(NamedTuple):
         found = [candidate for candidate in self.members.values() if member in (candidate.id, candidate.name)]
         if member and len(found) == 1:
             return found[0]
-        hint = f", but {len(found)} of that name: give the id" if member and found else ""
+        hint = f", but {len(found)} members have that name: pass the id instead" if member and found else ""
         raise RequestRefusedError(Reason.UNKNOWN_MEMBER, f"{member!r}{hint}")
 
     def contacts(self) -> dict[int, Member]:

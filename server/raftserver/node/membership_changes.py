@@ -121,5 +121,5 @@ def valid_urls(*urls: str) -> tuple[str, ...]:
     except ConfigurationError as error:
         raise RequestRefusedError(Reason.INVALID_URLS, str(error)) from None
     if not urls:
-        raise RequestRefusedError(Reason.INVALID_URLS, "expected at least one")
+        raise RequestRefusedError(Reason.INVALID_URLS, "expected at least one URL")
     return valid

@@ -395,8 +395,8 @@ class OfObjects(Counter):
 
 WRONG_STARTS = [
     ({"machine": Counter()}, "expected its class, not an instance"),
-    ({"machine": dict}, "dict is no state machine: expected a method apply"),
-    ({"machine": Asynchronous}, "without async"),
+    ({"machine": dict}, "dict is not a state machine: expected a non-async method `apply`"),
+    ({"machine": Asynchronous}, "non-async method"),
     ({"machine": OfObjects}, "of a type that msgspec can decode"),
     ({"name": "z"}, "invalid name 'z': expected one of the peers, a"),
     ({"peers": ["a"]}, "expected URLs by name"),

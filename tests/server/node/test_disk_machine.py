@@ -217,7 +217,7 @@ async def test_a_wrong_machine_is_explained(cluster: Cluster) -> None:
     opened = Database(cluster.directory)
     for machine, text in (
         (WithoutIndex, "WithoutIndex.apply: expected a command and an index"),
-        (lambda _: {}, "dict is no disk machine: expected a method applied_index"),
+        (lambda _: {}, "dict is not a disk machine: expected a non-async method `applied_index`"),
         (lambda: opened, "Database is a disk machine: expected a class or a function that takes"),
     ):
         with pytest.raises(ConfigurationError, match=text):

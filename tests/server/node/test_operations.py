@@ -109,7 +109,7 @@ async def test_a_wrong_restore_creates_nothing(cluster: Cluster) -> None:
         restore_as(cluster, "c", file)
     for content in (b"", whole[:20], whole[:-1], whole[:30] + b"?" + whole[31:]):
         file.write_bytes(content)
-        with pytest.raises(DiskError, match=r"is no backup|is damaged or incomplete"):
+        with pytest.raises(DiskError, match=r"is not a backup|is damaged or incomplete"):
             restore_as(cluster, "b", file)
     assert not (cluster.directory / "b").exists()
 

@@ -47,7 +47,7 @@ class ThreadPool(Executor):
         future: Future[T] = Future()
         with self._lock:
             if self._is_shut_down:
-                raise RuntimeError("the threads have ended")
+                raise RuntimeError("the thread pool has been shut down")
             self._calls.put(partial(resolve, future, partial(function, *arguments, **options)))
         return future
 
@@ -72,7 +72,7 @@ class ThreadPerCall(Executor):
 
     def submit(self, function: Callable[..., T], /, *arguments: Any, **options: Any) -> Future[T]:
         if sum(thread.name == THREAD_NAME for thread in threading.enumerate()) >= MAX_THREADS:
-            raise BlockingIOError(f"{MAX_THREADS} earlier lookups of host names or reads of snapshots have not ended")
+            raise BlockingIOError(f"{MAX_THREADS} earlier host name lookups or snapshot reads are still running")
         future: Future[T] = Future()
         call = partial(resolve, future, partial(function, *arguments, **options))
         try:

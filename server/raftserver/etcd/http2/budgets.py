@@ -244,7 +244,7 @@ class SharedBudgets:
         """If requests exceed their budget, close the connection with the most request bytes."""
         if self.request_bytes > MAX_REQUEST_BYTES:
             largest = max(self._connections(), key=lambda connection: connection.request_bytes)
-            limit = f"{MAX_REQUEST_BYTES // MIB} MiB, and this connection holds most"
+            limit = f"{MAX_REQUEST_BYTES // MIB} MiB, and this connection holds the most"
             largest.shut_down(BudgetExceededError(BudgetName.ALL_REQUEST_BYTES, limit))
 
     def count_responses(self, more: int) -> None:

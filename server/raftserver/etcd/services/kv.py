@@ -87,7 +87,7 @@ class KVService:
         work = self._backend.store.work_of(request)
         most = max(MAX_TXN_KEYS, 3 * KEYS_PER_OPERATION * self._options.max_txn_ops)
         if work > most:
-            text = f"raftproof: a transaction that looks at more than {most} keys"
+            text = f"raftproof: the transaction is too large: it would process more than {most} keys"
             raise RequestError(Code.INVALID_ARGUMENT, text)
         if is_read_only(request):
             if not is_serializable(request):

@@ -81,7 +81,7 @@ class MessageReader:
 
 
 def no_message(kind: type[Message]) -> RequestError:
-    return RequestError(Code.INTERNAL, f"raftproof: not one {kind.DESCRIPTOR.full_name}")
+    return RequestError(Code.INTERNAL, f"raftproof: expected exactly one valid {kind.DESCRIPTOR.full_name} message")
 
 
 def unknown_method(path: bytes) -> RequestError:

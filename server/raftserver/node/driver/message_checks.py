@@ -40,7 +40,7 @@ class MessageFilter:
         """
         batch = replica.decode_batch(content)  # a newer sender may know more commands than this server
         if batch.origin != sender:
-            raise core.MalformedInputError(f"a forwarded request in the name of server {batch.origin}")
+            raise core.MalformedInputError(f"a forwarded request falsely claims to be from server {batch.origin}")
         number = (batch.incarnation, batch.sequence)
         if sender in replica.sessions and number <= replica.sessions[sender]:
             return False
@@ -62,7 +62,7 @@ def require_valid_change(change: core.Change | core.JointChange, content: bytes)
     if isinstance(change, core.JointChange):
         decode_voters_change(content)
     elif (member := decode_member_change(content).member.number) != change.server:
-        raise core.MalformedInputError(f"a change of server {change.server} with the data of {member}")
+        raise core.MalformedInputError(f"a change of server {change.server} carries the record of server {member}")
 
 
 def adds_writes(state: core.ServerState, message: core.Message) -> bool:

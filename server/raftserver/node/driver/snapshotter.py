@@ -247,7 +247,7 @@ def require_own_files(on_disk: OnDisk, log: Log, index: int) -> None:
     if on_disk.thread.applied > most:
         raise DiskError(
             f"the machine has applied {on_disk.thread.applied} commands, but the log has only {most}: its files belong"
-            f" to another data directory. Keep them in {on_disk.thread.directory}; delete them, and start again"
+            f" to another data directory. Delete them, and restart with its files in {on_disk.thread.directory}"
         )
 
 

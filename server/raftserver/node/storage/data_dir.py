@@ -500,7 +500,7 @@ def require_no_data(files: Files, path: Path) -> None:
         raise DamageError(
             f"{path / IDENTITY} is missing, but the directory contains data: restore the file; do not start the server"
             " without it",
-            "If a salvage or a restore was interrupted, remove the directory and repeat that",
+            "If a salvage or a restore was interrupted, remove the directory and run it again",
         )
     files.sync_parents(path / WAL)
 

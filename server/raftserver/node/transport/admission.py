@@ -45,7 +45,7 @@ def require_same_cluster(handshake: Handshake, own: Members, view: MembershipVie
             f"this server does not belong to cluster {handshake.unique_id:x}, but to another one with the same names"
         )
     if handshake.generation > own.generation:
-        raise PeerError(f"{own.me.name} belongs to the cluster before `force_new_cluster=True`")
+        raise PeerError(f"{own.me.name} belongs to the old cluster, which `force_new_cluster=True` has replaced")
     if handshake.generation < own.generation or handshake.sender in view.configuration.removed:
         raise RemovedPeerError(f"server {handshake.sender} was removed from the cluster")
     if handshake.to != own.number:

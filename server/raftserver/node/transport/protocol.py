@@ -171,7 +171,7 @@ NO_CONNECTION = (OSError, EOFError, TimeoutError, PeerError, DiskError, Malforme
 
 decode_version = decoder(VersionedHandshake, "not a handshake")
 decode_handshake = decoder(Handshake, "not a handshake")
-decode_answer = decoder(HandshakeAnswer, "not an answer")
+decode_answer = decoder(HandshakeAnswer, "not an answer to a handshake")
 decode_seconds: Callable[[bytes | bytearray], float | None] = decoder(float | None, "not a time")  # type: ignore[arg-type]
 decode_message = decoder(ClockedMessage, "not a message")
 
@@ -188,7 +188,7 @@ def read_handshake(encoded: bytes | bytearray, names: Mapping[int, str]) -> Hand
             )
         return decode_handshake(encoded)
     except MalformedInputError:
-        raise PeerError("this is the peer port of a raftproof server; clients have another one") from None
+        raise PeerError("this is the peer port of a raftproof server; clients must use the client port") from None
 
 
 def refusal_of(error: PeerError) -> HandshakeAnswer:

@@ -155,7 +155,7 @@ class RepairDrill:
         error = await self._attempt(self.host)
         self.host.forces = False
         if self._others and not isinstance(error, ConfigurationError):
-            raise FailedCheckError("repairs", "the force is not refused, although the cluster has a quorum")
+            raise FailedCheckError("repairs", "force_new_cluster succeeds although the cluster has a quorum")
 
     async def salvage(self) -> None:
         """Salvage a damaged directory, and force a new cluster with the result."""
@@ -210,9 +210,9 @@ class RepairDrill:
 
         cluster.end_faults()
         interrupt_write(cluster, host, among=2 * WRITES_PER_OPERATION)
-        await cluster.require_soon(lambda: has_moved() or not host.process, "repairs", "the move does not end")
+        await cluster.require_soon(lambda: has_moved() or not host.process, "repairs", "the URL change is stuck")
         cluster.end_faults()
-        await cluster.require_soon(has_moved, "repairs", "the move does not end")
+        await cluster.require_soon(has_moved, "repairs", "the URL change is stuck")
         await cluster.require_liveness()
         for node in filter(None, (peer.node for peer in cluster.active)):
             if all(member.peer_urls != (url,) for member in node.driver.replica.members.values()):

@@ -155,7 +155,7 @@ class VirtualPool(Executor):
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         if self._is_shut_down:
-            raise RuntimeError("the threads have ended")
+            raise RuntimeError("the thread pool has been shut down")
         future = VirtualFuture(self._scheduler)
         self._jobs.append(partial(resolve, future, partial(fn, *args, **kwargs)))
         if self._busy_threads < self._size:

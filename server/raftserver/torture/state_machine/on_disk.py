@@ -164,7 +164,7 @@ class DiskChecker(ReplicaChecker):
         if not databases:
             raise UsageError(
                 f"cannot read the files of {type(machine).__name__}: expected `state`, a function that returns all that"
-                " the machine has in them"
+                " the machine stores in them"
             )
         return self.dump(databases)
 
@@ -188,7 +188,7 @@ class DiskChecker(ReplicaChecker):
                 self.report(
                     check,
                     count,
-                    f"a crash in {doing} leaves index {index} with another state: {change}. Write both at once",
+                    f"a crash in {doing} leaves index {index} with the wrong state: {change}. Store both atomically",
                 )
 
     def check_restore(self, count: int, snapshot: list[bytes], old: Image) -> None:

@@ -89,7 +89,7 @@ class OtherProcess(ExitStack):
             self._process = None
             self._errors.seek(0)
             last_line = self._errors.read().decode(errors="replace").strip().rpartition("\n")[2]
-            checker.violation = TortureViolation("other process", f"it has failed: {last_line}", is_inconclusive=True)
+            checker.violation = TortureViolation("other process", f"replay failed: {last_line}", is_inconclusive=True)
 
 
 def replay_in_memory(checker: ReplicaChecker) -> None:

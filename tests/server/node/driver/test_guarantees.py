@@ -330,7 +330,7 @@ async def test_a_request_forwarded_for_another_server_is_refused() -> None:
         leader = await world.leader()
         [other] = set(world.up) - {follower.state.id, leader.state.id}
         for command, reason in (
-            (encode_batch(Batch(other, 1, 9, (Put(KEY),))), "in the name of server"),
+            (encode_batch(Batch(other, 1, 9, (Put(KEY),))), "claims to be from server"),
             (b"nonsense", "invalid batch"),
         ):
             leader.receive(follower.state.id, ForwardedRequest(leader.state.current_term, command))

@@ -150,7 +150,7 @@ FALSE_MESSAGES = {
     f"AppendEntries: prev_log_index {2**64 - 1} is not from 0 to": sending(AppendEntries(50, 2**64 - 1, 1)),
     "'Committed Entries Stay'": sending(AppendEntries(50, 0, 0, (Entry(50, b"lie"),) * 3, 3)),
     "AppendEntriesResponse: index": sending(RequestVoteResponse(1, True), AppendEntriesResponse(50, True, 2**62)),
-    "a change of server 0 with the data of": sending(ForwardedRequest(50, CHANGE, Change(0, Membership.REMOVED))),
+    "a change of server 0 carries the record of": sending(ForwardedRequest(50, CHANGE, Change(0, Membership.REMOVED))),
     "invalid membership change": sending(ForwardedRequest(50, b"x", Change(-1, Membership.LEARNER))),
     "invalid snapshot": send_garbage,
     "does not install it": send_another_index,

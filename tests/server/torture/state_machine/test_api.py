@@ -255,7 +255,7 @@ def test_an_invariant_is_checked_after_each_command() -> None:
     [
         (JobQueue, [7], "invalid command: 7: Expected `str | null`"),
         (JobQueue, [], "at least one run and one command"),
-        (dict, [7], "dict is no state machine"),
+        (dict, [7], "dict is not a state machine"),
         (lambda: JobQueue(), ["wash"], "another process cannot import the machine"),
     ],
 )
