@@ -63,11 +63,11 @@ class ResultChecksum:
     """A running CRC-32 of the results since the last comparison point. `select` picks the compared part of a result.
 
     Attributes:
-        obstacle: Why a result could not be checksummed, for the first such result; otherwise an empty string.
+        first_error: Why a result could not be checksummed, for the first such result; otherwise an empty string.
     """
 
     def __init__(self, select: Callable[[Any], Any] | None) -> None:
-        self.obstacle = ""
+        self.first_error = ""
         self._select = select
         self.plain_types = frozenset() if select else SCALARS
         """The types of results that a caller may append to `batch` itself, which saves a call for each command."""
@@ -95,7 +95,7 @@ class ResultChecksum:
                 is_small = MAX_COMPARED_VALUES - self._remaining_values <= SMALL_RESULT_VALUES
                 self.batch.append(canonical if is_small else zlib.crc32(encode_canonical(canonical)))
         except Exception as error:  # a result may be any object, and the comparison must never stop a node
-            self.obstacle = self.obstacle or (str(error) if isinstance(error, IncomparableError) else repr(error))
+            self.first_error = self.first_error or (str(error) if isinstance(error, IncomparableError) else repr(error))
             self.skip()
 
     def skip(self) -> None:

@@ -122,7 +122,7 @@ def test_a_value_that_cannot_be_compared_cancels_only_its_own_checksum(value: ob
         checksum.add(result)
     checksum.end_batch()
     assert checksum.take() is None
-    assert checksum.obstacle.startswith("a result ")
+    assert checksum.first_error.startswith("a result ")
     checksum.add(3)
     checksum.end_batch()
     assert checksum.take() == checksum_of(3)

@@ -10,7 +10,7 @@ from raftserver.torture.checks import FailedCheckError
 from raftserver.torture.library.cluster import LEDGER_TIMING, LedgerCluster
 from raftserver.torture.library.faults import back_up, delete
 from raftserver.torture.library.ledger import Observations
-from raftserver.torture.library.repairs import OPERATIONS, RepairDrill, take_images
+from raftserver.torture.library.repairs import OPERATIONS, RepairScenario, take_images
 from raftserver.torture.simulated.library_cluster import NodeSetup
 from raftserver.torture.simulated.limits import LIMITS, FileSizes
 from raftserver.torture.simulated.virtual_time import run
@@ -89,6 +89,6 @@ def test_an_operation_succeeds(name: str) -> None:
         await cluster.require_soon(lambda: images, "test", "no image")
         for host in cluster.active:
             host.kill()
-        assert await RepairDrill(cluster, images[-1], images[0]).run(OPERATIONS[name]) == []
+        assert await RepairScenario(cluster, images[-1], images[0]).run(OPERATIONS[name]) == []
 
     assert failed_checks(scenario) == []

@@ -14,7 +14,7 @@ from raftserver.torture.library.replica_divergence import (
     DECIDED_RUNS,
     DISPUTED_RUNS,
     OUTVOTED_NODES,
-    DisputeDrill,
+    DisputeScenario,
 )
 from raftserver.torture.simulated.etcd_host import logging_to
 from raftserver.torture.simulated.library_cluster import NodeSetup
@@ -24,16 +24,16 @@ from tests.support.seeds import discover
 from tests.support.sizes import sized
 
 
-def drill_of(seed: int, sizes: tuple[int, ...] = (2, 3, 3, 3, 4, 5)) -> DisputeDrill:
+def scenario_of(seed: int, sizes: tuple[int, ...] = (2, 3, 3, 3, 4, 5)) -> DisputeScenario:
     random = Random(seed)
     servers = random.choice(sizes)
     setup = NodeSetup(Build(), draw_limits(random), draw_file_sizes(random), LEDGER_TIMING)
 
-    async def main() -> DisputeDrill:
+    async def main() -> DisputeScenario:
         with logging_to(Path(os.devnull)):
-            drill = DisputeDrill(str(seed), servers, setup, is_on_disk=random.random() < 0.5)
-            await drill.run()
-        return drill
+            scenario = DisputeScenario(str(seed), servers, setup, is_on_disk=random.random() < 0.5)
+            await scenario.run()
+        return scenario
 
     return run(main())
 
@@ -43,9 +43,9 @@ def test_no_healthy_node_is_outvoted_and_every_party_reports_its_dispute() -> No
     counts: Counter[str] = Counter()
     runs = sized(10, 100)
     for seed in range(runs):
-        drill = drill_of(seed)
-        assert not drill.violations, seed
-        counts += drill.counts
+        scenario = scenario_of(seed)
+        assert not scenario.violations, seed
+        counts += scenario.counts
     print(dict(counts))
     assert min(counts[DISPUTED_RUNS], counts[DECIDED_RUNS], counts[OUTVOTED_NODES]) >= runs // 10
 
@@ -62,4 +62,4 @@ def test_no_healthy_node_is_outvoted_and_every_party_reports_its_dispute() -> No
 )
 def test_a_broken_promise_is_found(monkeypatch: pytest.MonkeyPatch, target: str, broken: object, problem: str) -> None:
     monkeypatch.setattr(target, broken)
-    discover(lambda seed: drill_of(seed, sizes=(2,)), lambda drill: problem in str(drill.violations), of=10)
+    discover(lambda seed: scenario_of(seed, sizes=(2,)), lambda scenario: problem in str(scenario.violations), of=10)

@@ -82,7 +82,7 @@ class Resolver:
             return error  # not raised, because all callers may have given up
         finally:
             del self._lookups[endpoint]
-        if len(self._known) > MAX_KNOWN_HOSTS:  # strangers can announce any number of names
+        if len(self._known) > MAX_KNOWN_HOSTS:  # untrusted hosts can announce any number of names
             del self._known[next(iter(self._known))]
         return None
 

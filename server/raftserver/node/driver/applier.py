@@ -76,7 +76,7 @@ class Applier:
         self._hash_seconds = deque([0.0], maxlen=2)  # the smaller one counts, because a pause can inflate the other
         self.hash_error = ""
         self._logged_warning = ""
-        self._has_logged_obstacle = False
+        self._has_logged_result_error = False
 
     @property
     def is_overloaded(self) -> bool:
@@ -112,11 +112,11 @@ class Applier:
         if (warning := self.warning) and warning != self._logged_warning:
             logger.warning(warning)
         self._logged_warning = warning
-        if self.replica.results.obstacle and not self._has_logged_obstacle:
-            self._has_logged_obstacle = True
+        if self.replica.results.first_error and not self._has_logged_result_error:
+            self._has_logged_result_error = True
             logger.warning(
                 "some results are not compared with the other nodes; `compared_result` can select plain data",
-                reason=self.replica.results.obstacle,
+                reason=self.replica.results.first_error,
             )
         if not self._applying:  # otherwise the machine may be in the middle of an entry
             self._snapshotter.start_if_due(self.replica)

@@ -80,16 +80,16 @@ class Tally:
         return None
 
     def outvoted_at(
-        self, server: int, witnesses: Servers, is_majority: Callable[[Collection[int]], bool]
+        self, server: int, trusted: Servers, is_majority: Callable[[Collection[int]], bool]
     ) -> tuple[int, ChecksumKind] | None:
         """Return the index and the kind of a checksum on which a majority agrees against a server, if any.
 
-        Only `witnesses` count, and only if they have never disagreed with each other. Otherwise a machine with random
+        Only `trusted` servers count, and only if they have never disagreed. Otherwise a machine with random
         results could get each server outvoted in turn.
         """
         for grouping, index in self._mismatches.items():
             for group in grouping.groups if grouping.group_of(server) else ():
-                opponents = group & witnesses
+                opponents = group & trusted
                 if server not in group and is_majority(opponents) and self.are_united(opponents):
                     return index, grouping.kind
         return None

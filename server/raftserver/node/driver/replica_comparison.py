@@ -48,7 +48,7 @@ IDLE_ELECTION_TIMEOUTS = 10
 HASH_SHARE = 0.01
 """The fraction of its time that a leader budgets for state hashes, so a large state is compared less often."""
 
-MIN_WITNESSES = 2
+MIN_TRUSTED_SERVERS = 2
 """The fewest servers that can outvote another. A sole voter is a majority, but no more reliable than a learner."""
 
 GUIDE = 'see "Rebuild a node that has diverged" in the library guide'
@@ -226,7 +226,7 @@ class ReplicaComparison:
         if new := differing - self.differing:
             logger.error("the copies of the state differ between servers", differs_from=names_of(new, view))
         self.differing = differing | self.diverged_peers
-        outvoted = self._tally.outvoted_at(self._me, self._witnesses, self._is_decisive)
+        outvoted = self._tally.outvoted_at(self._me, self._trusted, self._is_decisive)
         if outvoted and not self._disk.divergence:
             index, kind = outvoted
             description = f"this node and the majority disagree on the {kind.value} at entry {index}; {GUIDE}"
@@ -294,7 +294,7 @@ class ReplicaComparison:
         """Return whether a dispute is still undecided. `reconciled` are the opponents that now agree with us."""
         opponents = dispute.opponents - self._configuration.removed - self.diverged_peers - reconciled
         agreeing = self._agreeing_since(dispute.checksum.log_index, dispute.checksum.kind)
-        return bool(opponents or dispute.is_final) and not self._is_decisive(agreeing & self._witnesses)
+        return bool(opponents or dispute.is_final) and not self._is_decisive(agreeing & self._trusted)
 
     def _reconciled_in(self, dispute: ReplicaDispute) -> Servers:
         """Return the servers that now agree with this one in a dispute, unless a copied snapshot may be the reason."""
@@ -302,7 +302,7 @@ class ReplicaComparison:
         if dispute.is_inherited:  # an opponent whose state was replaced reports that itself
             return self._agreeing_since(checksum.log_index, checksum.kind)
         recomputed = self._tally.agreeing_at(self._me, checksum.log_index, checksum.kind)
-        independent = self._witnesses if self._me in self._witnesses else Servers()
+        independent = self._trusted if self._me in self._trusted else Servers()
         return self._agreeing_since(checksum.log_index, checksum.kind) & (recomputed | independent)
 
     def _publish(self, disputes_of_peers: Mapping[Servers, str]) -> None:
@@ -342,7 +342,7 @@ class ReplicaComparison:
         return self.diverged_peers | {peer for peer, report in self._reports.items() if report.is_overloaded}
 
     @property
-    def _witnesses(self) -> Servers:
+    def _trusted(self) -> Servers:
         """The servers whose checksums can outvote others. Diverged servers and unconfirmed copies do not count."""
         peers = frozenset(peer for peer, report in self._reports.items() if not (report.is_diverged or report.is_copy))
         return peers if self._disk.divergence or self._disk.is_copy else peers | {self._me}
@@ -351,8 +351,8 @@ class ReplicaComparison:
         voter_sets = self._configuration.voter_sets
         return all(len(voters.intersection(servers)) >= majority(len(voters)) for voters in voter_sets)
 
-    def _is_decisive(self, witnesses: Collection[int]) -> bool:
-        return len(witnesses) >= MIN_WITNESSES and self._is_majority(witnesses)
+    def _is_decisive(self, trusted: Collection[int]) -> bool:
+        return len(trusted) >= MIN_TRUSTED_SERVERS and self._is_majority(trusted)
 
     def _is_copy_confirmed(self, view: MembershipView) -> bool:
         """Return whether the state from a peer's snapshot is right, or else no member has a better one.
@@ -366,7 +366,7 @@ class ReplicaComparison:
         started = self._configuration.members - (unnamed - seen)
         is_undisputed = not (self._disputed_peers or self._disk.disputes)
         return any(
-            self._is_decisive(group & self._witnesses) or (is_undisputed and group >= started)
+            self._is_decisive(group & self._trusted) or (is_undisputed and group >= started)
             for group in self._tally.agreeing_since(self._me, 0)
             if self._tally.are_united(group)
         )
@@ -374,7 +374,7 @@ class ReplicaComparison:
     def _may_serve_again(self, divergence: ReplicaDivergence) -> bool:
         """Return whether this diverged server may serve again: a majority now agrees, or all voters have diverged."""
         agreeing = self._agreeing_since(divergence.index, divergence.kind)
-        is_rebuilt = self._is_majority(agreeing & (self._witnesses | {self._me}))
+        is_rebuilt = self._is_majority(agreeing & (self._trusted | {self._me}))
         return is_rebuilt or self._configuration.all_voters <= self.diverged_peers | {self._me}
 
     def _agreeing_since(self, index: int, kind: ChecksumKind) -> Servers:

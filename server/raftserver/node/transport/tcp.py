@@ -208,7 +208,7 @@ class TcpTransport:
         self._snapshot_receiver = SnapshotReceiver(directory)
         self._incoming: dict[tuple[int, str], asyncio.Task[None]] = {}
         """The task that reads each incoming connection, by sender and purpose ("messages" or "snapshot")."""
-        # One for each known server, and one for all strangers: a flood must not hide another server's warnings.
+        # One for each known server, and one for all unknown ones: a flood must not hide another server's warnings.
         self._warn_refused = defaultdict[int | None, RateLimitedWarning](
             lambda: RateLimitedWarning("refused a connection")
         )

@@ -73,7 +73,7 @@ async def check_repairs(original: LedgerCluster, images: Sequence[LedgerImage]) 
     for image in random.choices(images, weights, k=REPAIRS):
         [name] = random.choices(list(OPERATIONS), [operation.weight for operation in OPERATIONS.values()])
         older = random.choice([other for other in images if other.time <= image.time])
-        repair = RepairDrill(original, image, older)
+        repair = RepairScenario(original, image, older)
         title = f"{name} of {repair.host.name}, with the disks of {image.time:.2f} s"
         logger.warning(f"repair: {title}")
         original.counts["repairs"] += 1
@@ -81,7 +81,7 @@ async def check_repairs(original: LedgerCluster, images: Sequence[LedgerImage]) 
             original.report(violation.check, f"{title}: {violation.text}")
 
 
-class RepairDrill:
+class RepairScenario:
     """A stopped copy of a cluster, in which an operator repairs one `host`. The operations raise FailedCheckError.
 
     After each operation, all hosts that are still supervised must serve requests.
@@ -102,7 +102,7 @@ class RepairDrill:
         self._image = image
         self._older = older
 
-    async def run(self, operation: "DrillKind") -> list[TortureViolation]:
+    async def run(self, operation: "RepairOperation") -> list[TortureViolation]:
         async with self.cluster.running():
             self._check_damaged_copies()
             await operation.perform(self)
@@ -155,7 +155,7 @@ class RepairDrill:
         error = await self._attempt(self.host)
         self.host.forces = False
         if self._others and not isinstance(error, ConfigurationError):
-            raise FailedCheckError("repairs", "force_new_cluster succeeds although the cluster has a quorum")
+            raise FailedCheckError("repairs", "force_new_cluster is not refused, although there is a quorum")
 
     async def salvage(self) -> None:
         """Salvage a damaged directory, and force a new cluster with the result."""
@@ -291,18 +291,18 @@ class RepairDrill:
             other.is_supervised = False
 
 
-class DrillKind(NamedTuple):
+class RepairOperation(NamedTuple):
     """A repair operation, with its relative frequency."""
 
     weight: int
-    perform: Callable[[RepairDrill], Awaitable[None]]
+    perform: Callable[[RepairScenario], Awaitable[None]]
 
 
 OPERATIONS = {
-    "force": DrillKind(8, RepairDrill.force),
-    "needless force": DrillKind(1, RepairDrill.needless_force),
-    "salvage": DrillKind(3, RepairDrill.salvage),
-    "restore": DrillKind(2, RepairDrill.restore),
-    "move": DrillKind(1, RepairDrill.move),
-    "reverted disk": DrillKind(1, RepairDrill.revert),
+    "force": RepairOperation(8, RepairScenario.force),
+    "needless force": RepairOperation(1, RepairScenario.needless_force),
+    "salvage": RepairOperation(3, RepairScenario.salvage),
+    "restore": RepairOperation(2, RepairScenario.restore),
+    "move": RepairOperation(1, RepairScenario.move),
+    "reverted disk": RepairOperation(1, RepairScenario.revert),
 }

@@ -53,25 +53,25 @@ SETTLING_S = 2.0
 async def check_disputes(original: LedgerCluster) -> None:
     """Run the dispute scenario on a new cluster with the same setup, and add its violations to the original cluster."""
     logger.warning("a new cluster begins, whose states will be damaged")
-    drill = DisputeDrill(f"{original.seed}/disputes", original.servers, original.setup, original.is_on_disk)
-    await drill.run()
-    original.counts += drill.counts
-    original.violations += drill.violations
+    scenario = DisputeScenario(f"{original.seed}/disputes", original.servers, original.setup, original.is_on_disk)
+    await scenario.run()
+    original.counts += scenario.counts
+    original.violations += scenario.violations
 
 
-class DisputeDrill(LedgerCluster):
+class DisputeScenario(LedgerCluster):
     """A cluster whose states are damaged, and an operator who repairs it. `active` contains the current members.
 
     A member that is not supervised is down for the time being.
     """
 
     def __init__(self, seed: str, servers: int, setup: NodeSetup, is_on_disk: bool) -> None:
-        driver = type("Driver", (AccountableDriver, setup.build.driver), {"on_outvoted": self._on_outvoted})
+        driver = type("Driver", (OutvoteReportingDriver, setup.build.driver), {"on_outvoted": self._on_outvoted})
         super().__init__(seed, servers, setup._replace(build=setup.build._replace(driver=driver)), is_on_disk)
         self._size = servers
         self._offers_hash = self.random.random() < STATE_HASH_PROBABILITY
         self._new_names = (NAMES[number] for number in count(servers))
-        self._witnesses: set[NodeHost] = set()  # those that have served a healthy state since the first damage
+        self._healthy_hosts: set[NodeHost] = set()  # have served a healthy state since the first damage
 
     def machine_of(self, host: NodeHost) -> Callable[..., Any]:
         ledger = super().machine_of(host)
@@ -94,13 +94,13 @@ class DisputeDrill(LedgerCluster):
             await self.require_liveness()
             clients = self.spawn(self.send_requests([self.write], WRITES_PER_S, inf))
             await self._suffer(EVENTS_BEFORE_DAMAGE, self._events)
-            background = [clients, self.spawn(self._note_witnesses())]
+            background = [clients, self.spawn(self._note_healthy_hosts())]
             await self._damage()
             await self._suffer(self.random.randint(0, EVENTS_AFTER_DAMAGE), [*self._events, self._damage])
             await asyncio.sleep(SETTLING_S)
             if self.random.random() < 0.25 or not await self._serves_soon():
                 self._bring_back()
-            if silent := await poll_until_gone(self._silent_party, PATIENCE_S):
+            if silent := await poll_until_gone(self._unreported_dispute, PATIENCE_S):
                 raise FailedCheckError(CHECK, silent)
             await self._check_service()
             await self._repair()
@@ -191,19 +191,19 @@ class DisputeDrill(LedgerCluster):
         if not driver.replica.machine.damage:
             self.report(CHECK, f"{NAMES[driver.state.id]} is outvoted, although its state is healthy")
 
-    async def _note_witnesses(self) -> None:
+    async def _note_healthy_hosts(self) -> None:
         while True:
-            self._witnesses.update(host for host in self._serving if not damage_of(host))
+            self._healthy_hosts.update(host for host in self._serving if not damage_of(host))
             await asyncio.sleep(POLL_INTERVAL_S)
 
-    async def _silent_party(self) -> str:
+    async def _unreported_dispute(self) -> str:
         """Describe a node that should report a dispute but does not, or return an empty string if there is none."""
         parties = [host for host in self._serving if not node_of(host).status().is_diverged]
         for host, other in permutations(parties, 2):
             if damage_of(host) == damage_of(other) or host in self._disputed:
                 continue
             # The other node may not have heard the majority that has confirmed this one.
-            may_be_confirmed = not damage_of(host) and len(self._witnesses) > 1
+            may_be_confirmed = not damage_of(host) and len(self._healthy_hosts) > 1
             if not (may_be_confirmed and node_of(other).driver.state.id in node_of(host).driver.comparison.suspects):
                 return f"the states of {host.name} and {other.name} differ, but {host.name} reports no dispute"
         return ""
@@ -305,7 +305,7 @@ class DisputeDrill(LedgerCluster):
                 await asyncio.sleep(POLL_INTERVAL_S)
 
 
-class AccountableDriver(Driver):
+class OutvoteReportingDriver(Driver):
     """Calls `on_outvoted` at the moment when the node decides that it has diverged."""
 
     on_outvoted: Callable[[Driver], None]
