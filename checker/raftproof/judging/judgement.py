@@ -344,7 +344,6 @@ class JudgeInterrupt(KeyboardInterrupt):
 
 
 def document_of(judgement: Judgement) -> dict[str, Any]:
-    """Return the fields of a judgement for a JSON document."""
     names = [field.name for field in fields(Judgement) if field.name != "open_conditions"]
     return {
         **judgement.conclusion.to_dict(),

@@ -17,24 +17,24 @@ SOURCE_SUFFIXES = {".c", ".h", ".go", ".mod", ".sum", ".rs", ".toml", ".lock", "
                    ".txt", ".md"}  # fmt: skip
 
 SKIPPED_NAMES = {"target", "node_modules", "kit", "adapter.toml"}
-"""Build products, the link from a template to its kit, and the description that only a clone uses."""
+"""The files that are not copied from a template: build products, the link to its kit, and adapter.toml."""
 
 
 class ProjectLanguage(NamedTuple):
     """How to build and judge the template for one language."""
 
     kit: str | None
-    """The directory in `KITS`. The Python kit is not copied, because it is the package `raftproof.kit`."""
+    """The kit's directory in `KITS`. The Python kit is not copied, because it is the package `raftproof.kit`."""
     adapter_file: str
     needs: str
     build: str
     judge_arguments: str
     build_products: str
-    """The pattern for .gitignore."""
+    """The .gitignore patterns for the files that a build creates."""
     ci_setup: str = ""
     """A step of a GitHub workflow that installs the toolchain, unless the runner's default is suitable."""
     coverage: str = ""
-    """How to point the coverage report at the user's library, if the language has that report."""
+    """The README's advice on measuring the coverage of the user's library, or "" if the language has no coverage."""
     quick_tests: str = ""
     """The section of the README about tests that run without the judge, if the template has any."""
 
@@ -165,7 +165,6 @@ def read_sources(directory: Path) -> dict[Path, str]:
 
 
 def find_sources(directory: Path) -> Iterator[Path]:
-    """Yield the source files in a directory and its subdirectories."""
     for path in sorted(directory.iterdir()):
         if path.name in SKIPPED_NAMES or path.name.startswith("."):
             continue

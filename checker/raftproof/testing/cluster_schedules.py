@@ -36,7 +36,7 @@ REQUESTS = tuple(kind for kind in get_args(EventKind) if kind != "deliver")
 MESSAGE_TYPES = tuple(kind.__name__ for kind in get_args(Message))
 
 NEWEST = -1
-"""The `source` of a delivery without `sent=`. It matches no event, so a replay delivers the newest message."""
+"""The `source` of a scripted delivery that has no `sent=`. It matches no event, so the newest message is delivered."""
 
 FIXED_FIELDS = ("number", "do", "server", "sender", "source", "message_type")
 """The fields of an event that a script does not write as `name=value`."""

@@ -45,16 +45,16 @@ from raftproof.testing.reports import advice_row, example_lines, report_columns
 Tested = type[Server] | Callable[[Host], Server] | type[Raft] | Cluster
 
 MAX_SHRINKING_REQUESTS = 100_000
-"""Shrinking ends after this many inputs to the servers, which take up to a minute."""
+"""The maximum number of server inputs to spend on shrinking a failed run. They take up to a minute."""
 
 RUNS_WITHOUT_TICKS = 50
-"""After a failure in a run with ticks, this many runs without ticks look for the same symptom."""
+"""How many runs without ticks try to reproduce a failure from a run with ticks, because they shrink better."""
 
 MIN_EQUAL_ENTRIES = 5
 """How many writes must yield the same data before a test fails. A few equal entries may just be no-ops."""
 
 LAST_CLUSTER: list[Cluster] = []
-"""The cluster of the last call, if there was one. `lru_cache` would refuse a factory that is not hashable."""
+"""A one-element cache for `cluster_of`. `lru_cache` would refuse a server factory that is not hashable."""
 
 ROWS_OF_A_SUITE = ("found by", "occurs", "neglected", "unsafe", "accept")
 """The report rows that a pytest failure omits, because they refer to a whole suite or to command-line options."""
@@ -164,7 +164,7 @@ def checked_run(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule) ->
 
 
 def mistake_of(adapter: Cluster, problem: str) -> BaseException:
-    """Return the error for an invalid response, in terms of the user's methods if possible."""
+    """Return the exception to raise for an invalid adapter response, naming the user's faulty method if possible."""
     if "error" in adapter.response and adapter.error is not None:
         return adapter.error
     plain = re.sub(r"invalid response to (\{.*?\}|\w+): |\. The response: .*", "", problem).replace("`$.", "`")

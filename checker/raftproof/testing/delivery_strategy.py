@@ -30,13 +30,13 @@ from raftproof.testing.integration import register_strategy
 from raftproof.testing.records import Delivery, Entry, Figure2Message, Figure2Role, State
 
 FIGURE_2 = Capabilities("Figure 2", Network.DUPLICATING, frozenset({"batch"}))
-"""The runs use no feature beyond Figure 2. A limit on the entries in a message is only a choice of the leader."""
+"""The capabilities for the reference's runs: only Figure 2 of the paper, plus a limit on the entries per message."""
 
 RUNS = {3: 70, 4: 15, 5: 15}
 """The number of runs for each cluster size. Some wrong quorums differ from a majority only for an even size."""
 
 MAX_ENTRIES = 8
-"""A run ends when a log gets longer, because long logs show no new situations and are harder to read."""
+"""The log length beyond which a run of the reference ends. Long logs show no new situations, and are harder to read."""
 
 
 def deliveries(*types: type[Figure2Message]) -> st.SearchStrategy[Delivery]:

@@ -134,7 +134,7 @@ def keep_next_index_within_the_log(step: HandledMessage) -> bool:
 
 
 def response_to_leader(step: HandledMessage) -> msg.AppendEntriesResponse | None:
-    """Return the step's message if it is a response that a leader has to act on."""
+    """Return the step's message if it is an AppendEntries response for a leader's current term, and otherwise None."""
     is_due = step.has_role("leader") and step.is_current
     return step.message if is_due and isinstance(step.message, msg.AppendEntriesResponse) else None
 

@@ -21,7 +21,7 @@ T = TypeVar("T")
 CHECKS = frozenset({"assert_allowed", "assert_follows_raft"})
 
 CAVEATS: dict[str, None] = {}
-"""What the present test has skipped although it passes. raftproof's pytest plugin lists and clears these lines."""
+"""Notes on what the running test has skipped although it passes. raftproof's pytest plugin lists and clears them."""
 
 IS_WORTH_SHRINKING = WeakKeyDictionary[SearchStrategy[Any], bool]()
 """Maps each strategy that `raftproof.testing` has made to whether Hypothesis should shrink its values."""

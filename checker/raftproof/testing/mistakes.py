@@ -26,7 +26,7 @@ EXPECTED = {
     "read": "the name that the method read has received",
     "what": "a string",
 }
-"""What each field must contain, unless it is a number."""
+"""The description of each field's valid values, for error messages. Fields that are not listed must be numbers."""
 
 NUMBER = "a whole number of at least 0 (the first entry has the index 1)"
 

@@ -59,7 +59,7 @@ from raftproof.oracle.errors import InconclusiveError, NoResponseError
 NEEDS_LOCAL_PROCESS = "the adapter must be a command that runs on this machine, without --ray"
 
 MAX_SHRINK_REQUESTS = 10 * FIRST_FINDING_REQUESTS
-"""The limit for shrinking a saved schedule on request."""
+"""The maximum number of adapter requests that `--replay --shrink` may spend on shrinking a saved schedule."""
 
 
 @checks_arguments
@@ -276,7 +276,7 @@ def replay_schedule(
 
 
 def is_saved_in(found: Reproduction, saved: SavedSchedule) -> bool:
-    """Return whether a replay's failure is the one for which its file was saved, and not one that took its place."""
+    """Return whether a replay shows the same failure that the schedule file records, rather than a different one."""
     if found.saved.requirement != saved.requirement:
         return False
     marks = (mark for step in saved.numbered_steps[-1:] for mark in step.marks)  # only they name a deviation's guard
@@ -330,7 +330,7 @@ def judgement_of_replay(
     entries: Sequence[CheckedEntry] = (),
     shrunk: Reproduction | None = None,
 ) -> AdapterJudgement:
-    """Judge a single run. If shrinking has produced that run, `shrunk` is its result."""
+    """Build the judgement for a replayed schedule. `shrunk` is the reproduction if the schedule was also shrunk."""
     cluster = run.cluster
     counts = Counter(symptom.deviation for symptom, _ in deviation_symptoms(cluster) if symptom.deviation)
     reproductions = []

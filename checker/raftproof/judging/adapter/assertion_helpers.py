@@ -13,13 +13,15 @@ HELPER_FUNCTION = re.compile(
     | abort | die | fail | failf | bug | bugon | must | invariant | unreachable""",
     re.VERBOSE,
 )
-"""Matches a whole name in lower case, without underscores. `checkQuorum` or `assertConfStatesEquivalent` is no helper,
-because it contains the condition that has failed."""
+"""Matches the names of panic and assertion helpers, in lower case and without underscores, to omit from tracebacks.
+
+`checkQuorum` or `assertConfStatesEquivalent` does not match, because it contains the condition that has failed.
+"""
 
 HELPER_OWNER = re.compile(
     r"\w*logger|logging|loguru|logrus|zap|zapcore|zerolog|[gks]log|asserts?|assertions?|preconditions|requires"
 )
-"""Matches a class, a package or a file of helpers. It must not match "log", which is usually the Raft log."""
+"""Matches a class, package or file of logging or assertion helpers. "log" is excluded: it is usually the Raft log."""
 
 
 def is_failure_helper(function: str, file: str) -> bool:

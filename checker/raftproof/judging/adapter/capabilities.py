@@ -28,7 +28,7 @@ FEATURES: Mapping[Capability, str] = {
     "check_quorum": "lost quorums",
     "hears_leader": "vote requests during a lease",
 }
-"""What each capability lets the judge test. The order is the one in which docs/guides/adapter.md suggests them."""
+"""The feature that each adapter capability makes testable, in the order in which docs/guides/adapter.md adds them."""
 
 
 class Capabilities(NamedTuple):
@@ -47,7 +47,7 @@ class Capabilities(NamedTuple):
 
     @property
     def missing_features(self) -> list[str]:
-        """What the judge cannot test with this adapter, whether or not the library has it."""
+        """The library features that go untested because this adapter does not declare the capability for them."""
         by_timers = {"check_quorum", "hears_leader"} if "tick" in self.can else set()
         return [feature for name, feature in FEATURES.items() if name not in self.can | by_timers]
 

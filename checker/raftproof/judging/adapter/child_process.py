@@ -24,7 +24,7 @@ from raftproof.judging.adapter.protocol import AdapterError, StoppedError, shown
 from raftproof.oracle.errors import NoResponseError
 
 STDERR_LINES = 20
-"""Number of last stderr lines in error messages."""
+"""How many of the last lines of the adapter's stderr an error message quotes."""
 
 STDERR_LINE_BYTES = 2_000
 READ_BYTES = 65_536
@@ -33,23 +33,23 @@ RESPONSE_TIMEOUT_S = 60.0
 MAX_RESPONSE_TIMEOUT_S = 1e6
 
 TIME_CHECKS = 10
-"""Number of checks within one timeout."""
+"""How often we check the elapsed time while we wait for one response from the adapter."""
 
 MEMORY_CHECK_S = 0.25
 MAX_GROWTH_BYTES = 2 * 2**30
-"""An adapter that needs this much more memory during one request is in an endless loop, and is killed."""
+"""The most that an adapter's memory may grow during one request. Beyond that, we assume an endless loop and kill it."""
 
 RENEWAL_BYTES = 2**30
-"""A larger process is replaced before it plays more tapes, so that a slow leak cannot fill the memory."""
+"""The memory use above which an adapter process is restarted between tapes, so that a slow leak cannot fill memory."""
 
 EXIT_TIMEOUT_S = 1.0
-"""Time in which an adapter must end by itself after its stdin or stdout is closed."""
+"""How long an adapter may take to exit by itself after its stdin or stdout is closed."""
 
 RECORDING_TIMEOUT_S = 20.0
 """Additional time for an adapter that writes its coverage data when it ends."""
 
 STDERR_TIMEOUT_S = 10.0
-"""Timeout for the end of stderr: a child process in another session may keep it open."""
+"""How long to wait for a stopped adapter's stderr to close. A child process in another session may keep it open."""
 
 
 class AdapterProcess:
@@ -116,7 +116,6 @@ class AdapterProcess:
                     self._stderr_lines.append(line)
 
     def ask(self, request: Mapping[str, Any]) -> Any:
-        """Send a request; return the response as decoded JSON."""
         if request["do"] not in ("begin", "play"):
             return self._ask(request)
         if self._has_said_error and not self._has_failed:
@@ -337,6 +336,5 @@ def waited_nanoseconds(schedstat: Path) -> int:
 
 
 def kill(process: subprocess.Popen[bytes]) -> None:
-    """Kill a process and its children."""
     with suppress(ProcessLookupError, PermissionError):
         os.killpg(process.pid, signal.SIGKILL)

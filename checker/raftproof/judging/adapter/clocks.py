@@ -9,13 +9,13 @@ from raftproof.oracle.trace_format import PreVote, RequestVote, TraceState, Trac
 TimerKind = Literal["timeout", "heartbeat", "check_quorum"]
 
 UNITS_PER_TICK = 1_000_000
-"""Differences between clocks are stored as whole numbers of these units, to avoid rounding errors."""
+"""The resolution of clock drift: the lead of one clock over another is stored as an integer, in fractions of a tick."""
 
 ASSUMED_CLOCK = DeclaredClock(heartbeat_ticks=1, min_election_ticks=2, max_election_ticks=10)
-"""The clock of a run in which the library's own timers do not run. Its unit is the heartbeat interval."""
+"""The timer settings that we assume if the library's own timers do not run. One tick is then one heartbeat interval."""
 
 MAX_AWAITED_TIMEOUTS = 4
-"""When ticks stand in for a "timeout" request, we wait this many election timeouts for the server to campaign."""
+"""How many election timeouts we tick a server's clock, at most, to make it campaign if "timeout" is unsupported."""
 
 
 def duration_of(do: EventKind, clock: DeclaredClock) -> int:

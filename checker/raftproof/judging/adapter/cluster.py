@@ -54,16 +54,13 @@ from raftproof.oracle.trace_format import (
 from raftspec import properties
 
 Checks = Literal["specification", "properties", "nothing"]
-"""What each step is checked against.
-
-"properties" checks the safety properties and the duties. "specification" adds the guards, and is much slower.
-"""
+"""How strictly steps are checked: against safety properties and duties, or also (much more slowly) against guards."""
 
 
 NEW_SERVER = TraceState(term=0, vote=None, role="follower", commit=0, last=0)
 
 SPONTANEOUS = ("timeout", "heartbeat", "other")
-"""Events that may follow from any request."""
+"""The kinds of step that a server may report in response to any request, such as a timer that happens to fire."""
 
 WRITE_EVENTS = frozenset(get_args(WriteEvent))
 PAUSE_EVENTS = frozenset(get_args(PauseKind))
@@ -83,7 +80,7 @@ ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
     "crash": (),
     "restart": ("start", *SPONTANEOUS),
 }
-"""The step events that may answer each request. Any other request allows only the `SPONTANEOUS` events."""
+"""The kinds of step that an adapter may report for each request. Other requests allow only the `SPONTANEOUS` kinds."""
 
 
 class Executed(NamedTuple):
@@ -249,7 +246,6 @@ class AdapterCluster:
 
     @property
     def running(self) -> list[str]:
-        """The servers that are not crashed."""
         return [server for server in self.servers if server not in self.crashed]
 
     def running_leaders(self) -> list[str]:
@@ -363,7 +359,7 @@ class AdapterCluster:
         return self.execute(event)
 
     def _note_unbounded_drift(self) -> None:
-        """Send no more reads that may rely on a lease. No lease survives a clock that stands still or runs alone."""
+        """Stop sending reads unless the library serves them without a lease, because the clocks now drift freely."""
         if "lease_free_reads" not in self.can:
             self._undeclared.add("read")
 
@@ -440,7 +436,7 @@ class AdapterCluster:
         return response
 
     def _note_response(self, event: ClusterEvent, message: Message | None, steps: Sequence[TraceStep]) -> None:
-        """Check the steps of an event. With threads, they may go on to receive messages that were delivered earlier."""
+        """Record and check the steps reported for an event. With threads, they may belong to earlier deliveries."""
         executed = self.executed[-1]
         parts: list[tuple[Executed, list[TraceStep]]] = [(executed, [])]
         if message is not None and "threads" in self.can:
@@ -480,7 +476,7 @@ class AdapterCluster:
         self._record(self.executed[-1], steps)
 
     def _may_have_crashed_before_commit(self, start: TraceStep) -> bool:
-        """Return whether a restart lacks an entry that the server may have committed only after its crash.
+        """Return whether a restarted leader lacks an entry because it crashed before the commit that it reported.
 
         A sole voter may send a new entry to a learner, write it, and commit it, all in one step. If it crashes after
         the message, the adapter still reports the whole step. Only an answer or a message shows that the commit came

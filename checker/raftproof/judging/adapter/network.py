@@ -14,7 +14,7 @@ from raftproof.oracle.trace_format import Message
 
 MessageId = str | int | None
 Link = tuple[str, str]
-"""A sender and a receiver."""
+"""One direction of a network connection, as the names of its sender and its receiver."""
 
 
 class Origin(NamedTuple):
@@ -24,10 +24,10 @@ class Origin(NamedTuple):
     """
 
     source: int
-    """The number of the event during which it was sent."""
+    """The number of the event during which the message was sent."""
     to: str
     position: int
-    """Its position among the messages that this event sent to this receiver."""
+    """The message's position among those that the same event sent to the same receiver."""
 
 
 class SentMessages:
@@ -90,7 +90,6 @@ class SentMessages:
         return last is None or self._origins[message.id] > self._origins[last.id]
 
     def arrive(self, message: Message) -> None:
-        """Record the delivery of a message."""
         self.delivered.add(message.id)
         self.last_arrived[message.sender, message.to] = message
         if self.network is Network.DUPLICATING:

@@ -17,7 +17,7 @@ OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_vo
 """The requests that an adapter gets only if it has declared them."""
 
 PauseKind = Literal["pause", "resume"]
-"""In a run with ticks, a paused process gets no inputs and no ticks. These events need no request to the adapter."""
+"""The events that pause and resume a server's process. The judge simulates them by withholding inputs and ticks."""
 
 EventKind = Literal[
     "timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart", OptionalKind, WriteEvent, PauseKind
@@ -31,7 +31,7 @@ Membership = Literal["voter", "learner", "removed"]
 MAX_PANIC_CHARACTERS = 200
 
 BEGIN = 0
-"""The number of the request that begins a run; the source of the messages sent there."""
+"""The event number of the request that begins a run. Messages sent at startup have it as their `source`."""
 
 
 class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -47,7 +47,7 @@ class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unk
     ticks: bool = False
     """Whether the library's own timers run, driven by the request "tick". Otherwise requests fire them directly."""
     library: tuple[tuple[str, int], ...] = ()
-    """The name and the value of each option that the adapter has declared, unless the option has its default."""
+    """The library's own configuration options for this run, as (name, value) pairs. Defaults are omitted."""
 
     def describe(self) -> list[str]:
         """Return a label for each enabled option, such as "PreVote", to show in reports."""
@@ -99,7 +99,6 @@ def single_entries(can: Collection[str]) -> ClusterOptions:
 
 
 def server_names(count: int) -> tuple[str, ...]:
-    """Return the names of `count` servers: "1", "2" and so on."""
     return tuple(str(number) for number in range(1, count + 1))
 
 
@@ -114,9 +113,9 @@ class ClusterSetup(NamedTuple):
     options: ClusterOptions = NO_OPTIONS
     seed: int = 1
     network: Network | None = None
-    """The faults that messages may have. By default, those that the adapter names."""
+    """The kind of network, which determines the possible message faults. None means the adapter's declared kind."""
     promises: tuple[str, ...] = ()
-    """The duties that count as promised, in addition to those that the adapter promises."""
+    """The duties that the library must meet in this run, in addition to those that its adapter promises."""
 
     @property
     def servers(self) -> tuple[str, ...]:
@@ -151,7 +150,7 @@ class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkno
     """
 
     number: int
-    """Its identity, from 1. It stays the same when earlier events are removed."""
+    """The event's identifier, counted from 1. It stays the same when shrinking removes earlier events."""
     do: EventKind
     server: str
 
@@ -238,13 +237,13 @@ def without_helpers(traceback: tuple[StackFrame, ...]) -> tuple[StackFrame, ...]
 
 
 def panic_name(error: str, traceback: Sequence[StackFrame]) -> str:
-    """Return what all runs of one panic have in common: its message without values, and its function."""
+    """Return a name that identifies a panic across runs: its message without variable values, and its function."""
     places = [f"in {frame.function or PurePath(frame.file).name}" for frame in traceback[-1:]]
     return " ".join([without_values(error)[:MAX_PANIC_CHARACTERS], *places])
 
 
 def failure_text(error: str, traceback: Sequence[StackFrame]) -> str:
-    """Return the text of a failure, followed by where it was raised."""
+    """Return the error message of a panic or exception, followed by the source location at which it was raised."""
     if not traceback:
         return error
     return f"{error} (raised in the {'adapter' if traceback[-1].in_adapter else 'library'}, at {traceback[-1].place})"
@@ -271,7 +270,7 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     header: TraceHeader | None = None
     can: tuple[Capability, ...] = ()
     cannot: Mapping[Capability, str] = {}
-    """The reason for each capability that the user may expect, but that the kit could not provide."""
+    """The capabilities that the kit could not provide although the user may expect them, each with the reason."""
     promises: tuple[str, ...] = ()
     """The names of the duties that the library fulfils with the options of this run."""
     options: DeclaredOptions = {}

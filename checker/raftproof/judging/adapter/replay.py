@@ -13,7 +13,7 @@ from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace_format import Message
 
 END_OF_RUN = (AdapterError, InconclusiveError)
-"""The errors that end a run. The cluster then has a `violation`, or its state can no longer be checked."""
+"""The exceptions that end a run. The cluster then has a `violation`, or its state can no longer be checked."""
 
 
 class Schedule(NamedTuple):

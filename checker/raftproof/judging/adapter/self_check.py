@@ -436,7 +436,7 @@ LOST_WRITE_ADVICE = (
     "acknowledge a write only if its client is told that it is committed. If your adapter does so, then the library "
     "has a bug, and the whole suite of `raftproof judge adapter` shows its cause"
 )
-"""A lost write can end the run of any question, whose own advice would then mislead."""
+"""The advice for any self-check test that ends with a lost write, for which the test's own advice would mislead."""
 
 QUESTIONS = (
     Question(
@@ -542,7 +542,7 @@ class QuestionResult:
     name: str
     question: str
     answer: Literal["yes", "no", "known", "not_asked", "not_applicable"]
-    """The answer is "known" if a known finding of the baseline has ended the question's run."""
+    """The test's outcome. It is "known" if a bug that the baseline lists has ended the test's run."""
     reason: str = ""
     advice: str = ""
     schedule: tuple[str, ...] = ()

@@ -16,7 +16,7 @@ from raftproof.kit import Cluster, Host, Server
 Command = str | Path | Sequence[str | Path]
 
 AdapterOrCommand = Command | type[Server] | Callable[[Host], Server] | Adapter
-"""A server class, or a function that creates a server, runs in this process. So does an `Adapter` object."""
+"""The ways to specify an adapter: a command, or a server class, server factory or `Adapter` to run in this process."""
 
 
 def is_command(given: AdapterOrCommand) -> bool:

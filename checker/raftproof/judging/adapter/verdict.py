@@ -35,10 +35,10 @@ from raftproof.judging.judgement import Deviation
 from raftproof.judging.trace.spec_validator import TraceValidator
 
 ENOUGH_STEPS = 30_000
-"""Random runs with at least three servers show every activity many times within this number of steps."""
+"""The number of random steps from which we expect every supported activity, such as a snapshot, to have occurred."""
 
 NOTABLE_SHARE = 0.1
-"""If known findings end a larger share of the runs, then the first line says so, because they may hide other bugs."""
+"""The share of runs ended by known findings above which the report's first line warns that they may hide other bugs."""
 
 METHOD_NOUNS = {
     "self-check": "the self-check",
@@ -55,7 +55,7 @@ MAIN_FEATURES = {
     "membership changes": "membership changes",
     "reads answered": "reads",
 }
-"""The statistics that the first line of a report mentions if they are 0, with their names in that line."""
+"""The statistics whose features the report's first line lists as untested if they are 0, with the name for each."""
 
 NO_DATA_RACES = "threads switch only where they block, so data races are not covered"
 
@@ -289,7 +289,7 @@ def coverage_caveats(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterat
 
 
 def counted_caveats(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
-    """Yield the minor notes on what went untested, which nearly every run has."""
+    """Yield the minor caveats that nearly every run has, such as the number of duties that were never tested."""
     if unjudged := judgement.played.unjudged:
         yield f"{counted(unjudged, 'suspicious run')} resembled confirmed ones, and went unjudged"
     if changed := [old for old in suite.earlier if not (old.fails or old.has_passed)]:

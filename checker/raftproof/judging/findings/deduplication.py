@@ -141,9 +141,9 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
 
 
 def hides(main: R, deviation: R) -> bool:
-    """Return whether `deviation` endangers safety, and would vanish from the summary as a variant of `main`.
+    """Return whether listing an unsafe `deviation` as a variant of the finding `main` would hide a separate bug.
 
-    It may be a variant only if its own step also breaks a guard for which `main` is reported as unsafe.
+    It counts as the same bug only if the deviating step also breaks a guard for which `main` is reported as unsafe.
     """
     guard = deviation.symptom.requirement
     own_steps = {cause.step for cause in deviation.causes if cause.deviation.guard == guard}

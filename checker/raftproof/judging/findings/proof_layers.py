@@ -30,7 +30,7 @@ LAYER_OF_PROPERTY = {
     properties.LEADER_APPEND_ONLY.name: ProofLayer.LOGS,
     properties.LINEARIZABLE_READS.name: ProofLayer.READS,
 }
-"""All other properties are in the layer of commits."""
+"""The stage of the safety argument to which each property belongs. Unlisted properties are in the commit layer."""
 
 LAYER_OF_ACTION = {
     **dict.fromkeys(
@@ -44,7 +44,7 @@ LAYER_OF_ACTION = {
     "ConfirmRead": ProofLayer.READS,
     "Answer to a Write": ProofLayer.ANSWERS,
 }
-"""All other actions are in the lowest layer, so any property may depend on them."""
+"""The stage of the safety argument to which each action belongs. Unlisted ones are in the lowest layer, elections."""
 
 LAYER_OF_GUARD = {
     **dict.fromkeys(("Restart.log", "longer-log-after-restart", "log-changes-without-entries"), ProofLayer.LOGS),

@@ -7,7 +7,7 @@ from raftproof.common.wording import printable
 from raftproof.oracle.trace_format import Role
 
 FailureClass = Literal["safety", "panic", "stall", "adapter", "deviation"]
-"""The kinds of failure, in the order in which reports list them. The first three reject an implementation."""
+"""The kinds of failure, in the order in which reports list them. The first three lead to the verdict "reject"."""
 
 VIOLATIONS: tuple[FailureClass, ...] = ("safety", "panic", "stall")
 
@@ -16,7 +16,7 @@ REPLAY = "the replay"
 
 VALID_RESPONSES = "Valid Responses"
 TIMELY_RESPONSES = "Timely Responses"
-"""The two requirements of the adapter protocol. Breaking one says nothing about the safety of the library."""
+"""The name of the requirement that an adapter responds in time. Breaking it says nothing about the library's safety."""
 
 MAX_ERROR_CHARACTERS = 2_000
 
@@ -36,9 +36,9 @@ class DeviationKind(NamedTuple):
     role: Role
     """The role of the server before the step."""
     input: str
-    """The request, or the type of the delivered message."""
+    """The server's input in the step: the name of the request, or the type of the delivered message."""
     message_term: MessageTerm
-    """The term of that message, compared with the term of the server."""
+    """How the term of the delivered message compares with the server's term."""
 
     @property
     def place(self) -> str:
@@ -51,7 +51,7 @@ class Symptom(NamedTuple):
 
     kind: FailureClass
     requirement: str
-    """The violated property, or the false guard."""
+    """The name of the violated property, or of the broken guard."""
     detail: str = ""
     """The unmet goal of a stall, or the text of a panic without its numbers."""
     deviation: DeviationKind | None = None

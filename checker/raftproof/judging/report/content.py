@@ -163,7 +163,7 @@ class FindingsReport:
 
 
 def repeating_rows(narration: Narration, shorter_texts: Mapping[int, str]) -> list[ReportRow]:
-    """Return the rows with which a stall opens: the key steps of its loop, or else its first messages."""
+    """Return the report rows that summarise a stall: the key steps of its loop, or else the loop's first deliveries."""
     loop = {number: step for number, step in enumerate(narration.steps, 1) if step.repeats}
     receipts = [number for number, step in loop.items() if step.kind == "receive"]
     telling = [number for number, step in loop.items() if step.is_key] or receipts or list(loop)

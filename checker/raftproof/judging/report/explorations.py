@@ -127,7 +127,6 @@ def file_name(finding: ShownFinding) -> str:
 
 
 def result_document(result: AdapterResult) -> dict[str, Any]:
-    """Return the fields of the JSON report."""
     return {
         **result.conclusion.to_dict(),
         "subject": result.capabilities.library,

@@ -12,12 +12,12 @@ from raftproof.common.wording import printable
 from raftproof.judging.judgement import Judgement, document_of
 
 UNREADABLE = "unreadable"
-"""Shown instead of a verdict for a file that cannot be parsed. The other files are still judged."""
+"""The label shown instead of a verdict for a file that cannot be parsed. The other files are still judged."""
 
 PARTICIPLES = {"accept": "accepted", "reject": "rejected"}
 
 WORST_FIRST = ("reject", UNREADABLE, "inconclusive", "accept")
-"""A violation comes first: it is certain, whatever the other files contain."""
+"""The order of the verdicts in a summary. "reject" is first, because it is certain whatever the other files contain."""
 
 
 class FileReport(NamedTuple):

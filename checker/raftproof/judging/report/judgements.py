@@ -9,7 +9,7 @@ from raftproof.judging.judgement import Judgement
 VERBOSE_HINT = "For the full report, add --verbose."
 
 DURATION_COLUMNS = len(" (999.9 s)")
-"""A fixed width, so that the layout of a verdict does not depend on the machine's speed."""
+"""The columns reserved for the duration in a verdict line, so that its wrapping does not depend on the machine."""
 
 
 def judgement_text(judgement: Judgement, not_covered: str, is_brief: bool) -> str:

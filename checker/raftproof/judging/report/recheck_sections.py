@@ -13,7 +13,7 @@ from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.report.content import CoverageSection
 
 EXPECTED_FAILURE = "pytest.xfail"
-"""JUnit has no expected failures. CI systems know pytest's way to write one: a skipped test of this type."""
+"""The JUnit type of a skipped test that stands for an expected failure. CI systems know this convention from pytest."""
 
 
 def known_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:

@@ -27,7 +27,7 @@ INDENT = "   "
 FULL_STEPS = 60
 BRIEF_STEPS = 34
 MIN_BRIEF_STEPS = 18
-"""How many steps of a long run are shown. A brief report shows two fewer for each additional finding."""
+"""The fewest steps of a long run that a brief report shows. It starts at BRIEF_STEPS, less two per further finding."""
 
 BRIEF_VARIANTS = 2
 BRIEF_TRACEBACK_LINES = 12

@@ -59,7 +59,7 @@ class Cluster:
     """
 
     _uses_random = True
-    """Whether the servers may use the `random` module. Exchanging its state takes as long as a simple step."""
+    """Whether the servers may use the `random` module. If not, we skip swapping its state, which costs a whole step."""
 
     def __init__(self, name: str, new_server: Callable[[Host], Server]) -> None:
         self.name = name
@@ -138,7 +138,6 @@ class Cluster:
         return self._respond(self.members[name], request)
 
     def close(self) -> None:
-        """Shut down all servers."""
         with self._own_random_state(), self._own_clocks():
             self._discard_members()
 

@@ -35,7 +35,7 @@ POINTER_BYTES = struct.calcsize("P")
 IMMUTABLE = (NoneType, bool, int, float, str, bytes, tuple, frozenset)
 
 SUSPENDED = (asyncio.AbstractEventLoop, asyncio.Future, CoroutineType, GeneratorType, AsyncGeneratorType)
-"""These hold the state of suspended code, so leaving them out of a hash would be wrong."""
+"""The types that hold the state of suspended code. We can neither read that state nor leave it out of a hash."""
 
 
 class UnreadableError(TypeError):

@@ -29,13 +29,13 @@ ARGUMENTS: Mapping[str, tuple[str, ...]] = {
     "apply": (),
     "advance_clock": (),
 }
-"""The methods that requests call, each with the fields that become its arguments."""
+"""The `Server` methods that requests call, each with the fields of the request that become its arguments."""
 
 METHODS = {"tick": "advance_clock"}
-"""The method for a request, if it has another name."""
+"""The `Server` method that each request calls, where its name differs from the request's."""
 
 OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer", "check_quorum")
-"""Each of these methods declares the capability of its name."""
+"""The optional `Server` methods. Defining one of them declares the capability of the same name."""
 
 CALLED_METHODS = (
     *ARGUMENTS,
@@ -63,19 +63,19 @@ EVENTS = {
     "apply": "other",
     "tick": "other",
 }
-"""The event of the step for a request, if it has another name."""
+"""The `event` under which a request's step is reported, where it differs from the request's name."""
 
 QUIET_EVENTS = ("timeout", "heartbeat", "propose", "other")
-"""These steps are reported only if they have a visible effect."""
+"""The kinds of step that are reported only if they have a visible effect."""
 
 STATE_KEYS = {"term", "vote", "role", "commit"}
 MUTABLE_KEYS = ("match", "votes")
 
 MAX_ITERATIONS = 100
-"""A library that still works after this number of iterations without an input has failed."""
+"""The most iterations of a library's loop after one input. A library that is still busy then counts as failed."""
 
 FAILURES = (Exception, SystemExit, CancelledError)
-"""Each of these is a failure of the library."""
+"""The exception types that count as a failure of the library when a server raises them."""
 
 
 class Messages:
@@ -150,7 +150,7 @@ class ObservedServer:
         return do in ("deliver", "restart", *WRITE_REQUESTS) or (method in ARGUMENTS and hasattr(self.server, method))
 
     def take(self, request: Mapping[str, Any]) -> None:
-        """Give the server the input of a request."""
+        """Give the server the input that a request of the adapter protocol describes."""
         self.server.host.prepare(request)
         if request["do"] == "deliver":
             sender, _, message = self._messages.sent[request["message"]]
@@ -186,7 +186,7 @@ class ObservedServer:
                 raise UsageError(f"{owner}.{name} is async: expected a plain method, or a subclass of EventLoopServer")
 
     def _require_empty_start(self) -> None:
-        """Raise UsageError if the default methods would misread the library's indexes."""
+        """Raise UsageError if a new server has entries or a commit index, which means that its indexes are misread."""
         if len(self.server.host.first_members) > 1:  # a sole voter may commit an entry as it starts
             if self._reads_state:
                 LibraryServer(self.server).require_no_commit()
@@ -231,7 +231,7 @@ class ObservedServer:
         self.server.host.remove_folder()
 
     def _unwind(self) -> None:
-        """End the code that is still waiting, if the server has tasks or threads."""
+        """End the server's tasks or threads that are still waiting, if it has any."""
 
     def _read_state(self) -> Json:
         """Return a copy of the server's state, which later steps cannot change. Raises UsageError."""

@@ -87,7 +87,7 @@ class ObservedThreadedServer(ObservedLoopServer):
         return bool(self._lives[-1].delayed)
 
     def _delivers_request(self, request: Mapping[str, Any]) -> bool:
-        """Return whether a peer's request arrives. A response needs no care, because a server may act on it later."""
+        """Return whether `request` delivers a peer's RPC request, as opposed to a response or any other input."""
         if request["do"] != "deliver" or isinstance(self._messages.sent[request["message"]].message, RemoteReply):
             return False
         return not str(self._messages.described[request["message"]].get("type")).endswith("Response")
@@ -101,7 +101,7 @@ class ObservedThreadedServer(ObservedLoopServer):
         return steps
 
     def _handle(self, delivery: Delivery, execute: Callable[[], list[Json]]) -> list[Json]:
-        """Let threads work on a delivery. If it still waits for a lock or in a queue, the step does not receive it."""
+        """Let the threads work on a delivered request. If it is still blocked or queued, report no receipt yet."""
         threads, before = self._lives[-1], self._state
         threads.delivery = delivery
         steps = execute()
@@ -113,7 +113,7 @@ class ObservedThreadedServer(ObservedLoopServer):
 
 
 def needs_request(step: Json, before: Json) -> bool:
-    """Return whether a step does more than a server may do without a peer's request, such as stepping down."""
+    """Return whether a step must have handled a peer's request, because it sends, votes, commits or changes the log."""
     state = step["state"]
     has_voted = state["vote"] is not None and (state["term"], state["vote"]) != (before["term"], before["vote"])
     return bool(step["sends"] or "log" in step or has_voted or state["commit"] != before["commit"])

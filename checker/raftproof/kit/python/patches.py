@@ -18,7 +18,7 @@ from raftproof.kit.python.failures import KIT, is_runtime, user_line
 from raftproof.kit.python.stepped_loop import EPOCH_S, SteppedLoop
 
 UNTOUCHED_MODULES = ("_thread", "_queue", f"{KIT}.python")
-"""The import system and the replacements themselves need the originals."""
+"""The modules that are never patched, because the import system and the kit's replacements need the real functions."""
 
 ABSENT = object()
 
@@ -43,7 +43,7 @@ def is_in_server() -> bool:
 
 
 class Place(NamedTuple):
-    """A variable or an attribute that holds an original, as after `from time import monotonic`."""
+    """A variable or attribute that holds a real function to be patched, as after `from time import monotonic`."""
 
     read: Callable[[], Any]
     write: Callable[[Any], None]
@@ -56,7 +56,7 @@ def item_place(namespace: dict[str, Any], name: str, real: Any, simulated: Any) 
 
 
 def attribute_place(owner: Any, name: str, real: Any, simulated: Any) -> Place:
-    """Return the place of an attribute. `real` is ABSENT if a class only inherits it."""
+    """Return a `Place` for patching an attribute of `owner`. `real` is ABSENT if a class only inherits it."""
 
     def write(value: Any) -> None:
         if value is ABSENT:

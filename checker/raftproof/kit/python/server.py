@@ -18,7 +18,7 @@ Json = dict[str, Any]
 
 
 class Sent(NamedTuple):
-    """A message of the library."""
+    """A message that the library has sent, with its sender and its receiver."""
 
     sender: str
     to: str

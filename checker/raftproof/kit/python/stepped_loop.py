@@ -15,15 +15,15 @@ from raftproof.kit.python.unread_exceptions import ErrorContext, UnreadException
 MAX_CALLBACKS = 100_000
 
 BRIEF_PAUSE_S = 0.01
-"""A step includes the pauses that begin in it and end within this time, such as a sleep that simulates a disk."""
+"""The total time of short sleeps, such as a simulated disk delay, that are skipped so that they do not end a step."""
 
 ROUNDING_S = 1e-9
 
 EPOCH_S = 1_700_000_000
-"""The clocks start here, because libraries use 0 for "long ago"."""
+"""The Unix time at which simulated clocks start. It is not 0, because libraries use 0 for "long ago"."""
 
 UNWINDING_PASSES = 10
-"""The clean-up of a cancelled task may wait again."""
+"""How often a stopped server's tasks are cancelled at most, because a cancelled task's clean-up may wait again."""
 
 
 class Timer(NamedTuple):

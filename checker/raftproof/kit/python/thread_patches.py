@@ -23,7 +23,7 @@ from raftproof.kit.python.threads import Lock, SimulatedThread, refuse, refusing
 SHORTEST_SLEEP_S = 0.001
 
 DEFAULT_WORKERS = 32
-"""The real default depends on the machine."""
+"""The default size of a simulated thread pool. It is fixed, because Python's own default depends on the machine."""
 
 IS_KIT_RUNNING = ContextVar("is_kit_running", default=False)
 

@@ -25,15 +25,15 @@ from raftproof.kit.python.failures import user_frame, user_line
 MAX_BUSY_CPU_S = 2
 
 MAX_SWITCHES_IN_NO_TIME = 10_000
-"""Threads that have woken each other this often, without any input or timer, are in an endless loop."""
+"""How many thread switches may occur without any input or timer before we report an endless loop."""
 
 SIGNAL_PATIENCE_S = 2
-"""A thread may acquire a lock twice to wait for a signal. Without a signal in this time, it is in a deadlock."""
+"""How long a thread that locks a lock twice may wait for another thread to release it, before we report a deadlock."""
 
 UNWINDING_ATTEMPTS = 10
 
 ABANDONED: list[greenlet] = []
-"""The threads that catch every exception. Destroying them would make them run again, during a later test."""
+"""The threads that could not be ended, kept alive here because destroying them would resume them in a later test."""
 
 
 class DeadlockError(RuntimeError):
@@ -75,7 +75,7 @@ class ServerThreads:
         self.shared_locks: dict[str, list[tuple[str, Any]]] = {}
 
     def holds(self, is_wanted: Callable[[Delivery], bool]) -> bool:
-        """Return whether such a delivery is still with a thread or in a queue."""
+        """Return whether a thread or a queue still holds a delivery for which `is_wanted` is true."""
         held = [thread.delivery for thread in self.alive] + [delivery for _, delivery in self.queued.values()]
         return any(delivery is not None and is_wanted(delivery) for delivery in held)
 
@@ -119,7 +119,7 @@ class SimulatedThread(greenlet):
 
     @cached_property
     def handle(self) -> threading.Thread:
-        """The result of `threading.current_thread`."""
+        """The `Thread` object that `threading.current_thread` returns in this thread."""
         return threading.Thread(name=f"Thread-{self.number}", daemon=True)
 
     def run(self) -> None:
@@ -156,7 +156,7 @@ class SimulatedThread(greenlet):
         self._took_at_switch = self.switches
 
     def look_into(self, queue: object, takes: bool) -> None:
-        """Note that the thread returns to its inbox, and so has finished with its delivery.
+        """Note that the thread accesses a queue. If its request came from that queue, the request is now finished.
 
         A look at the queue's size right after taking an item may be for a log message, and therefore does not count.
         """
@@ -191,7 +191,7 @@ class SimulatedThread(greenlet):
             self.parent.switch()
 
     def abandon(self, action: str, expected: str) -> NoReturn:
-        """Refuse an endless loop, and never resume this thread, which might catch the exception that should end it."""
+        """Report an endless loop as a usage error, and never resume this thread, which might catch any exception."""
         self.threads.alive = [thread for thread in self.threads.alive if thread is not self]
         ABANDONED.append(self)
         refuse(action, expected)
@@ -209,7 +209,7 @@ class SimulatedThread(greenlet):
             self.fail(error)
 
     def _require_no_real_lock(self, namespace: dict[str, Any]) -> None:
-        """Refuse to block with a lock from import time. The next thread would hang, or enter a reentrant lock too."""
+        """Raise UsageError if the thread blocks while holding a real lock, which would hang the next thread."""
         known, module = self.threads.shared_locks, namespace.get("__name__", "")
         if module not in known:
             known[module] = list(find_real_locks(namespace))
@@ -320,7 +320,7 @@ def running_thread(action: str) -> SimulatedThread:
 
 
 def refuse(action: str, expected: str) -> NoReturn:
-    """End the run with a usage error about the user's present line."""
+    """End the run with a UsageError that names the user's current line, its `action`, and what was `expected`."""
     error = UsageError(f"{user_line(sys._getframe())} {action}: expected {expected}")
     thread = getcurrent()
     if isinstance(thread, SimulatedThread):

@@ -35,10 +35,10 @@ MAX_TICKS_PER_ELECTION = 40
 MAX_ELECTION_TICKS = 1_000
 
 AWAITED_TIMEOUTS = 4
-"""A server that has not campaigned after this many of its longest election timeouts never will."""
+"""How many of its longest election timeouts a server gets to campaign before a "timeout" request gives up."""
 
 MAX_TIMERS = 12
-"""A "timeout" ends after this many timers have sent messages, because a leader may have very many heartbeats."""
+"""The most timers that send messages during one "timeout" request. A leader could otherwise send many heartbeats."""
 
 UNMEASURED = LibraryTiming(heartbeat=0.0, min_election=0.0, max_election=30.0)
 UNKNOWN_TIMING = "the kit could not find a heartbeat well below the election timeout; shorten it, or state both"
@@ -52,10 +52,10 @@ MEASURED_CLUSTERS = 12
 MEASURED_DELIVERIES = 200
 MAX_POLLING_S = 1.0
 MAX_UNREAD_MESSAGES = 20
-"""After waiting in vain for a server to read this many messages, a measurement stops waiting for further ones."""
+"""How many messages may go unread before the measurement of timers stops waiting for servers to poll for them."""
 
 MAX_RETRY_FACTOR = 3
-"""A candidate that takes this many times as long as any follower is waiting for its calls, not for its timer."""
+"""The cut-off for measured campaign retries, as a multiple of the longest follower timeout. Slower ones await RPCs."""
 
 
 class ObservedLoopServer(ObservedServer):
@@ -71,7 +71,7 @@ class ObservedLoopServer(ObservedServer):
         self._seeds = count()
         self._crashed_loops: list[SteppedLoop] = []
         self._may_idle_until = 0.0
-        """Until this time, a follower is known not to campaign, because it has heard from its leader."""
+        """The time until which a follower is known not to campaign, because it has heard from its leader."""
 
     @property
     def capabilities(self) -> list[str]:

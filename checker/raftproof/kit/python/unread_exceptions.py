@@ -13,7 +13,7 @@ from types import ModuleType
 from typing import Any, ClassVar
 
 ErrorContext = dict[str, Any]
-"""The argument of an event loop's exception handler."""
+"""The type of the `context` argument of an asyncio exception handler."""
 
 
 class UnreadExceptions:

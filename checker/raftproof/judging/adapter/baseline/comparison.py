@@ -42,7 +42,7 @@ class CheckedEntry(NamedTuple):
 def check_entries(
     adapter: Adapter, entries: Iterable[KnownFinding]
 ) -> Iterator[tuple[CheckedEntry, FinishedRun | None]]:
-    """Replay each entry, and yield its status with the run. Raises the same errors as `AdapterCluster()`."""
+    """Replay each known bug of a baseline, and yield its status and its run. Raises what `AdapterCluster()` raises."""
     for number, entry in enumerate(entries, 1):
         schedule = entry.parsed_schedule()
         try:
@@ -69,7 +69,7 @@ def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: Fin
 
 
 def final_entries(entries: Iterable[CheckedEntry], has_new_findings: bool) -> tuple[CheckedEntry, ...]:
-    """Return the entries as a verdict reports them. A run with new findings calls no entry fixed."""
+    """Return the baseline's entries for the report. "fixed" becomes "undecided" if a new finding may hide the bug."""
     remark = "its schedule passes, but a new finding may be hiding it"
     return tuple(
         checked._replace(status="undecided", remark=remark)

@@ -85,7 +85,7 @@ def entries_for(allow: Collection[str]) -> list[AcceptedDeviation]:
 
 
 def read_baseline(path: Path) -> Baseline:
-    """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
+    """Read a baseline file. Raises UsageError if it cannot be read, and FormatError if it is invalid."""
     try:
         baseline = msgspec.toml.decode(read_file(path), type=Baseline)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -15,7 +15,7 @@ from raftproof.judging.adapter.coverage.recording import GO_COUNTERS, GO_METADAT
 from raftproof.judging.adapter.coverage.uncovered_code import CodeBlock, MeasuredFunction, NoCoverageError
 
 BLOCK = re.compile(r"^(.+):(\d+)\.(\d+),(\d+)\.(\d+) (\d+) (\d+)$", re.MULTILINE)
-"""A line of a profile: the file, the first and last line and column, the number of statements, and the count."""
+"""Matches a line of a Go coverage profile: the file, the block's range, its number of statements and its hit count."""
 
 FUNCTION = re.compile(r"^(.+):(\d+):\s+\*?(\S+)\s+[\d.]+%$", re.MULTILINE)
 GENERATED = re.compile(r"// Code generated .* DO NOT EDIT\.")

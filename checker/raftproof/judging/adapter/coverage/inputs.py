@@ -48,15 +48,15 @@ INPUT_KINDS: Mapping[str, tuple[str, ...]] = {
     "removal of the leader": ("change",),
     "return of a removed server": ("change",),
 }
-"""Each kind of input, with the capabilities and requests that it needs. Each declared option value is a kind, too."""
+"""The kinds of input that the coverage report counts, each with the capabilities and requests that it needs."""
 
 BASIC_REQUESTS = frozenset(get_args(EventKind)) - {"change", *get_args(OptionalKind)}
-"""The requests that need no capability of the same name."""
+"""The requests that the judge may send to any adapter, without a declared capability."""
 
 NETWORKS_WITHOUT = {"duplicate message": (Network.UNORDERED, Network.FIFO), "reordered message": (Network.FIFO,)}
 
 InputCounts = Counter[tuple[str, bool]]
-"""Counts by the kind of input and by whether it was accepted. Only membership changes can count as not accepted."""
+"""How often each kind of input occurred, keyed by kind and by whether it was accepted (false only for changes)."""
 
 UnseenReason = Literal["not drawn", "always refused", "unsupported", "not declared"]
 

@@ -11,7 +11,7 @@ from tempfile import mkdtemp
 from typing import NamedTuple
 
 GO_METADATA = "covmeta.*"
-"""A program that was built with `go build -cover` writes this file when it starts."""
+"""The name pattern of the metadata file that a program built with `go build -cover` writes when it starts."""
 
 GO_COUNTERS = "covcounters.*"
 PYTHON_DATA = "arcs"

@@ -15,7 +15,6 @@ DUTIES: Mapping[str, Duty] = {
     for value in vars(module).values()
     if isinstance(value, Duty)
 }
-"""The duties by name, in the order of their definitions."""
 
 COMMON_DUTIES = (
     "campaign-at-timeout",

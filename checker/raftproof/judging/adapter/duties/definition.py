@@ -53,7 +53,7 @@ class Due(NamedTuple):
 DutyCheck = Callable[[Turn], Iterator[Due]]
 
 Subject = Literal["leader", "other", "any"]
-"""The servers that have a duty, by their role at the start of a turn."""
+"""Which servers a duty applies to, by their role before the input: leaders, all other servers, or any server."""
 
 
 @dataclass(frozen=True, eq=False)

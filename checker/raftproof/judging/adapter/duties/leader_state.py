@@ -14,10 +14,10 @@ from raftproof.judging.adapter.duties.turns import ObservedTurn
 from raftproof.oracle import trace_format as msg
 
 READ_ROUNDS = 2
-"""A read is overdue after a quorum has answered this many heartbeat rounds. The first round may predate the read."""
+"""How many heartbeat rounds a quorum must answer before a read is overdue. The first round may predate the read."""
 
 TRANSFER_TIMEOUTS = 2
-"""A transfer is overdue after this many election timeouts. The thesis suggests about one (section 3.10)."""
+"""How many election timeouts a leadership transfer may last. The thesis suggests about one (section 3.10)."""
 
 
 @dataclass

@@ -126,7 +126,7 @@ class DutyMonitor:
         return has_reads or leader in self._grace_periods or leader in self._open_turns
 
     def note_threads(self, server: str, are_waiting: bool) -> None:
-        """Begin the deadlines of a server's unread inputs, unless its threads may still be kept from reading them."""
+        """Start the deadlines for the duties that a threaded server has yet to meet, unless its threads are blocked."""
         for unread in () if are_waiting else self._unread.get(server, ()):
             unread.last_tick = min(unread.last_tick, self._ticks[server] + self.history.clock.max_election_ticks)
 

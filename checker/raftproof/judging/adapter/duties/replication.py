@@ -8,7 +8,7 @@ from raftproof.judging.adapter.duties.run_history import FROM_LEADER
 from raftproof.oracle import trace_format as msg
 
 STUCK_ROUNDS = 4
-"""A lagging follower must make progress within this many heartbeat rounds in which no message is lost."""
+"""How many heartbeat rounds without message loss a leader gets to make progress with a lagging follower."""
 
 # Followers
 
@@ -107,7 +107,7 @@ def back_off(turn: Turn) -> Iterator[Due]:
 
 
 def leaves_rejected_index(peer: str, rejected: int, turn: Turn) -> bool:
-    """Return whether a leader backs off at last, or no longer has to."""
+    """Return whether a leader now sends `peer` entries from before the `rejected` index, or no longer needs to."""
     if not turn.stays_leader or peer not in turn.leadership.links or turn.leadership.links[peer].confirmed >= rejected:
         return True
     return any(sent.to == peer and getattr(sent, "prev_index", rejected) < rejected for sent in turn.sends)

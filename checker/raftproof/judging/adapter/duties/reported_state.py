@@ -8,7 +8,7 @@ from typing import NamedTuple
 from raftproof.oracle.trace_format import TraceConfiguration, TracedEntry, TraceState
 
 Changes = tuple[tuple[int, TraceConfiguration], ...]
-"""The configurations of a log with their indexes, beginning with the initial members at index 0."""
+"""The membership configurations in a log with their indexes, beginning with the initial members at index 0."""
 
 
 class PossibleMembers:

@@ -22,7 +22,7 @@ def gets_write(turn: Turn) -> bool:
 
 
 def appends_soon(turn: Turn, peer: str | None = None) -> Due:
-    """Return the duty to append the write that a turn has brought. The entry of another write does not meet it."""
+    """Check that a leader appends the write that it has just received, either in this turn or soon afterwards."""
     assert turn.request is not None
     value = turn.request.event.value
 

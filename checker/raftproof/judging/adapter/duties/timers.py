@@ -6,7 +6,7 @@ from raftproof.judging.adapter.duties.definition import Due, Turn, duty
 from raftproof.judging.adapter.duties.run_history import RunTime
 
 QUORUM_CHECK_TIMEOUTS = 2
-"""A quorum check may need two election timeouts, because the first only resets the list of active followers."""
+"""How many election timeouts CheckQuorum may take. It needs two, because the first only resets the active followers."""
 
 # Followers and candidates
 

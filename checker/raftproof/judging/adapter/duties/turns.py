@@ -25,7 +25,7 @@ from raftproof.judging.trace.acknowledged_writes import contains_value
 from raftproof.oracle import trace_format as msg
 
 Input = EventKind | type[msg.Message]
-"""A request other than "deliver", or the type of a delivered message."""
+"""The kind of a server's input: the type of a delivered message, or the name of any other request."""
 
 
 @dataclass

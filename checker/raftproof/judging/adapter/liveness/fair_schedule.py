@@ -28,7 +28,7 @@ from raftproof.oracle import trace_format as msg
 NEEDED_REQUESTS = ("timeout", "heartbeat")
 
 MAX_IGNORED_MESSAGES = 6
-"""If a server that was once removed ignores this many messages in a row, we assume that it has shut down."""
+"""How many messages in a row a once removed server may ignore before we assume that it has shut down."""
 
 BACKLOG_HOPS = 4
 """The number of deliveries allowed for each message that a slow disk has held back.

@@ -9,7 +9,7 @@ from raftproof.judging.adapter.liveness.quorums import last_position, members_of
 Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "stability", "change", "transfer"]
 
 GOALS_OF_A_LEADER: tuple[Goal, ...] = ("stability", "change", "transfer")
-"""The goals that are slow to check. Only some liveness tests check them, after all other goals are reached."""
+"""The liveness goals for an established leader. They are slow to check, so only some tests check them, at the end."""
 
 PROBLEMS: dict[Goal, str] = {
     "election": "no leader is elected",

@@ -14,7 +14,7 @@ from raftproof.judging.adapter.liveness.quorums import configurations_in_use, la
 from raftproof.oracle.trace_format import TimeoutNow
 
 FAULTLESS_EVENTS = ("deliver", "propose", "read", "change", "change_voters", "compact", "apply", "sync", "complete")
-"""These events take no time, so they cannot put one server's clock ahead of the others."""
+"""The events that cannot justify a leader change: they are not faults, and they advance no server's clock."""
 
 
 class Tenure(NamedTuple):

@@ -46,7 +46,7 @@ NEEDED_DUTIES: Mapping[Goal, Sequence[Duty]] = {
     "change": (requests.accept_a_change,),
     "transfer": (transfers.take_over, transfers.vote_for_a_successor),
 }
-"""For each goal, the duties that servers must perform to reach it. The most specific duties come first."""
+"""For each liveness goal, the duties that servers must perform to reach it. The most specific duties come first."""
 
 LIVENESS_DUTIES = {duty for duties in NEEDED_DUTIES.values() for duty in duties}
 

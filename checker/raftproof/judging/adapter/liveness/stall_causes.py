@@ -16,9 +16,9 @@ from raftproof.oracle import trace_format as msg
 VOTE_RESPONSES = (msg.RequestVoteResponse, msg.PreVoteResponse)
 
 LAST_ATTEMPTS = 8
-"""How many of the leader's last requests to a stuck follower are examined.
+"""How many of the leader's last requests to a stuck follower are examined to explain a stall.
 
-The follower may accept old entries and refuse new ones in turn, and the obstacle must not depend on where the run ends.
+A follower may alternately accept old entries and refuse new ones, so one request would give an arbitrary explanation.
 """
 
 

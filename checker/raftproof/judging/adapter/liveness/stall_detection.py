@@ -32,15 +32,17 @@ LEADER_TEST_CHANCE = 0.2
 
 BASE_ROUNDS = 12
 ROUNDS_PER_SERVER = 4
-"""A liveness test gets BASE_ROUNDS, this many rounds for each server, and one round for each entry of the longest log,
-because a leader may search for a conflict one entry at a time. Even if nothing changes, the test waits that long,
-because a library may retry a lost call only after several election timeouts."""
+"""The heartbeat rounds that a liveness test is allowed for each server, in addition to BASE_ROUNDS.
+
+It also gets a round for each entry of the longest log, because a leader may search for a conflict entry by entry. The
+test waits that long even if nothing changes, because a library may retry a lost call only after several timeouts.
+"""
 
 MAX_MESSAGES = 1_000
 """The message limit of a liveness test, per unit of patience. Without it, a library that floods would run for hours."""
 
 MAX_LEADERS = 5
-"""The number of leaders, per unit of patience, that may try to reach the goals."""
+"""How many successive leaders a liveness test allows before it reports a stall, per unit of patience."""
 
 INSISTING_ROUNDS = 2
 """How often a membership change is sent to a leader that ignores it. The test's patience multiplies this number."""
@@ -49,7 +51,7 @@ SETTLING_ROUNDS = READ_ROUNDS + 3
 """The maximum number of rounds that a liveness test waits for earlier requests. The leader may first have to commit."""
 
 HEARTBEAT_ROUNDS = range(1, 5)
-"""The rounds of an idle period in which any message from the leader must be a heartbeat.
+"""The rounds of an idle period in which we count any message from the leader as a heartbeat.
 
 Earlier messages may still announce the last commit, and later ones may be caused by timeouts.
 """

@@ -37,10 +37,10 @@ from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
 
 SHRINK_REQUESTS = 40_000
-"""The limit for shrinking one counterexample."""
+"""The maximum number of adapter requests to spend on shrinking one counterexample."""
 
 MAX_DEFAULT_STEPS = 100_000
-"""The limit for each default exploration, in distinct steps of the library, so that a check without options ends."""
+"""The most library steps that each default exploration may execute, so that a check without options terminates."""
 
 
 @checks_arguments

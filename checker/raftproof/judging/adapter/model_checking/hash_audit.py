@@ -28,7 +28,7 @@ WALK_STEPS = 16
 
 MIN_AUDITED = 30_000
 MAX_AUDITED_PER_CALL = 20
-"""A small search is audited with up to this many steps for each of its own, to get closer to `MIN_AUDITED`."""
+"""The most steps that the hash audit compares for each step of the search, when it extends a small search's audit."""
 
 MAX_EXECUTED_PER_AUDITED = 3
 """Limits the audit's total work, in executed steps for each step that it wants to audit.
@@ -38,7 +38,7 @@ search has few such sequences.
 """
 
 REPLAY_INTERVAL = 64
-"""To test determinism, this many new states are all replayed, and after that only one in this many."""
+"""The sampling interval of the determinism test: after the first this many new states, one in this many is replayed."""
 
 
 # Equal futures

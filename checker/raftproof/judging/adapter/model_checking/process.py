@@ -40,12 +40,12 @@ ModelInput = ClusterEvent | CrashWithin | Deliver
 CLIENT_REQUESTS = ("propose", "read")
 
 FIRST_WRITES = 10_000
-"""If a new leader appends no no-op, it is offered an extra write instead, with the number `FIRST_WRITES + term`."""
+"""The base for numbering the extra write (`FIRST_WRITES + term`) that a new leader gets if it appends no no-op."""
 
 ENDLESS_HASH_ONLY_STEPS = 12
 
 MAX_WRITES = 4
-"""The number of disk writes per step that crash points allow for, in addition to one message to each other server."""
+"""The assumed maximum of disk writes in one step. With one message for each peer, it bounds a step's crash points."""
 
 
 def event(do: EventKind, number: int = 0, member: str | None = None, to: Membership | None = None) -> ClusterEvent:
@@ -120,11 +120,11 @@ class StepContext(NamedTuple):
     """
 
     forwarded: EventKind | None = None
-    """The kind of the client's request that the delivered message forwards."""
+    """ "propose" or "read" if the delivered message forwards a client's request to the leader, and otherwise None."""
     leaves_a_trace: bool = True
     """Whether repeating the input can lead to a new state, because the server changed or the network counts copies."""
     is_owed: bool = False
-    """Whether the input is a heartbeat that the leader owes, and that therefore does not count."""
+    """Whether the input is an extra heartbeat that lets a leader send new entries, and is exempt from the bounds."""
 
 
 class ValidatedInput(NamedTuple):

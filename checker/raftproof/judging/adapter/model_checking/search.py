@@ -43,7 +43,7 @@ from raftspec import properties
 Ending = Literal["complete", "vacuous", "limit", "finding", "unsound hash", "unsupported"]
 
 MAX_HASH_ONLY_STEPS = 2
-"""How many steps that change only its hash a server may take, if they would otherwise never end.
+"""How many steps each server may take that change only internal state, such as a counter that would grow forever.
 
 Two are enough to resend a numbered request twice.
 """

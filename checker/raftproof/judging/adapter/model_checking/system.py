@@ -189,7 +189,7 @@ NEEDED_EVERYWHERE = (
     "A change is committed",
     "A log is compacted",
 )
-"""The situations that every built-in exploration must reach, as far as its bounds allow them."""
+"""The situations that every built-in exploration must reach if its bounds allow them, so that it is not vacuous."""
 
 
 def library_properties(bounds: Bounds) -> list[Property]:

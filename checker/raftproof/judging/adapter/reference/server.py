@@ -28,7 +28,7 @@ NOT_PROMISED = (
     "finish-a-transfer",
     "hold-writes-during-a-transfer",
 )
-"""The core uses a configuration before it is applied, and leaves most of a transfer to a driver."""
+"""The duties that the reference does not promise: it uses changes before applying them, and lacks transfer logic."""
 
 PROMISES = tuple(name for name in DUTIES if name not in NOT_PROMISED)
 
@@ -68,7 +68,7 @@ class ReferenceServer(Server):
         self.timers = self.timers_class(f"{self.host.seed} {self.host.name}") if self.host.ticks else None
         self.reads: frozenset[int] = frozenset()
         self.unapplied: list[core.Apply | core.Restore | core.ReadReady] = []
-        """The queue of the state machine. A read waits here for the entries before it."""
+        """The core's outputs that wait for the state machine. A read is queued behind the entries before it."""
 
     def crash(self) -> None:
         del self.server, self.machine, self.timers, self.reads, self.unapplied

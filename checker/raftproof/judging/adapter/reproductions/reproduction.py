@@ -28,10 +28,10 @@ from raftproof.judging.judgement import Deviation, Violation
 from raftspec import properties
 
 FALLBACKS = 6
-"""How many ever longer schedules get a replay with all checks, if the shortest one fails only the quick checks."""
+"""How many longer schedules from the shrinking to try, if the shortest one does not fail a replay with all checks."""
 
 FIRST_FINDING_REQUESTS = 200_000
-"""The limit for shrinking the first finding of a report. A fast adapter answers this many requests within a minute."""
+"""The budget in adapter requests for shrinking a report's first finding. A fast adapter needs under a minute for it."""
 
 TURNING_POINT = Mark("This step triggers the stall", "if the faults end before this step, the cluster does not stall")
 
@@ -160,7 +160,7 @@ def violation_symptom(run: FinishedRun) -> Symptom | None:
 
 
 def deviation_symptoms(cluster: AdapterCluster) -> Iterator[tuple[Symptom, int]]:
-    """Yield each deviation of a run, with the number of events up to it."""
+    """Yield the symptom of each deviation in a run, with the number of events up to that deviation."""
     run = [cluster.start, *cluster.executed] if cluster.validator.deviations or cluster.duties.neglects else []
     for request, executed in enumerate(run):
         for deviation in executed.deviations:
@@ -374,7 +374,7 @@ def reproduction_of(
 
 
 def suspects_in(steps: Sequence[NumberedStep], symptom: Symptom, stall: Stall | None) -> tuple[DeviatingStep, ...]:
-    """Return the deviations that something connects with a failure other than a safety violation.
+    """Return the deviations that may have caused a failure other than a safety violation, such as a stall or a panic.
 
     That a deviation happened earlier is not enough. For a stall, it must be among the steps that repeat, or have given
     a server its final log. For a panic, it must have given the failing server its entries, or the message on which it

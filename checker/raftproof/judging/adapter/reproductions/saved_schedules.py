@@ -25,7 +25,7 @@ from raftspec.properties import NO_PANIC
 FORMAT = FileKind.ADAPTER_SCHEDULE.format
 
 SILENT_EVENTS = ("crash", *PAUSE_EVENTS)
-"""No adapter reports a step for these events."""
+"""The kinds of event for which adapters never report a step."""
 
 FAILURE_REQUIREMENTS = (NO_PANIC.name, VALID_RESPONSES, TIMELY_RESPONSES)
 
@@ -97,10 +97,10 @@ class SavedSchedule(StoredSchedule, frozen=True):
     requests: tuple[dict[str, Any], ...] = ()
     """The raw requests that the adapter received, to repeat the run without raftproof. A replay uses `events`."""
     is_repeated: bool = True
-    """False if the same requests did not show the failure again."""
+    """Whether the failure occurred again when the same requests were replayed."""
     liveness_test_start: int | None = None
     loop_start: int | None = None
-    """For a stall, how many `numbered_steps` precede the liveness test, and how many precede its endless loop."""
+    """For a stall, how many `numbered_steps` precede the loop that the stuck cluster keeps repeating."""
 
     @property
     def later_steps(self) -> list[TraceStep]:
@@ -200,7 +200,7 @@ def write_schedule(saved: msgspec.Struct, path: Path) -> None:
 
 
 def read_schedule(path: Path) -> SavedSchedule:
-    """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
+    """Read a saved schedule. Raises UsageError if the file cannot be read, and FormatError if it is invalid."""
     saved = read_saved(path, FileKind.ADAPTER_SCHEDULE, SavedSchedule)
     if problem := problem_of_schedule(saved.schedule) or problem_of_steps(saved):
         raise FormatError(str(path), 0, problem)

@@ -22,7 +22,7 @@ from raftproof.oracle.action_inference import FROM_LEADER
 from raftproof.oracle.trace_format import PreVote, RequestVote
 
 Part = set[int]
-"""The numbers of some events that are kept or removed together."""
+"""A group of events, by their numbers, that shrinking keeps or removes as a whole."""
 
 
 class FailingSchedule(NamedTuple):
@@ -31,25 +31,25 @@ class FailingSchedule(NamedTuple):
     schedule: Schedule
     executed: Sequence[Executed]
     recovery_steps: int
-    """For a stall, the steps of the liveness test before those that repeat."""
+    """For a stall, the number of steps that the liveness test takes before the cluster starts to repeat itself."""
 
 
 Attempt = Callable[[Schedule], FailingSchedule | None]
-"""Replays a schedule, and returns None if it no longer fails. Raises LimitReachedError when the budget is spent."""
+"""A function that replays a schedule, and returns None if it no longer fails. It may raise LimitReachedError."""
 
 MIN_MEMBERS = 3
-"""Even and tiny clusters have bugs of their own, for which a shrunk schedule must not give up the original one."""
+"""The smallest cluster to shrink to. Smaller clusters have bugs of their own, which could replace the original bug."""
 
 EVENTS_PER_CLUSTER_SIZE = 5_000
-"""The most events that one pass replays in its attempts to reach one smaller cluster size."""
+"""The budget, in replayed events, for the attempts to reproduce a failure with one smaller cluster size."""
 
 OTHER_SEEDS = 6
 
 GROWTH = 1.25
-"""Each prefix or suffix is this much longer than the previous one, because trying all would take quadratic time."""
+"""The factor between the lengths of the prefixes or suffixes that shrinking tries. Trying all would be quadratic."""
 
 MAX_WINDOW = 4
-"""The most consecutive parts to remove at once. An election with one voter has three or four."""
+"""The most consecutive groups of events that shrinking removes at once. An election with one voter has 3 or 4."""
 
 
 class ScheduleShrinker:
@@ -95,15 +95,15 @@ class ScheduleShrinker:
         return min([self._failing, *failing], key=lambda each: each.recovery_steps).schedule
 
     def _with_other_seeds(self, schedule: Schedule) -> list[Schedule]:
-        """Return copies of a stall's schedule in which the library's own timers draw other timeouts.
+        """Return copies of a stall's schedule with other seeds, so that the library draws other election timeouts.
 
-        These decide who wins the elections of the liveness test, and after how many attempts.
+        These timeouts decide who wins the elections of the liveness test, and after how many attempts.
         """
         seeds = range(OTHER_SEEDS if self._clock and schedule.down is not None else 0)
         return [schedule._replace(setup=schedule.setup._replace(seed=seed)) for seed in seeds]
 
     def _remove_parts(self, parts: Callable[[], list[Part]], completed: Callable[[set[int]], set[int]]) -> None:
-        """Remove halves of the `parts`, then quarters, and so on. `completed` adds the events that the rest needs."""
+        """Try to remove half of the event groups, then quarters, and so on. `completed` adds back required events."""
 
         def attempt(kept: Sequence[Part]) -> Schedule | None:
             return self._best if self._improves(self._only(completed(set().union(*kept)))) else None
@@ -118,7 +118,7 @@ class ScheduleShrinker:
         return parts_of([each for each in self._executed if each.event.do != "deliver" and not is_silence(each)])
 
     def _with_consequences(self, inputs: set[int]) -> set[int]:
-        """Add the deliveries that follow from some inputs, and the silence before each of these events."""
+        """Return the events `inputs`, plus the deliveries that they cause and the idle intervals before all of them."""
         kept = {BEGIN, *inputs}
         for event in self._best.events:
             if event.do == "deliver" and event.source in kept:
@@ -126,7 +126,7 @@ class ScheduleShrinker:
         return with_silences(kept, self._executed)
 
     def _without_windows(self, schedule: Schedule) -> Iterator[Schedule]:
-        """Yield versions without a few consecutive parts. Halving cuts only at the boundaries of its chunks."""
+        """Yield schedules that each omit a few consecutive event groups, which halving may never remove together."""
         parts = parts_of(self._executed)
         for size in range(MAX_WINDOW, 1, -1):
             for start in range(len(parts) - size + 1):
@@ -140,7 +140,7 @@ class ScheduleShrinker:
             yield plain._replace(events=tuple(sorted(events, key=lambda event: event.number)))
 
     def _without_ingredients(self, schedule: Schedule) -> Iterator[Schedule]:
-        """Yield versions without a whole category, such as all restarts or all snapshots."""
+        """Yield schedules that each omit one kind of unusual event or setting, such as all restarts or snapshots."""
         for ingredient in sorted(ingredients_of(schedule.setup, self._executed, schedule.down)):
             yield without_ingredient(schedule, self._executed, ingredient) or schedule
 
@@ -179,7 +179,7 @@ def is_silence(executed: Executed) -> bool:
 
 
 def parts_of(run: Sequence[Executed]) -> list[Part]:
-    """Divide a run into single events, moments (one tick of each server), and the silences of one server."""
+    """Group a run's events for shrinking. A round of ticks or a server's idle period is one group; others are alone."""
     parts: list[Part] = []
     ticked: set[str] = set()
     moment: Part = set()
@@ -203,7 +203,7 @@ def parts_of(run: Sequence[Executed]) -> list[Part]:
 
 
 def with_silences(kept: set[int], run: Sequence[Executed]) -> set[int]:
-    """Add each silence whose server's next event is kept."""
+    """Return the event numbers `kept`, plus the idle intervals that precede each kept event on its server."""
     is_next_kept: dict[str, bool] = {}
     for executed in reversed(run):
         event = executed.event
@@ -230,7 +230,7 @@ def effective_events(run: Sequence[Executed], keeps_responses: bool) -> set[int]
 
 
 def with_fewer_members(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield versions for smaller clusters, the smallest first. The least active servers are the first to go."""
+    """Yield versions of a schedule for smaller clusters, smallest first, dropping the least active servers first."""
     members, events = schedule.setup.members, schedule.events
     activity = Counter(event.server for event in events)
     by_activity = sorted(members, key=lambda server: (activity[server], -members.index(server)))

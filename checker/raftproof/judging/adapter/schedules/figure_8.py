@@ -21,14 +21,14 @@ SERVERS = "12345"
 FOLLOWERS = "234"
 
 OLD_VALUES = ("a1", "a2", "a3", "a4")
-"""The entries of the old term. They must fill a whole message, or the new leader's no-op would be sent with them."""
+"""The values written in Figure 8's old term. They must fill a message, or the new leader's no-op would join them."""
 
 ROUNDS = 12
-"""Number of heartbeats in each half of stage (c): enough to step back over all old entries, one at a time."""
+"""The number of heartbeats in each half of stage (c) of Figure 8: enough to back up over all old entries one by one."""
 
 
 def figure_8(cluster: ScriptedCluster) -> None:
-    """Run the stages (a) to (d) of the figure on a cluster of `SERVERS`."""
+    """Run stages (a) to (d) of Figure 8 of the Raft paper on a cluster of `SERVERS`."""
     cluster.take_over("1", SERVERS)
     append_alone(cluster, "1", *OLD_VALUES)
     cluster.note("(a) 1 leads, and appends entries that reach nobody")

@@ -16,14 +16,14 @@ from raftproof.judging.adapter.protocol import EventKind
 from raftproof.oracle.trace_format import Fetch, Message, TracedEntry
 
 ELECTION_ATTEMPTS = 4
-"""One timeout may not be enough: the server may first have to step down, or learn the current term."""
+"""How many timeouts a server gets to win an election. It may first have to step down, or learn the current term."""
 
 QUICK_ATTEMPTS = 2
 VOTING_INTERVALS = 6
 """The heartbeat intervals for which a candidate waits for late votes, once its QUICK_ATTEMPTS have failed."""
 
 QUIET_HEARTBEATS = 3
-"""Replication ends after this many heartbeats without a visible change. Some libraries resend only now and then."""
+"""How many heartbeats without a visible change end `replicate`. Some libraries resend entries only now and then."""
 
 MAX_HEARTBEATS = 12
 

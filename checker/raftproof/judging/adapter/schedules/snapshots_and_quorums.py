@@ -55,9 +55,9 @@ def add_voter(cluster: AdapterCluster, group: Sequence[str]) -> None:
 
 
 def deliver_outdated_refusal(cluster: AdapterCluster) -> None:
-    """Let a refusal arrive when the follower has long caught up, so that the leader may send old entries again.
+    """Deliver a follower's rejection long after it has caught up, so that the leader may send old entries again.
 
-    They then carry a commit index that is news to the follower, although they end before its own commit index.
+    Those entries then come with a newer commit index, although they end before the follower's own commit index.
     """
     cluster.execute_at("propose", LEADER)
     overtaken = hold_messages(cluster, FOLLOWER)

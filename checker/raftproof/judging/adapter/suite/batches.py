@@ -57,7 +57,7 @@ LEADER_DOWN_CHANCE = 0.25
 """The share of the sweep's liveness tests without the leader, in which the other servers must hold an election."""
 
 SWEEP_LEADER_TEST_CHANCE = LEADER_TEST_CHANCE / 3
-"""The goals of a leader take as long as a whole run of the sweep, and most of its runs end alike."""
+"""The share of the sweep's liveness tests that also check GOALS_OF_A_LEADER. It is low because these goals are slow."""
 
 
 class BatchRunner:
@@ -166,7 +166,7 @@ class BatchRunner:
             self._end_with_liveness_test(cluster, down)
 
     def _begin(self, setup: ClusterSetup) -> DisturbedCluster | None:
-        """Return a new cluster, or None if the adapter refuses its size. That must not cost the library other runs."""
+        """Start a new cluster. If the adapter refuses its size, record that and return None; other runs go on."""
         try:
             return DisturbedCluster(self._adapter, setup)
         except UnsupportedSetupError as error:

@@ -24,7 +24,7 @@ from raftproof.judging.adapter.replay import END_OF_RUN, Schedule
 from raftproof.judging.adapter.schedules.macro_steps import commits_write, complete, deliver_until_quiet
 
 WAITING_ROUNDS = 9
-"""The heartbeat intervals that a request gets to take effect, just short of the assumed election timeout."""
+"""How many heartbeat intervals a request gets to take effect. This is just short of the assumed election timeout."""
 
 
 def pass_time(cluster: AdapterCluster) -> None:

@@ -27,14 +27,14 @@ from raftproof.judging.trace.guards import UNCONFIRMED_READ
 
 LIVENESS_SHARE = 0.15
 SEARCH_SHARE = 0.4
-"""The shares of a batch's budget for liveness tests after deviations, and for the search after unsafe deviations."""
+"""The share of a batch's budget for trying to turn unsafe deviations into safety violations."""
 
 RECHECK_SHARE = 0.1
 
 MIN_LIVENESS_REQUESTS = 600
 
 FIRST_SEARCH_REQUESTS = 2_500
-"""The minimum budget for the search after a new kind of deviation, because it may not occur again."""
+"""The minimum budget, in requests, for trying to turn a new kind of deviation into a violation. It may not recur."""
 
 MAX_SEARCH_STARTS = 6
 FRAGMENTS_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)

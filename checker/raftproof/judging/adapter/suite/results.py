@@ -30,11 +30,11 @@ class Knowledge(NamedTuple):
     """What the suite has found before a batch starts, so that the batch need not investigate it again."""
 
     suspects: frozenset[Suspect]
-    """The reduced tapes whose suspicions the oracle has confirmed."""
+    """The fingerprints of the failing tapes whose failure a fully checked replay has confirmed."""
     guards: frozenset[str]
-    """The guards that were false."""
+    """The names of the specification's guards that earlier runs have broken."""
     known: tuple[FailurePattern, ...]
-    """The patterns of the baseline's findings that still occur."""
+    """The failure patterns of the known bugs in the baseline that still occur."""
     shrunk: tuple[FailurePattern, ...]
     """The patterns of the new findings that have been shrunk."""
     is_rejected: bool

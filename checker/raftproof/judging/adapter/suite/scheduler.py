@@ -67,26 +67,26 @@ REQUESTS = 900_000
 """The default budget, in requests to the adapter. A step that the adapter takes by itself counts as a fraction."""
 
 ITERATION_REQUESTS = (30_000, 60_000, 120_000)
-"""The requests of the first iterations. A small first iteration shows shallow bugs soon."""
+"""The budgets, in adapter requests, of the suite's first iterations. They start small to show shallow bugs soon."""
 
 MAX_ITERATIONS = 40
 MAX_ITERATION_REQUESTS = 1_000_000
-"""With a large effort, iterations grow up to this many requests, so that more workers are busy."""
+"""The largest budget of one iteration, in adapter requests. Large iterations keep more workers busy."""
 
 BATCH_REQUESTS = 10_000
 TICKS_EVERY = 4
 """One in this many batches of random runs uses the library's own timers. Its steps are cheaper, but do less."""
 
 MAX_HANGS = 3
-"""The suite ends after the adapter has hung in this many batches, because each hang costs several timeouts."""
+"""How many batches the adapter may hang in before the suite gives up, because each hang costs several timeouts."""
 
 SHRINKING_SHARE = 0.25
 MIN_SHRINKING_BUDGET = 15_000
-"""Shrinking has a budget of its own, so that frequent bugs cannot end the search for rare ones."""
+"""The smallest total budget for shrinking, in requests. It is separate, so frequent bugs cannot use up the search's."""
 
 MIN_SHRINK_REQUESTS = 3_000
 MAX_SHRINK_REQUESTS = 40_000
-"""The limits for shrinking one schedule during the search."""
+"""The maximum number of adapter requests to spend on shrinking one schedule while the search is still running."""
 
 FAIL_FAST = "--fail-fast"
 
@@ -95,10 +95,10 @@ SCRIPT_REQUESTS = 600
 
 SWEEP_PAIRS = 4_000
 PAIRS_PER_KIND = 10
-"""The sweep's limits at the default effort. The effort 0.1 thus tries one pair of each kind, but no more than 400."""
+"""How many (step, fault) pairs the sweep tries for each kind of pair at effort 1, up to SWEEP_PAIRS in total."""
 
 SWEEP_SHARE = 0.5
-"""Once the sweep has spent this share of the budget, it ends with the present iteration."""
+"""The share of the suite's budget after which the sweep starts no further iteration."""
 
 PAIRS_PER_BATCH = 50
 SWEEP_BATCHES_PER_ITERATION = 10
@@ -296,7 +296,7 @@ class AdapterSuite:
             self._shrink(tasks, chosen, left)
 
     def _shrink_first_finding(self) -> None:
-        """Shrink the finding with which the report opens to the end, however low the effort is."""
+        """Shrink the report's first finding as far as possible, with a budget that does not depend on the effort."""
         left = FIRST_FINDING_REQUESTS
         while left > 0 and self.early_end in ("", FAIL_FAST) and not self._is_late():
             first = next((finding.main for finding in self.findings()), None)  # shrinking may change their order
@@ -439,7 +439,7 @@ class AdapterSuite:
             yield batch, runner.result
 
     def _show_busy(self, part: SuitePart) -> None:
-        """Show a sign of life, because one batch can take minutes with a slow library."""
+        """Report progress during a batch, because one batch can take minutes with a slow library."""
         share = min(1, self._spent / (REQUESTS * self.plan.effort))
         seconds = time.monotonic() - self._started
         self._progress(SuiteProgress(f"{share:.0%} of the budget after {seconds:.0f} s, now: {part}"))

@@ -29,10 +29,10 @@ TAPES_PER_REQUEST = 50
 USUAL_TAPE_STEPS = 200
 
 MIN_FEATURES = 600
-"""New tapes build on the corpus only once it has this size. Otherwise they would all share a few early setups."""
+"""The corpus size from which new tapes extend stored tapes. With fewer, they would all share a few early setups."""
 
 JUDGED_SHARE = 0.2
-"""The share of the budget for tapes that are judged although the kit has noticed nothing in them."""
+"""The share of the budget for fully checking tapes in which the kit's quick checks have found no failure."""
 
 JUDGING_CANDIDATES = 6
 
@@ -44,13 +44,13 @@ SUSPICION_SHARE limits all suspicious tapes together. Until a violation is found
 """
 
 RARE_HITS = 10
-"""After a state has been reached this many times, its chance of getting an extra liveness test is one half."""
+"""The number of visits after which a state's chance of getting an extra liveness test has fallen to one half."""
 
 EXAGGERATIONS = 40
 EXAGGERATION_SHARE = 0.2
-"""The share of the budget for variants of a tape after which the cluster was slow to recover.
+"""The share of the budget for more extreme variants of a tape after which the cluster was slow to recover.
 
-Such a tape often comes close to a stall, so a batch tries up to EXAGGERATIONS variants of the first one.
+Such a tape often comes close to a stall, so a batch tries up to EXTREME_VARIANTS variants of the first one.
 """
 
 
@@ -69,7 +69,7 @@ class TapeSearch:
         self._kit = KitPlayer(runs.adapter, self._count_played) if can_play else None
         self._suspects = set(runs.batch.knowledge.suspects)
         self._waiting: list[tuple[Tape, PlayedTape]] = []
-        """The suspicious tapes that have not been followed up yet."""
+        """The tapes that have failed the kit's quick checks, and have not been replayed with all checks yet."""
         self._raised = {suspect.suspicion for suspect in self._suspects}
         self._slow_tape: Tape | None = None
         self._judging_cost = 0.0

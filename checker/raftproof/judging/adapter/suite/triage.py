@@ -34,7 +34,7 @@ class FailureTriage:
         self.waiting: list[Reproduction] = []
         self.suspected_stalls: list[SuspectedStall] = []
         self._chosen: Counter[Hashable] = Counter()
-        """The number of runs that were chosen for shrinking, for each group and for each requirement."""
+        """How many runs have been chosen for shrinking so far, counted by finding and by violated requirement."""
 
     @property
     def reproductions(self) -> list[Reproduction]:

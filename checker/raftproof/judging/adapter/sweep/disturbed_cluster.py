@@ -52,11 +52,11 @@ class DisturbedCluster(AdapterCluster):
         return super().execute(event, extra)
 
     def go_on_with(self, event: ClusterEvent) -> None:
-        """Execute the disturbed event. It gets a new number, because the fault may have added events before it."""
+        """Execute the event at which the fault was injected, renumbered because the fault may have added events."""
         self.execute(replace(event, number=self.next_number))
 
     def ask_as_client(self, server: str) -> None:
-        """Send a server a read and a write, and deliver nothing."""
+        """Send a server a client's read and write, without delivering the messages that they cause."""
         self.execute_at("read", server)
         self.execute_at("propose", server)
 

@@ -19,7 +19,7 @@ from raftproof.model import Network
 from raftproof.oracle.trace_format import InstallSnapshot, Message
 
 CRASH_POINTS = 3
-"""A crash within a step comes after 0, 1 or 2 of the step's writes and messages."""
+"""How many crash points the sweep tries within a step: after 0, 1 or 2 of the step's disk writes and messages."""
 
 
 # What a step has done
@@ -49,9 +49,9 @@ def changes_state(executed: Executed) -> bool:
 
 
 def can_be_cut_short(executed: Executed, effects: int) -> bool:
-    """Return whether a step writes to the disk, and may have more writes and messages than `effects`.
+    """Return whether a crash after `effects` disk writes and messages is worth trying in a step that writes to disk.
 
-    Without any effect, a step is as good as lost, unless it has committed an entry and so may have answered a client.
+    A crash before any effect is like a lost input, unless the step commits an entry and so may have answered a client.
     """
     writes = len(changed_in(executed) - {"role", "commit", "members"})
     if not writes or executed.event.do == "restart":  # the protocol has no crash within a restart
@@ -84,7 +84,7 @@ def changes_members_or_role(executed: Executed) -> bool:
 
 
 def changes_state_of_leader(executed: Executed) -> bool:
-    """A transfer counts too, although it changes nothing that a leader reports."""
+    """Return whether an event changes a leader's state. A transfer request counts, although that is not reported."""
     return executed.steps[-1].state.role == "leader" and (changes_state(executed) or executed.event.do == "transfer")
 
 
@@ -176,7 +176,7 @@ def repeat(cluster: DisturbedCluster, event: ClusterEvent) -> None:
 
 
 def delay_requests(cluster: DisturbedCluster, event: ClusterEvent) -> None:
-    """Let the messages for a client's read and write be overtaken by the rest of the stage, such as an election."""
+    """Send a read and a write after the event, and delay their messages until the current stage of the run is over."""
     cluster.go_on_with(event)
     known = len(cluster.messages.sent)
     cluster.ask_as_client(event.server)
@@ -186,7 +186,7 @@ def delay_requests(cluster: DisturbedCluster, event: ClusterEvent) -> None:
 
 
 def fail_connection(cluster: DisturbedCluster, event: ClusterEvent) -> None:
-    """Break the connection on which the step has sent its last message. The other connections let the run go on."""
+    """Execute the event, and then break the connection on which it sent its last message, but no other connection."""
     cluster.go_on_with(event)
     for last in sent_in(cluster.executed[-1])[-1:]:
         waiting = cluster.messages.waiting
@@ -219,7 +219,7 @@ class Fault(NamedTuple):
     matters_at: Callable[[Executed], bool]
     is_possible: Callable[[AdapterCluster], bool] = lambda _: True
     asks_as_client: bool = True
-    """Whether a client's read and write follow at once. In any case, they follow at the end of the run."""
+    """Whether the faulty server gets a read and a write right after the fault, and not only at the end of the run."""
 
 
 BLOCKING_WRITE = "a failed blocking write"
@@ -230,7 +230,7 @@ FAULTS_OF_THE_DISK: Mapping[str, Fault] = {
     "a failed write": Fault(fail_pending_write, leaves_pending_write),
     BLOCKING_WRITE: Fault(fail_blocking_write, waits_for_disk, lambda cluster: "blocking_writes" in cluster.can),
 }
-"""The faults for runs with pending writes."""
+"""The faults that the sweep injects into runs with asynchronous disk writes."""
 
 OTHER_FAULTS: Mapping[str, Fault] = {
     "a restart": Fault(restart, changes_state),

@@ -23,11 +23,11 @@ from raftproof.judging.adapter.schedules.macro_steps import (
 from raftproof.judging.adapter.sweep.disturbed_cluster import DisturbedCluster
 
 Stage = Callable[[DisturbedCluster, str], None]
-"""A part of a run. Its second argument is the leader."""
+"""A function that executes one stage of an ordinary run, such as a write, given the cluster and its leader."""
 
 
 def followers_of(cluster: DisturbedCluster, leader: str) -> list[str]:
-    """Return the other voters of the leader's latest configuration."""
+    """Return the voters of the leader's latest configuration, except the leader itself."""
     return sorted(cluster.configurations(cluster.logs[leader])[-1].voters - {leader})
 
 
@@ -179,7 +179,7 @@ def idle(cluster: DisturbedCluster, leader: str) -> None:
 
 
 def lose_follower(cluster: DisturbedCluster, leader: str) -> None:
-    """Cut one follower off until it asks for votes. Its requests keep waiting."""
+    """Cut one follower off until it times out and asks for votes. Its vote requests stay in flight."""
     for follower in followers_of(cluster, leader)[-1:]:
         for _ in pass_time(cluster, cluster.clock.max_election_ticks + 1, all_but(cluster, follower)):
             if any(isinstance(message, VOTE_REQUESTS) for message in cluster.messages.waiting):
@@ -211,7 +211,7 @@ class OrdinaryRun(NamedTuple):
     ending: tuple[Stage, ...] = ()
 
     def shortened_after(self, position: int) -> "OrdinaryRun":
-        """Return this run up to the stage after the one at `position`. A later election keeps all stages."""
+        """Return this run without the stages after `position + 1`, unless one of the later stages is an election."""
         return self if self.elects_after(position) else self._replace(stages=self.stages[: position + 2])
 
     def elects_after(self, position: int) -> bool:

@@ -27,7 +27,7 @@ from raftproof.judging.adapter.sweep.ordinary_runs import ORDINARY_RUNS, write
 from raftproof.oracle.trace_format import Message
 
 FAILING_WRITES = 3
-"""An adapter fails one of its next three blocking writes, chosen by the seed. Three consecutive seeds reach each."""
+"""How many consecutive seeds a run is swept with. The seed selects which of the next three blocking writes fails."""
 
 
 class SweptRun(NamedTuple):
@@ -114,9 +114,9 @@ def find_pairs(cluster: DisturbedCluster, swept: SweptRun) -> list[Pair]:
 
 
 def kind_of(executed: Executed, swept: SweptRun, precedes_election: bool) -> Hashable:
-    """Return what two steps must have in common to count as alike.
+    """Return a key that is equal for similar steps, so that the sweep can try dissimilar steps first.
 
-    A later election counts, because it can expose a fault's damage, and it can also repair it.
+    The key says whether an election follows, because an election can expose a fault's damage, and can also repair it.
     """
     setup = swept.setup
     if len(setup.servers) == 1:  # these runs are so short that we can afford each step

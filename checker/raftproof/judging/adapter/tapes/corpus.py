@@ -24,14 +24,14 @@ CORPUS_NAME = "corpus.json"
 
 MAX_FEATURES = 100_000
 MAX_KEPT_OPERATIONS = 120
-"""These two limits bound the memory of a long run. Longer tapes would also spend most of their steps on the prefix."""
+"""The length of the longest tape that the corpus keeps. Longer ones cost memory, and mostly replay their prefix."""
 
 MAX_SAVED_FEATURES = 25_000
-"""Only the rarest are saved. The next run soon reaches the common ones again."""
+"""How many coverage features the corpus file keeps, rarest first. The next run soon reaches the common ones again."""
 
 REPLACEMENT_HITS = 4
 REPLACEMENT_SLACK = 12
-"""Every fourth time that a feature is reached, a tape that is up to this much longer replaces the stored tape.
+"""By how many operations a tape may be longer than a feature's stored tape, and replace it on every fourth hit.
 
 Many states share a feature, and always continuing the same tape would explore only one of them.
 """

@@ -34,7 +34,7 @@ CLUSTER_SIZES: Mapping[tuple[int, int], float] = {
     (3, 0): 12, (3, 1): 10, (2, 1): 4, (1, 2): 2.5, (3, 2): 2.5, (5, 0): 2.5, (4, 0): 1.2, (4, 1): 1.2,
     (7, 0): 2, (2, 0): 0.4, (1, 0): 0.2,
 }  # fmt: skip
-"""The relative frequencies of members and spares. Most bugs show with three servers, where each step does the most."""
+"""The weights for drawing (members, spares) for a random run. Most bugs show with three servers, the cheapest case."""
 
 PENDING_WRITES_CHANCE = 0.3
 
@@ -45,14 +45,14 @@ POKE_CHANCE = 0.4
 """The chance that a tape from the corpus is extended by just one input, for the server of its last event."""
 
 DENSITIES = (0.15, 0.3, 0.5)
-"""The possible probabilities that a kind of fragment is enabled. Each phase of a tape picks one of them."""
+"""The probabilities from which a phase of a tape picks its chance of enabling each kind of fragment."""
 
 HEAVY_USE = 3
-"""The factor for the frequency of some of the enabled fragments."""
+"""The factor by which a phase of a tape boosts the frequency of a random third of its enabled fragments."""
 
 BURSTS = (1, 1, 1, 1, 2, 3)
 WRITE_BURSTS = (1, 1, 1, 2, 3, 5, 9)
-"""How many inputs of one kind arrive before any message does. Bursts fill queues and windows."""
+"""The sizes to draw for a burst of writes without deliveries in between. Bursts fill queues and windows."""
 
 HABIT_CHANCE = 0.6
 HABITS = (
@@ -62,12 +62,12 @@ HABITS = (
     TapeOperation(Do.READ, Selector.NEWEST_LEADER),
     TapeOperation(Do.READ, Selector.OLDEST_LEADER),
 )
-"""A phase may repeat one of these after most fragments, as a busy client or a background task would."""
+"""The operations of which a phase may repeat one after most fragments, as a busy client or a background task would."""
 
 MAX_LAST_TICKS = 100
 
 WHOLE_CLUSTER = 15
-"""The size of a partition that heals all links."""
+"""The size argument of a PARTITION operation that puts all servers on one side, and so heals all links."""
 
 
 def draw_options(base: ClusterOptions, can: Collection[str], declared: DeclaredOptions, rng: Rng) -> ClusterOptions:
@@ -232,7 +232,7 @@ class TapeFragment(NamedTuple):
     rate: float
     is_possible: bool = True
     base_rate: float = 0
-    """A frequency that applies even if a phase has not enabled the fragment. Essential ones, like writes, have it."""
+    """The fragment's frequency even in a phase that has not enabled it. It is set for essential ones, like writes."""
 
 
 class TapePhase:
@@ -249,9 +249,9 @@ class TapePhase:
         self._heartbeats = rng.one_of((0, 1, 1, 3))
         self._focus_chance = 0.0
         self._usual_order = sorted(range(self._servers), key=lambda _: self._byte())
-        """The first of these servers tend to stay together, which leaves the others far behind."""
+        """The phase's preferred order for filling one side of a partition, so that the same servers fall far behind."""
         self._member = rng.one_of((rng.below(self._servers), NEWCOMER, NEWCOMER, ITSELF))
-        """Most changes and transfers of a phase concern one server, so that it goes through several statuses."""
+        """The usual target of this phase's membership changes and transfers, so that its status changes often."""
         self._inputs_and_elections = [
             fragment for fragment in self._list_inputs_and_elections() if fragment.is_possible
         ]

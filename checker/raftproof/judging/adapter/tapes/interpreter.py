@@ -30,15 +30,15 @@ from raftproof.judging.adapter.tapes.operations import (
 from raftproof.oracle.trace_format import Fetch, Message, Other, PreVote, RequestVote, TraceConfiguration
 
 MAX_WAITING = 64
-"""Before each operation, the oldest messages above this number are lost."""
+"""The maximum number of messages in flight. Before each operation, the oldest messages beyond it are dropped."""
 
 MAX_RUN_EVENTS = 255
 
 QUIET_EVENTS = 10
-"""A RUN ends after this many events for each server without a change, because some libraries never stop sending."""
+"""How many events per server may change nothing before a RUN operation ends. Some libraries never stop sending."""
 
 CRASH_POINTS = 5
-"""A server that crashes within a step does so after fewer than this many effects."""
+"""The number of crash points within a step: a server crashes after 0 to 4 of its disk writes and messages."""
 
 MAX_REPLAYED = 16
 
@@ -62,7 +62,7 @@ class TapeInterpreter:
         self._crash_countdown = 0
         self._crash_after = 0
         self._milestones = 0
-        """The milestones that the last event has reached."""
+        """The `Milestone` flags for what the last event has achieved: an election, an append or a commit."""
         self._has_changed = False
         """Whether the last event has changed its server's term, role, commit index or last index."""
 

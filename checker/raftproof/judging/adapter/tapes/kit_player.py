@@ -28,7 +28,7 @@ from raftproof.oracle.errors import NoResponseError
 
 CRASH = "the adapter ends"
 HANG = "the adapter does not respond"
-"""The suspicions of a tape that has left no response."""
+"""The failure text for a tape during which the adapter stopped responding."""
 
 
 class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -91,7 +91,7 @@ class PlayFailure(NamedTuple):
     error: str
     tape: Tape | None
     essence: str = ""
-    """The last words of a crashed adapter, without values. They tell one crash from another."""
+    """The error message of a crashed adapter without its variable values, which tells one crash from another."""
 
 
 class KitPlayer:

@@ -13,10 +13,10 @@ from raftproof.oracle import trace_format as msg
 OPERATION_BYTES = 4
 
 EVERYONE = 0xFF
-"""The set of all servers. Bit i of a set stands for the servers at the positions i and i + 8."""
+"""The bit mask that selects all servers. Bit i of a mask stands for the servers at the positions i and i + 8."""
 
 FAILS_CALLS = 0x02
-"""A flag of DROP. It needs the capability "unreachable"."""
+"""The flag that makes a DROP operation also tell the sender that its RPCs failed, if the adapter has "unreachable"."""
 
 ITSELF = 128
 NEWCOMER = 192
@@ -85,9 +85,9 @@ class Selector(IntEnum):
     OLDEST_LEADER = 0x20
     NON_LEADER = 0x30
     LATEST = 0x40
-    """The server of the last event."""
+    """Selects the server that handled the last event."""
     BUSY = 0x50
-    """A server with pending writes or unapplied entries."""
+    """Selects a server with pending writes or unapplied entries."""
 
 
 class Milestone(IntEnum):
@@ -102,7 +102,7 @@ MESSAGE_TYPES = (
     msg.RequestVote, msg.RequestVoteResponse, msg.PreVote, msg.PreVoteResponse, msg.AppendEntries,
     msg.AppendEntriesResponse, msg.Heartbeat, msg.HeartbeatResponse, msg.InstallSnapshot, msg.TimeoutNow, msg.Other,
 )  # fmt: skip
-"""The order of the bits with which HOLD names types of messages."""
+"""The message types, in the order of the bits in the mask with which a HOLD operation selects messages to delay."""
 
 
 class TapeOperation(NamedTuple):

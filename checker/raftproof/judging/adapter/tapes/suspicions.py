@@ -26,7 +26,7 @@ INGREDIENTS: Mapping[int, str] = {
     **{kind: kind.name for kind in (Do.CRASH, Do.CRASH_WITHIN, Do.CHECK_QUORUM, Do.HEAR_LEADER)},
     **dict.fromkeys((Do.REPEAT, Do.REPLAY), "old messages"),
 }
-"""The operations that help to tell bugs apart. The others occur in nearly every tape, or are interchangeable."""
+"""The tape operations that help to tell bugs apart, with their labels. The others are ubiquitous or interchangeable."""
 
 MAX_REDUCTION_STEPS = 40_000
 

@@ -58,20 +58,20 @@ TEXT_COLUMNS = int((WIDTH - 2 * MARGIN) / CHARACTER_WIDTH)
 NAME_COLUMNS = int((AXIS_LEFT - MARGIN) / CHARACTER_WIDTH) - 1
 
 BASELINE = 4
-"""From the middle of a line of text down to its baseline."""
+"""The distance in pixels from the middle of a line of text down to its baseline."""
 
 MIN_LABEL_COLUMNS = 24
 """If a label would have to be cut to fewer columns than this, it is placed beside its bar where possible."""
 
 MIN_READABLE_COLUMNS = 6
-"""A bar with less room shows only its letter."""
+"""The fewest columns in which an operation's label is still drawn. A narrower bar shows only the operation's letter."""
 
 MIN_LABELLED_BREAK_WIDTH = 30
 ZIGZAG = 6
 
 
 class Point(NamedTuple):
-    """A point of an arrow."""
+    """A point on an arrow, in pixels."""
 
     x: float
     y: float
@@ -221,7 +221,6 @@ def is_between_lanes(point: Point, layout: Layout) -> bool:
 
 
 def point_on_curve(points: list[Point], share: float) -> Point:
-    """Return a point of a Bézier curve (de Casteljau's algorithm)."""
     while len(points) > 1:
         points = [Point(a.x + share * (b.x - a.x), a.y + share * (b.y - a.y)) for a, b in pairwise(points)]
     return points[0]

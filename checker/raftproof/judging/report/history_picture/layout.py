@@ -21,7 +21,7 @@ from raftproof.judging.report.history_picture.content import MAX_LISTED, Picture
 
 WIDTH = 1240
 FIRST_SCREEN_HEIGHT = 780
-"""The picture of a contradiction fits into a window of 1280 by 800."""
+"""The height in pixels that the picture of a violation should fit into, so that a 1280 by 800 window shows it all."""
 
 MARGIN = 20
 AXIS_LEFT = 130
@@ -30,7 +30,7 @@ LANES_TOP = 122
 
 CHARACTER_WIDTH = 7.25
 LINE_HEIGHT = 18
-"""The size of a character in the monospace font at 12 pixels."""
+"""The height in pixels of a line of text in the 12-pixel monospace font."""
 
 BAR_HEIGHT = 22
 BAR_PADDING = 5
@@ -43,7 +43,7 @@ ARROW_LANE_HEIGHT = 76
 EVENT_DISTANCE = 10
 BREAK_WIDTH = 56
 MIN_BREAK_EVENTS = 10
-"""Fewer events than this are omitted without a break in the axis."""
+"""The smallest number of consecutive omitted events for which the time axis shows a break."""
 
 MAX_LABEL_COLUMNS = 48
 MAX_CONTEXT_LABEL_COLUMNS = 26
@@ -51,12 +51,12 @@ MAX_LABEL_KEY_COLUMNS = 14
 MAX_LIST_KEY_COLUMNS = 40
 
 MAX_STRETCH = 2.5
-"""A short history is stretched towards the width of the picture, by at most this factor."""
+"""The largest factor by which a short history is stretched to fill the width of the picture."""
 
 LIST_LEFT = 290
 LIST_COLUMNS = int((WIDTH - MARGIN - LIST_LEFT) / CHARACTER_WIDTH)
 MAX_WRAPPED_OPERATIONS = 8
-"""Up to this many marked operations may take two lines each in the list."""
+"""The most operations that the list below the diagram may have if their descriptions are to wrap onto two lines."""
 
 END = math.inf
 """The position at which the bars of operations without a response end."""
