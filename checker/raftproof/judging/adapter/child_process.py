@@ -176,7 +176,7 @@ class AdapterProcess:
         text = f"{self.name} {problem}" + (f"; last lines on stderr: {stderr}" if stderr else "")
         if line is None:
             raise NoResponseError(text)
-        essence = f"{ending}: {last_words(stderr)}"
+        essence = f"{ending}: {extract_error_message(stderr)}"
         # A new process that has only played tapes has started well: the same command has responded before.
         raise StoppedError(text, essence) if self._has_responded or request["do"] == "play" else AdapterError(text)
 
@@ -256,7 +256,7 @@ class AdapterProcess:
         self._stderr.close()
 
 
-def last_words(stderr: str) -> str:
+def extract_error_message(stderr: str) -> str:
     """Extract the error message from a dead process's stderr, without the stack trace or advice that follows it."""
     complaints = re.findall(r"(?im)^(?!\s).*(?:panic|assert|fatal|error|exception)(?:.*:\n)?.*", stderr)
     return " ".join(" ".join(complaints or stderr.splitlines()[-1:]).split())

@@ -27,7 +27,7 @@ class NumberedStep(NamedTuple):
         before: The server's state before the step.
         old_log: The server's log before the step, and `log` is its log after the step.
         idle_ticks: The server's ticks without a visible effect since its previous step.
-        silence: Likewise, the ticks of "heartbeat" events, by which a shrunk schedule lets time pass at one server.
+        quiet_ticks: The ticks that idle "heartbeat" events have let pass on the server since its previous step.
     """
 
     number: int
@@ -39,7 +39,7 @@ class NumberedStep(NamedTuple):
     log: Log
     deviations: Sequence[Deviation]
     idle_ticks: int = 0
-    silence: int = 0
+    quiet_ticks: int = 0
 
     @property
     def server(self) -> str:
@@ -83,14 +83,14 @@ def number_steps(cluster: AdapterCluster, requests: int, stall: Stall | None = N
     states: dict[str, TraceState] = {}
     logs: dict[str, Log] = {}
     idle_ticks: Counter[str] = Counter()
-    silences: Counter[str] = Counter()
+    quiet_ticks: Counter[str] = Counter()
     numbers = count(1)
     cause = stall.cause if stall else None
 
     def add(request: int, executed: Executed, step: TraceStep | None, log: Log, guards: Sequence[Deviation]) -> None:
         server = step.server if step else executed.event.server
         number = next(numbers) if server in states else 0
-        before, waits = states.get(server, NEW_SERVER), (idle_ticks.pop(server, 0), silences.pop(server, 0))
+        before, waits = states.get(server, NEW_SERVER), (idle_ticks.pop(server, 0), quiet_ticks.pop(server, 0))
         steps.append(NumberedStep(number, request, executed, step, before, logs.get(server, ()), log, guards, *waits))
         states[server], logs[server] = step.state if step else before, log
 
@@ -109,9 +109,9 @@ def number_steps(cluster: AdapterCluster, requests: int, stall: Stall | None = N
                 continue
             if executed.event.do == "heartbeat" and is_in_liveness_test and not neglects:
                 continue
-            is_silence = executed.event.do == "heartbeat" and "heartbeat" in cluster.made_of_ticks
-            if is_silence and not neglects and request < requests and executed.event.crash_after is None:
-                silences[server] += cluster.clock.heartbeat_ticks
+            is_idle_interval = executed.event.do == "heartbeat" and "heartbeat" in cluster.made_of_ticks
+            if is_idle_interval and not neglects and request < requests and executed.event.crash_after is None:
+                quiet_ticks[server] += cluster.clock.heartbeat_ticks
                 continue
             add(request, executed, None, logs[server], ())
         steps[-1] = steps[-1]._replace(deviations=[*steps[-1].deviations, *neglects])

@@ -159,7 +159,7 @@ def saved_step(step: NumberedStep, marks: Sequence[Mark], has_failed: bool) -> S
         "again": is_own and step.executed.is_duplicate,
         "just after hearing from a leader": is_own and event.hears_leader,
         f"after {counted(step.idle_ticks + 1, 'tick')}": event.do == "tick" and step.idle_ticks > 0,
-        f"after {counted(step.silence, 'quiet tick')}": step.silence > 0,
+        f"after {counted(step.quiet_ticks, 'quiet tick')}": step.quiet_ticks > 0,
         "with no visible effect": not (step.reported or has_failed or crashes_within or event.do in SILENT_EVENTS),
         f"but crashes during this step, {crash_point(event.crash_after or 0)}": crashes_within,
     }
@@ -217,8 +217,8 @@ def problem_of_schedule(schedule: Schedule) -> str:
     for server in servers:
         if not server.isprintable():  # a newline would add lines to every part of the report
             return f"invalid server name {server!r}: expected printable characters"
-    if strangers := set(schedule.down or ()).difference(servers):
-        return f"`down` names server {min(strangers)!r}, which is not in `servers`"
+    if unknown := set(schedule.down or ()).difference(servers):
+        return f"`down` names server {min(unknown)!r}, which is not in `servers`"
     return problem_of_events(schedule.events, servers)
 
 

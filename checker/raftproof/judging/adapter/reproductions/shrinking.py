@@ -115,7 +115,7 @@ class ScheduleShrinker:
         return self._best._replace(events=tuple(event for event in self._best.events if event.number in numbers))
 
     def _inputs(self) -> list[Part]:
-        return parts_of([each for each in self._executed if each.event.do != "deliver" and not is_silence(each)])
+        return parts_of([each for each in self._executed if each.event.do != "deliver" and not is_idle_interval(each)])
 
     def _with_consequences(self, inputs: set[int]) -> set[int]:
         """Return the events `inputs`, plus the deliveries that they cause and the idle intervals before all of them."""
@@ -123,7 +123,7 @@ class ScheduleShrinker:
         for event in self._best.events:
             if event.do == "deliver" and event.source in kept:
                 kept.add(event.number)
-        return with_silences(kept, self._executed)
+        return with_idle_intervals(kept, self._executed)
 
     def _without_windows(self, schedule: Schedule) -> Iterator[Schedule]:
         """Yield schedules that each omit a few consecutive event groups, which halving may never remove together."""
@@ -136,7 +136,7 @@ class ScheduleShrinker:
         if self._clock and (schedule.setup.options.ticks or any(event.do == "tick" for event in schedule.events)):
             plain = without_clocks(schedule, self._executed)
             yield plain
-            events = [*plain.events, *silences_before_votes(self._executed, self._clock.heartbeat_ticks)]
+            events = [*plain.events, *idle_intervals_before_votes(self._executed, self._clock.heartbeat_ticks)]
             yield plain._replace(events=tuple(sorted(events, key=lambda event: event.number)))
 
     def _without_ingredients(self, schedule: Schedule) -> Iterator[Schedule]:
@@ -146,7 +146,7 @@ class ScheduleShrinker:
 
     def _effective_parts(self, schedule: Schedule) -> Iterator[Schedule]:
         for keeps_responses in (False, True):
-            yield self._only(with_silences(effective_events(self._executed, keeps_responses), self._executed))
+            yield self._only(with_idle_intervals(effective_events(self._executed, keeps_responses), self._executed))
 
     def _improve_by(self, candidates: Callable[[Schedule], Iterator[Schedule]]) -> None:
         while any(map(self._improves, candidates(self._best))):
@@ -173,7 +173,7 @@ def complexity(schedule: Schedule) -> tuple[int, ...]:
     return len(schedule.events), len(setup.servers), len(schedule.down or ()), options, faults, timeouts
 
 
-def is_silence(executed: Executed) -> bool:
+def is_idle_interval(executed: Executed) -> bool:
     """Return whether an event only lets a heartbeat interval pass at a server that does not lead."""
     return executed.is_idle and executed.event.do == "heartbeat" and executed.before.role != "leader"
 
@@ -183,7 +183,7 @@ def parts_of(run: Sequence[Executed]) -> list[Part]:
     parts: list[Part] = []
     ticked: set[str] = set()
     moment: Part = set()
-    silences: dict[str, Part] = {}
+    idle_periods: dict[str, Part] = {}
     for executed in run:
         server = executed.event.server
         if executed.event.do == "tick":
@@ -191,10 +191,10 @@ def parts_of(run: Sequence[Executed]) -> list[Part]:
                 ticked, moment = set(), set()
             ticked.add(server)
             part = moment
-        elif is_silence(executed):
-            part = silences.setdefault(server, set())
+        elif is_idle_interval(executed):
+            part = idle_periods.setdefault(server, set())
         else:
-            silences.pop(server, None)
+            idle_periods.pop(server, None)
             part = set()
         if not part:
             parts.append(part)
@@ -202,12 +202,12 @@ def parts_of(run: Sequence[Executed]) -> list[Part]:
     return parts
 
 
-def with_silences(kept: set[int], run: Sequence[Executed]) -> set[int]:
+def with_idle_intervals(kept: set[int], run: Sequence[Executed]) -> set[int]:
     """Return the event numbers `kept`, plus the idle intervals that precede each kept event on its server."""
     is_next_kept: dict[str, bool] = {}
     for executed in reversed(run):
         event = executed.event
-        if not is_silence(executed):
+        if not is_idle_interval(executed):
             is_next_kept[event.server] = event.number in kept
         elif is_next_kept.get(event.server, True):
             kept.add(event.number)
@@ -240,10 +240,10 @@ def with_fewer_members(schedule: Schedule) -> Iterator[Schedule]:
             removals = list(combinations(by_activity, len(members) - size))
             dropped = (without_servers(schedule, removed) for removed in removals)
             merged = (
-                without_servers(schedule, removed, heir)
+                without_servers(schedule, removed, substitute)
                 for removed in removals
-                for heir in members
-                if heir not in removed
+                for substitute in members
+                if substitute not in removed
             )
             yield from islice(chain(dropped, merged), choices)
 
@@ -299,25 +299,25 @@ def without_clocks(schedule: Schedule, run: Sequence[Executed]) -> Schedule:
     return Schedule(setup, tuple(event for event in events if event.do not in ("tick", *PAUSE_EVENTS)), schedule.down)
 
 
-def silences_before_votes(run: Sequence[Executed], heartbeat_ticks: int) -> Iterator[ClusterEvent]:
+def idle_intervals_before_votes(run: Sequence[Executed], heartbeat_ticks: int) -> Iterator[ClusterEvent]:
     """Yield "heartbeat" events that stand for the time between a leader's last message and a vote request.
 
     A follower may refuse to vote soon after hearing its leader, so this time matters although nothing happens in it.
     Rounding is always down, because one tick too many could fire an election timer.
     """
-    silences: dict[str, list[ClusterEvent]] = defaultdict(list)
+    idle_periods: dict[str, list[ClusterEvent]] = defaultdict(list)
     for executed in run:
         message, before = executed.message, executed.before
-        silence = silences[executed.event.server]
+        idle_period = idle_periods[executed.event.server]
         if executed.is_idle:
-            silence.append(executed.event)
+            idle_period.append(executed.event)
         elif isinstance(message, PreVote | RequestVote):
-            intervals = silence[heartbeat_ticks - 1 :: heartbeat_ticks] if before.role == "follower" else []
+            intervals = idle_period[heartbeat_ticks - 1 :: heartbeat_ticks] if before.role == "follower" else []
             yield from (replace(tick, do="heartbeat") for tick in intervals)
-            del silence[: len(intervals) * heartbeat_ticks]
+            del idle_period[: len(intervals) * heartbeat_ticks]
         is_from_leader = message is not None and type(message) in FROM_LEADER and message.term >= before.term
         if is_from_leader or executed.event.do == "crash" or any(step.state != before for step in executed.steps):
-            silence.clear()
+            idle_period.clear()
 
 
 def simpler_events(schedule: Schedule) -> Iterator[Schedule]:
@@ -328,7 +328,7 @@ def simpler_events(schedule: Schedule) -> Iterator[Schedule]:
             yield schedule._replace(events=(*before, replace(event, crash_after=None, hears_leader=False), *after))
         if event.do == "timeout":  # at a leader that counts ticks, it stands for many heartbeats
             yield schedule._replace(events=(*before, replace(event, do="heartbeat"), *after))
-        if event.do == "heartbeat":  # a silence may be longer than it needs to be
+        if event.do == "heartbeat":  # an idle period may be longer than it needs to be
             yield schedule._replace(events=(*before, *after))
 
 
@@ -348,18 +348,17 @@ def simpler_setups(schedule: Schedule) -> Iterator[Schedule]:
     yield from (without_servers(schedule, [server]) for server in unused if server in setup.spares)
 
 
-def without_servers(schedule: Schedule, removed: Sequence[str], heir: str | None = None) -> Schedule:
+def without_servers(schedule: Schedule, removed: Sequence[str], substitute: str | None = None) -> Schedule:
     """Return the schedule for a cluster without the given servers. The others are renumbered.
 
-    The events of the removed servers happen at `heir`, which may stand in for a voter. Without an heir, they are
-    dropped.
+    The events of the removed servers are moved to the server `substitute` if it is given, and are otherwise dropped.
     """
     old = schedule.setup
     kept = [server for server in old.servers if server not in removed]
     members = sum(server in old.members for server in kept)
     setup = old.resized(members, len(kept) - members)
     names = dict(zip(kept, setup.servers, strict=True))
-    actors = names | dict.fromkeys(removed, names[heir]) if heir else names
+    actors = names | dict.fromkeys(removed, names[substitute]) if substitute else names
 
     def renamed(servers: Sequence[str]) -> tuple[str, ...]:
         return tuple(names[server] for server in servers if server in names)
@@ -374,6 +373,6 @@ def without_servers(schedule: Schedule, removed: Sequence[str], heir: str | None
             remove=renamed(event.remove),
         )
         for event in schedule.events
-        if heir or {event.server, event.sender, event.member}.isdisjoint(removed)
+        if substitute or {event.server, event.sender, event.member}.isdisjoint(removed)
     )
     return Schedule(setup, events, None if schedule.down is None else renamed(schedule.down))

@@ -137,7 +137,7 @@ def campaign(cluster: AdapterCluster, server: str, group: Sequence[str], attempt
         return state.role == "leader" and (before.role != "leader" or state.term > before.term)
 
     for attempt in range(attempts):
-        for follower in loyal_followers(cluster, server, group) if attempt else ():
+        for follower in sticky_followers(cluster, server, group) if attempt else ():
             waiting = len(cluster.messages.waiting)
             cluster.execute_at("timeout", follower)
             del cluster.messages.waiting[waiting:]
@@ -188,7 +188,7 @@ def await_votes(
             yield from deliver_until_quiet(cluster, group, deliver)
 
 
-def loyal_followers(cluster: AdapterCluster, candidate: str, group: Sequence[str]) -> list[str]:
+def sticky_followers(cluster: AdapterCluster, candidate: str, group: Sequence[str]) -> list[str]:
     """Return the followers that may ignore `candidate` because they still believe in the old leader (thesis 4.2.3).
 
     If a library owns its timers, an election starts when only the candidate's clock advances. No time passes for the

@@ -20,7 +20,7 @@ from raftproof.judging.adapter.suite.escalation import SEARCH_SHARE
 from raftproof.judging.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.tapes.corpus import Corpus
-from raftproof.judging.adapter.tapes.features import DEVIATIONS, RELATIONS, Sighting, play_with_features
+from raftproof.judging.adapter.tapes.features import DEVIATIONS, RELATIONS, FirstHit, play_with_features
 from raftproof.judging.adapter.tapes.kit_player import HANG, KitPlayer, PlayedTape, PlayFailure
 from raftproof.judging.adapter.tapes.operations import Tape
 from raftproof.judging.adapter.tapes.suspicions import Suspect, TapeReducer, suspect_of
@@ -46,8 +46,8 @@ SUSPICION_SHARE limits all suspicious tapes together. Until a violation is found
 RARE_HITS = 10
 """The number of visits after which a state's chance of getting an extra liveness test has fallen to one half."""
 
-EXAGGERATIONS = 40
-EXAGGERATION_SHARE = 0.2
+EXTREME_VARIANTS = 40
+EXTREME_VARIANTS_SHARE = 0.2
 """The share of the budget for more extreme variants of a tape after which the cluster was slow to recover.
 
 Such a tape often comes close to a stall, so a batch tries up to EXTREME_VARIANTS variants of the first one.
@@ -100,7 +100,7 @@ class TapeSearch:
     def _count_played(self, steps: int) -> None:
         self._result.played_steps += steps
 
-    def _judge(self, tape: Tape) -> tuple[FinishedRun | None, list[Sighting]]:
+    def _judge(self, tape: Tape) -> tuple[FinishedRun | None, list[FirstHit]]:
         """Execute a random run with all checks, and collect its failures.
 
         Returns `(run, [])` if the run has a violation, and otherwise `(None, coverage)`, with the coverage it reached.
@@ -113,17 +113,17 @@ class TapeSearch:
             self._generator.sizes.pop(size, None)
             self._result.refused_sizes[size] = error.reason
             return None, []
-        sightings: dict[int, Sighting] = {}
+        first_hits: dict[int, FirstHit] = {}
         stall = None
         with suppress(*END_OF_RUN):
-            down = play_with_features(cluster, tape, sightings)
+            down = play_with_features(cluster, tape, first_hits)
             if down is not None and cluster.violation is None:
                 self._result.liveness_tests += 1
                 stall = run_liveness_test(cluster, down, patience=1, tests_leader=runs.rng.chance(LEADER_TEST_CHANCE))
         run = FinishedRun(cluster, stall)
         runs.add_run(run)
         # The continuations of a tape that shows a bug would mostly show the same bug.
-        return (run, []) if cluster.violation else (None, list(sightings.values()))
+        return (run, []) if cluster.violation else (None, list(first_hits.values()))
 
     def _play_under_oracle(self) -> None:
         """Generate one random run, and execute it event by event, checking each against the specification.
@@ -132,11 +132,11 @@ class TapeSearch:
         """
         corpus = self._corpus
         tape, since = self._write()
-        _, sightings = self._judge(tape)
-        corpus.add(tape, sightings, since)
-        relations = [sighting for sighting in sightings if sighting.family == RELATIONS and sighting.position >= since]
+        _, first_hits = self._judge(tape)
+        corpus.add(tape, first_hits, since)
+        relations = [hit for hit in first_hits if hit.family == RELATIONS and hit.position >= since]
         if relations and self._runs.may_go_on(math.inf):
-            feature, position, events = min(relations, key=lambda sighting: corpus.hits[sighting.feature])
+            feature, position, events = min(relations, key=lambda hit: corpus.hits[hit.feature])
             if self._runs.rng.chance(RARE_HITS / (RARE_HITS + corpus.hits[feature])):
                 self._judge(self._generator.with_liveness_test(tape.prefix(position, events)))
 
@@ -150,13 +150,13 @@ class TapeSearch:
         had_slow_tape = self._slow_tape is not None
         self._follow_up_all(kit)
         if self._slow_tape and not had_slow_tape:
-            self._exaggerate(kit, self._slow_tape)
+            self._try_extreme_variants(kit, self._slow_tape)
             self._follow_up_all(kit)
         while self._judging_cost <= JUDGED_SHARE * min(result.cost, budget) and self._may_judge():
             cost = result.cost
             tape = self._choose_for_oracle(kit) or self._write()[0]
-            _, sightings = self._judge(tape)
-            self._corpus.add(tape, (sighting for sighting in sightings if sighting.family == DEVIATIONS))
+            _, first_hits = self._judge(tape)
+            self._corpus.add(tape, (hit for hit in first_hits if hit.family == DEVIATIONS))
             self._judging_cost += result.cost - cost
             self._follow_up_all(kit)
 
@@ -182,7 +182,7 @@ class TapeSearch:
         tapes = [self._generator.with_liveness_test(corpus.tapes[feature]) for feature in features]
         remaining = set(unjudged)
         gains = [
-            ({feature, *remaining.intersection(sighting.feature for sighting in played.features)}, played.steps, tape)
+            ({feature, *remaining.intersection(hit.feature for hit in played.features)}, played.steps, tape)
             for feature, tape, played in zip(features, tapes, self._play(kit, tapes), strict=False)
         ]
         reached, _, best = max(gains, key=lambda gain: len(gain[0]) / (1 + gain[1]))
@@ -243,11 +243,11 @@ class TapeSearch:
             if failure:
                 self._reduce(kit, tape, played.suspicion, failure)
 
-    def _exaggerate(self, kit: KitPlayer, tape: Tape) -> None:
-        budget = self._result.cost + EXAGGERATION_SHARE * self._runs.batch.requests
-        for _ in range(EXAGGERATIONS):
+    def _try_extreme_variants(self, kit: KitPlayer, tape: Tape) -> None:
+        budget = self._result.cost + EXTREME_VARIANTS_SHARE * self._runs.batch.requests
+        for _ in range(EXTREME_VARIANTS):
             if self._runs.may_go_on(budget):
-                self._play(kit, [self._generator.exaggerate(tape)])
+                self._play(kit, [self._generator.write_extreme_variant(tape)])
 
     def _reduce(self, kit: KitPlayer, tape: Tape, suspicion: str, failure: ObservedFailure) -> None:
         """Find out which operations and options a failing tape needs, so that similar tapes can be recognised.

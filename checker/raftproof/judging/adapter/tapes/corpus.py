@@ -17,7 +17,7 @@ from raftproof.common.files import write_file
 from raftproof.common.randomness import Rng
 from raftproof.common.saved_files import FileKind, read_saved
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
-from raftproof.judging.adapter.tapes.features import FAMILIES, INPUTS, Count, Sighting
+from raftproof.judging.adapter.tapes.features import FAMILIES, INPUTS, Count, FirstHit
 from raftproof.judging.adapter.tapes.operations import OPERATION_BYTES, Tape
 
 CORPUS_NAME = "corpus.json"
@@ -61,13 +61,13 @@ class Corpus:
     def copy(self) -> "Corpus":
         return Corpus(self.hits.copy(), self.tapes.copy(), self.judged.copy())
 
-    def add(self, tape: Tape, sightings: Iterable[Sighting], since: int = 0) -> None:
+    def add(self, tape: Tape, first_hits: Iterable[FirstHit], since: int = 0) -> None:
         """Count the coverage that a tape has reached, and keep the prefixes that are a new or short way to reach it.
 
         A tape often extends an older one, and `since` is the index of its first new operation. Coverage before that
         index is not counted again.
         """
-        for feature, position, events in sightings:
+        for feature, position, events in first_hits:
             kept = self.tapes.get(feature)
             slack = REPLACEMENT_SLACK if self.hits[feature] % REPLACEMENT_HITS == 0 and position >= since else 0
             if kept is None or position + 1 < kept.length + slack:

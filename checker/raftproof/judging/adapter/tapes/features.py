@@ -40,7 +40,7 @@ INPUTS, IGNORANCE, RELATIONS, MEMBERSHIPS, DEVIATIONS = range(FAMILIES)
 Count = Annotated[int, msgspec.Meta(ge=0, lt=2**32)]
 
 
-class Sighting(NamedTuple):
+class FirstHit(NamedTuple):
     """The point at which a random run first reached a coverage feature, so that the run can be cut off there.
 
     A run is a list of operations, each of which may execute many events. `position` is the index of the operation, and
@@ -85,14 +85,14 @@ def is_refusal(message: Message | None) -> bool:
     return isinstance(message, AppendEntriesResponse) and not message.success
 
 
-def play_with_features(cluster: AdapterCluster, tape: Tape, sightings: dict[int, Sighting]) -> tuple[str, ...] | None:
-    """Execute a random run like `TapeInterpreter.play`, and note in `sightings` where it first reaches each feature."""
+def play_with_features(cluster: AdapterCluster, tape: Tape, first_hits: dict[int, FirstHit]) -> tuple[str, ...] | None:
+    """Execute a tape like `TapeInterpreter.play`, and note in `first_hits` where it first reaches each feature."""
     features = RunFeatures(cluster)
 
     def record(executed: Executed) -> None:
         for feature in features.of_event(executed):
-            if feature not in sightings:
-                sightings[feature] = Sighting(feature, interpreter.position, interpreter.events)
+            if feature not in first_hits:
+                first_hits[feature] = FirstHit(feature, interpreter.position, interpreter.events)
 
     interpreter = TapeInterpreter(cluster, record)
     return interpreter.play(tape)

@@ -41,7 +41,7 @@ PENDING_WRITES_CHANCE = 0.3
 FRESH_CHANCE = 0.3
 """The share of the tapes that do not continue a tape of the corpus."""
 
-POKE_CHANCE = 0.4
+ONE_INPUT_CHANCE = 0.4
 """The chance that a tape from the corpus is extended by just one input, for the server of its last event."""
 
 DENSITIES = (0.15, 0.3, 0.5)
@@ -54,8 +54,8 @@ BURSTS = (1, 1, 1, 1, 2, 3)
 WRITE_BURSTS = (1, 1, 1, 2, 3, 5, 9)
 """The sizes to draw for a burst of writes without deliveries in between. Bursts fill queues and windows."""
 
-HABIT_CHANCE = 0.6
-HABITS = (
+BACKGROUND_CHANCE = 0.6
+BACKGROUND_OPERATIONS = (
     *[TapeOperation(Do.COMPACT, Selector.NEWEST_LEADER)] * 2,
     *[TapeOperation(Do.PROPOSE, Selector.OLDEST_LEADER)] * 2,
     TapeOperation(Do.COMPACT, Selector.LATEST),
@@ -126,9 +126,9 @@ class TapeGenerator:
             since = 0
             for _ in range(1 + rng.below(3)):
                 operations += self._phase(setup, 4 + rng.below(12))
-        elif rng.chance(POKE_CHANCE):
+        elif rng.chance(ONE_INPUT_CHANCE):
             setup, operations, since = start.setup, list(start.operations()), start.length
-            operations += TapePhase(setup, self._capabilities.can, rng).poke()
+            operations += TapePhase(setup, self._capabilities.can, rng).write_one_input()
         else:
             setup, operations, since = self._mutate(start)
             operations += self._phase(setup, rng.below(2 << rng.below(4)), is_focused=True)
@@ -142,7 +142,7 @@ class TapeGenerator:
         ending = tape.with_operations([*self._last_events(tape.setup), liveness_test])
         return tape._replace(code=tape.code + ending.code)
 
-    def exaggerate(self, tape: Tape) -> Tape:
+    def write_extreme_variant(self, tape: Tape) -> Tape:
         """Return a more extreme variant of a tape, by repeating some of its operations or letting more time pass."""
         rng, operations = self._rng, list(tape.operations())
         position = rng.below(len(operations))
@@ -256,7 +256,7 @@ class TapePhase:
             fragment for fragment in self._list_inputs_and_elections() if fragment.is_possible
         ]
         self._faults = [fragment for fragment in self._list_faults() if fragment.is_possible]
-        self._habit = rng.one_of(HABITS) if rng.chance(HABIT_CHANCE) else None
+        self._background = rng.one_of(BACKGROUND_OPERATIONS) if rng.chance(BACKGROUND_CHANCE) else None
 
     def write(self, count: int, is_focused: bool) -> Iterator[TapeOperation]:
         """Yield the operations for `count` random fragments: short sequences, such as a crash and a restart.
@@ -272,7 +272,7 @@ class TapePhase:
             self._focus_chance = 0.5 / (1 + number) if is_focused else 0
             yield from self._fragment(self._inputs_and_elections + self._faults, rates)
 
-    def poke(self) -> Iterator[TapeOperation]:
+    def write_one_input(self) -> Iterator[TapeOperation]:
         """Yield operations that give the most recently active server one random input, and deliver what it sends.
 
         Appended to a run that ends in a rare state, they test how the server handles that input in that state.
@@ -297,8 +297,8 @@ class TapePhase:
         yield from fragments[rng.weighted(rates)].write()
         if rng.chance(self._run_chance):
             yield self._run()
-        if self._habit is not None and rng.chance(0.6):
-            yield self._habit
+        if self._background is not None and rng.chance(0.6):
+            yield self._background
 
     def _list_inputs_and_elections(self) -> Iterator[TapeFragment]:
         can, options = self._can, self._setup.options

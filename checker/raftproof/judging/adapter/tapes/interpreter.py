@@ -14,7 +14,7 @@ from raftproof.judging.adapter.cluster import AdapterCluster, Executed
 from raftproof.judging.adapter.liveness import find_blocked_set, last_position, must_recover, removed_servers
 from raftproof.judging.adapter.network import Link
 from raftproof.judging.adapter.protocol import ClusterEvent, EventKind, Membership
-from raftproof.judging.adapter.schedules.macro_steps import loyal_followers
+from raftproof.judging.adapter.schedules.macro_steps import sticky_followers
 from raftproof.judging.adapter.tapes.operations import (
     EVERYONE,
     FAILS_CALLS,
@@ -291,7 +291,7 @@ class TapeInterpreter:
             return
         reached = [other for other in cluster.servers if (server, other) not in self._cut]
         for attempt in range(attempts):
-            for follower in loyal_followers(cluster, server, reached) if attempt and not self._leads(server) else ():
+            for follower in sticky_followers(cluster, server, reached) if attempt and not self._leads(server) else ():
                 waiting = len(cluster.messages.waiting)
                 self._request("timeout", follower)
                 del cluster.messages.waiting[waiting:]

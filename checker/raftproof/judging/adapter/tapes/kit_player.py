@@ -21,7 +21,7 @@ from raftproof.judging.adapter.protocol import (
     without_helpers,
 )
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.adapter.tapes.features import Count, Sighting
+from raftproof.judging.adapter.tapes.features import Count, FirstHit
 from raftproof.judging.adapter.tapes.operations import Tape
 from raftproof.judging.findings.symptoms import without_values
 from raftproof.oracle.errors import NoResponseError
@@ -46,7 +46,7 @@ class PlayedTape(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     steps: Count
-    features: list[Sighting] = []
+    features: list[FirstHit] = []
     suspicion: str = ""
     events: tuple[ClusterEvent, ...] = ()
     liveness_test_start: Count | None = None
@@ -145,10 +145,8 @@ class KitPlayer:
         if len(played) != len(tapes):
             raise AdapterError(f"{self._adapter.name}: invalid response to play: expected a result for each run")
         for tape, result in zip(tapes, played, strict=True):
-            if strangers := named_servers(result) - {*tape.setup.servers, None}:
-                raise AdapterError(
-                    f"{self._adapter.name}: invalid response to play: unknown server {strangers.pop()!r}"
-                )
+            if unknown := named_servers(result) - {*tape.setup.servers, None}:
+                raise AdapterError(f"{self._adapter.name}: invalid response to play: unknown server {unknown.pop()!r}")
             self._on_steps(result.steps)
         return played
 

@@ -17,7 +17,7 @@ from raftproof.judging.adapter.liveness import run_liveness_test
 from raftproof.judging.adapter.protocol import MODES, ClusterOptions, ClusterSetup, DeclaredOptions
 from raftproof.judging.adapter.reference import ReferenceServer
 from raftproof.judging.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
-from raftproof.judging.adapter.tapes.features import Sighting, play_with_features
+from raftproof.judging.adapter.tapes.features import FirstHit, play_with_features
 from raftproof.judging.adapter.tapes.generator import TapePhase
 from raftproof.judging.adapter.tapes.operations import OperationKind, Tape, TapeOperation
 from raftproof.kit import Cluster, Host, serve
@@ -71,14 +71,14 @@ class PlayingAdapter(Cluster):
     def _play(self, fields: Mapping[str, Any], patience: int, with_events: bool) -> Any:
         tape = Tape(setup_of(fields), bytes.fromhex(fields["operations"]))
         cluster = AdapterCluster(self, tape.setup, "nothing")
-        sightings: dict[int, Sighting] = {}
-        down = play_with_features(cluster, tape, sightings)
+        first_hits: dict[int, FirstHit] = {}
+        down = play_with_features(cluster, tape, first_hits)
         start = len(cluster.executed)
         stall = run_liveness_test(cluster, down, patience, tests_leader=False) if down is not None else None
         failure = stall.goal if stall else cluster.violation and cluster.violation.reason
         played = {
             "steps": PLAYED_STEPS_PER_REQUEST * len(cluster.executed),
-            "features": list(sightings.values()),
+            "features": list(first_hits.values()),
             "suspicion": failure or self._suspect(cluster),
             "events": cluster.events if with_events else [],
             "liveness_test_start": start,

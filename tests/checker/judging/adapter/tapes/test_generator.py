@@ -88,10 +88,10 @@ def test_a_read_follows_a_pause_only_if_the_library_has_no_lease(is_lease_free: 
     assert any(OperationKind.READ in kinds for kinds in after_pauses) == is_lease_free
 
 
-def test_an_exaggerated_tape_only_gains_operations() -> None:
+def test_an_extreme_variant_only_gains_operations() -> None:
     generator = TapeGenerator(Capabilities("", Network.DUPLICATING, EVERYTHING), ClusterSetup(), None, Rng(0))
     tape, _ = generator.write(None)
-    variants = [generator.exaggerate(tape) for _ in range(20)]
+    variants = [generator.write_extreme_variant(tape) for _ in range(20)]
     assert any(variant.length > tape.length for variant in variants)
     for variant in variants:
         remaining = variant.operations()
