@@ -218,7 +218,7 @@ def parse_event(number: int, line: str, setup: ClusterSetup) -> ClusterEvent:
         raise UsageError(f"expected the number of an earlier event, not sent={event.source}")
     for name in NEEDED_FIELDS.get(event.do, ()):
         if getattr(event, name) is None:
-            raise UsageError(f"expected the field {name}")
+            raise UsageError(f"the event lacks the field {name}: expected {name}=VALUE")
     require_servers([event.server, event.sender, event.member, *event.add, *event.remove], setup)
     return event
 

@@ -71,10 +71,10 @@ class AdapterProcess:
         except ValueError as error:
             raise UsageError(f"invalid command {command!r}: {error}") from error
         if not self._words:
-            raise UsageError("the command is empty: expected one that starts an adapter")
+            raise UsageError("the command is empty: expected a command that starts an adapter")
         self.name = shlex.join(self._words)
         if not 0 < timeout < MAX_RESPONSE_TIMEOUT_S:
-            raise UsageError(f"the timeout must be more than 0 and below 1,000,000, not {timeout}")
+            raise UsageError(f"invalid timeout {timeout}: expected more than 0 and less than 1,000,000 seconds")
         self.timeout = timeout
         self.recording = recording
         self._start()

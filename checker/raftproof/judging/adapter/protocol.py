@@ -84,7 +84,7 @@ class DeclaredClock(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         if not self.heartbeat_ticks < self.min_election_ticks <= self.max_election_ticks:
-            raise ValueError("expected heartbeat_ticks < min_election_ticks <= max_election_ticks")
+            raise ValueError("invalid clock: expected heartbeat_ticks < min_election_ticks <= max_election_ticks")
 
 
 NO_OPTIONS = ClusterOptions()

@@ -218,7 +218,7 @@ class LibraryExplorer(ClusterExplorer):
         else:
             fitting = [option.event for option in cursor.options().values() if is_input(option.event, pid, event)]
         if not fitting:
-            raise UsageError(f"the model cannot follow event {event.number} of the schedule: open it without --adapter")
+            raise UsageError(f"the explorer cannot execute event {event.number}: open the schedule without --adapter")
         cursor.take_event(fitting[0])
         note_sends(sent, event.number, pid, cursor.behaviour.transitions[-1].step)
 

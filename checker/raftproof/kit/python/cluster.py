@@ -191,7 +191,7 @@ class Cluster:
         if not isinstance(server, Server):
             raise UsageError(f"the server factory returned {server!r}: expected an instance of raftproof.kit.Server")
         if not hasattr(server, "host"):
-            raise UsageError(f"{type(server).__name__} has no host: expected it to call super().__init__(host)")
+            raise UsageError(f"{type(server).__name__} has no host: its __init__ must call super().__init__(host)")
         require_valid_refusals(server)
         require_known_keys(server)
         return server

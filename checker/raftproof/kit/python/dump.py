@@ -130,7 +130,7 @@ class Dumper:
             case Random() if type(value).getstate is Random.getstate:
                 return hash_of(repr(value.getstate()).encode())
         if isinstance(value, SUSPENDED):
-            raise self._unreadable(value, 'it holds suspended code, so remove "run" from can')
+            raise self._unreadable(value, 'it holds suspended code, so remove "run" from `can`')
         return self._pickled(value) if has_native_state(cast(Any, type(value))) else None
 
     def _pickled(self, value: Any) -> Any:

@@ -162,8 +162,8 @@ class Patches:
             if event == "c_call" and id(function) in self._pairs and is_in_server() and not is_runtime(frame):
                 mistakes.append(
                     UsageError(
-                        f"{user_line(frame)} calls the real {function.__module__}.{function.__name__}, which is kept "
-                        "where the kit cannot replace it: expected it to be looked up when the server starts, or later"
+                        f"{user_line(frame)} calls the real {function.__module__}.{function.__name__}, through a "
+                        "reference that the kit cannot patch: look the function up when the server starts, or later"
                     )
                 )
                 raise mistakes[0]

@@ -176,7 +176,7 @@ class SimulatedThread(greenlet):
             self.delivery = None
         loop = self.threads.loop
         if loop.callbacks_in_a_row > MAX_SWITCHES_IN_NO_TIME:
-            self.abandon("is in a loop in which no time passes", "a sleep in it, or a wait for a timer or a message")
+            self.abandon("is in a loop in which no time passes", "the loop to sleep, or to await a timer or message")
         timer = None if seconds is None else loop.set_timer(seconds, on_time or self.resume, self.place)
         assert self.parent is not None
         self.parent.switch()
@@ -315,7 +315,7 @@ def running_thread(action: str) -> SimulatedThread:
     """Return the calling thread. Raises UsageError, which names the `action`, if that is not a simulated thread."""
     thread = getcurrent()
     if not isinstance(thread, SimulatedThread):
-        refuse(f"{action} outside a server's threads", "that only in an input such as start, not in __init__ or state")
+        refuse(f"{action} outside a server's threads", "this call in a method like start, not in __init__ or state")
     return thread
 
 
@@ -341,7 +341,7 @@ def refusing_busy_loops() -> Iterator[None]:
         thread = getcurrent()
         if isinstance(thread, SimulatedThread):
             if seen == (thread, thread.switches):
-                expected = "a sleep or a wait in it, because threads switch only there"
+                expected = "the loop to sleep or wait, because simulated threads switch only when they block"
                 thread.abandon("is in a loop that never blocks", expected)
             seen = thread, thread.switches
 

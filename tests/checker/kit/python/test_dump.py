@@ -125,5 +125,5 @@ def test_state_outside_the_fields_counts(make: Callable[[str], Any]) -> None:
 
 
 def test_the_advice_for_a_task_is_not_to_leave_it_out() -> None:
-    with closing(asyncio.new_event_loop()) as loop, pytest.raises(TypeError, match='remove "run" from can'):
+    with closing(asyncio.new_event_loop()) as loop, pytest.raises(TypeError, match='remove "run" from `can`'):
         Dumper().text(Plain(loop.create_future()))

@@ -206,7 +206,7 @@ class LibrarySteps:
             self.failure = error
             raise SearchAborted(error) from error
         if not isinstance(step, Step):
-            raise AdapterError('the adapter does not support "restart", with which each history begins')
+            raise AdapterError('the adapter does not support "restart", which is needed to start a server')
         return step
 
     # Inputs

@@ -229,7 +229,7 @@ def problem_of_events(events: Sequence[ClusterEvent], servers: Sequence[str]) ->
                 return f"event {event.number} names server {name!r}, which is not in `servers`"
         for name in NEEDED_FIELDS.get(event.do, ()):
             if getattr(event, name) is None:
-                return f"event {event.number} is a {event.do}: expected its `{name}`"
+                return f"event {event.number} lacks the field `{name}`, which every {event.do} event needs"
     return ""
 
 
@@ -239,5 +239,5 @@ def problem_of_steps(saved: SavedSchedule) -> str:
     if unknown := {*(step.server for step in saved.trace), *(step.server for step in steps)} - {*saved.servers}:
         return f"a step names server {min(unknown)!r}, which is not in `servers`"
     if [step.server for step in steps if step.is_reported] != [step.server for step in saved.later_steps]:
-        return "the reported steps in `numbered_steps` are not those in `trace`"
+        return "the reported steps in `numbered_steps` do not match the steps in `trace`"
     return ""
