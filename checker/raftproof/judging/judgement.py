@@ -69,11 +69,11 @@ class Deviation:
     duty (something that it must do, such as sending heartbeats).
 
     Attributes:
-        first: The first of these events.
+        first: The first event that breaks the guard.
         guard: The name of the false guard or the neglected duty, as `--allow` takes it.
         is_unsafe: Whether the proof of Raft's safety needs this guard.
-        count: The number of these events.
-        is_allowed: Whether the caller accepts them.
+        count: The number of events that break the guard.
+        is_allowed: Whether the caller accepts this deviation.
         is_neglect: Whether `guard` is the name of a duty.
     """
 

@@ -65,7 +65,7 @@ class ShownReproduction:
         command: The command that repeats the run, if there is no schedule to save.
         details: Additional JSON fields that are specific to this judge.
         was_shrunk: Whether the judge has tried to shrink the schedule.
-        is_unfinished: Whether it has stopped, or not begun, although a shorter schedule may exist.
+        is_unfinished: Whether shrinking has stopped, or not begun, although a shorter schedule may exist.
     """
 
     found: AnyReproduction

@@ -59,7 +59,7 @@ class Cluster:
     """
 
     _uses_random = True
-    """Whether the servers may use the `random` module. If not, we skip swapping its state, which costs a whole step."""
+    """Whether the servers may use the `random` module. If not, we need not swap its state, which is slow."""
 
     def __init__(self, name: str, new_server: Callable[[Host], Server]) -> None:
         self.name = name

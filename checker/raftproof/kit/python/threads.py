@@ -55,7 +55,7 @@ class ServerThreads:
     """The threads of a server, from its start to its crash.
 
     Attributes:
-        delivery: The delivery that the present step is about, if any.
+        delivery: The peer's request or client's write that the current step handles, if any.
         delayed: The threads that are ready to handle another delivery, and so need a step of their own.
         min_election_s: The shortest election timeout, or infinity if it is unknown.
     """
@@ -96,10 +96,10 @@ class SimulatedThread(greenlet):
 
     Attributes:
         place: The library's line at which the thread waits, or else the line that has started it.
-        awaited: The lock for which it waits without a timeout, if any.
-        delivery: The request that it is about to handle, if any.
-        inbox: The queue from which it has taken that request, if any.
-        switches: How often it has been resumed.
+        awaited: The lock for which the thread waits without a timeout, if any.
+        delivery: The request that the thread is about to handle, if any.
+        inbox: The queue from which the thread has taken `delivery`, if any.
+        switches: How often the thread has been resumed.
     """
 
     def __init__(self, threads: ServerThreads, work: Callable[[], object], delivery: Delivery | None) -> None:

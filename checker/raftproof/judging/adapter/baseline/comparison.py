@@ -23,12 +23,12 @@ class CheckedEntry(NamedTuple):
     """A known bug from the baseline, with the result of replaying its schedule to see whether it is still there.
 
     Attributes:
-        number: Its position in the baseline, from 1.
+        number: The entry's position in the baseline, counted from 1.
         status: "known" if the schedule still shows the finding, and "fixed" if the symptom is gone. An entry is
             "outdated" if its schedule cannot be replayed or fails in another way, and `remark` then says how. If the
             run has new findings, a gone symptom is "undecided" instead, because a new bug may be preventing it.
         pattern: Recognizes the same bug in other runs. It is None unless the status is "known".
-        matches: The number of other runs that it has matched.
+        matches: The number of other runs that have shown the same bug.
     """
 
     number: int

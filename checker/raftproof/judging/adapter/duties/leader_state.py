@@ -35,7 +35,7 @@ class MemberLink:
         rejected: The `prev_index` of `last_request`, if the member has rejected it.
         has_snapshot: Whether the member was sent a snapshot. The leader may then probe without backing off.
         round_start: When the leader's heartbeat timer last fired, as an index into the run's events.
-        progress: The state of the member's replication at that heartbeat.
+        progress: The state of the member's replication at the leader's last heartbeat.
         stuck_rounds: The number of consecutive rounds in which no message was lost and `progress` did not change.
     """
 

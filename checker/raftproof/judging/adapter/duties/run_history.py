@@ -68,7 +68,7 @@ class RunHistory:
         campaigned: For each server, the position of the last input at which it may have begun a campaign.
         settled: The names of the reads that were answered or refused.
         written: The values that clients have proposed.
-        shows_values: Whether the data of some entry has contained such a value. An adapter may report hashes instead.
+        shows_values: Whether some entry's data has contained a written value. An adapter may report hashes instead.
         has_transfers: Whether any server was asked for a transfer.
     """
 

@@ -35,7 +35,7 @@ class ObservedTurn:
     Attributes:
         at: When the input arrived. If the input advances the server's clock, this is the time afterwards.
         received: The delivered message.
-        is_repeated: Whether that message has been delivered before.
+        is_repeated: Whether the received message has been delivered before.
         has_arrived: Whether the input has certainly reached the library, and was not dropped on the way.
         refused: The clients' requests that the server has refused in this turn.
         stored: The data of the entries that the server has added to its log in this turn.

@@ -135,7 +135,7 @@ class Library:
         max_calls: The limit for `calls`, beyond which `outcome` raises StepLimitError.
         deadline: After this `time.time()`, every request to the adapter raises TimeLimitError instead.
         unsupported: The kinds of requests that the adapter does not support, with its reasons.
-        on_new_state: Is called with each new state.
+        on_new_state: A callback for each newly discovered state.
     """
 
     def __init__(self, adapter: Adapter, begun: AdapterResponse, names: Sequence[str]) -> None:

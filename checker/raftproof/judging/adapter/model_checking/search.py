@@ -55,11 +55,11 @@ class ExplorationSummary:
 
     Attributes:
         ending: Only "complete" says that all safety properties are true in every behaviour within the bounds.
-        reason: Why it is not complete.
+        reason: Why the exploration is incomplete, if it is.
         explanation: For an unsound hash, the input sequences that show it, as lines of text.
         states: The number of cluster states that the last search visited.
-        abstract: Whether those are abstract states; see `Result.is_abstract`.
-        library_states: The distinct hashes of single servers.
+        abstract: Whether `states` counts abstract states; see `Result.is_abstract`.
+        library_states: The number of distinct states of single servers, by their hashes.
         library_steps: The distinct steps that the library has executed for the search.
         audited_steps: The steps that the hash audit has repeated and confirmed.
         growing_fields: The library's internal fields that grow forever, such as message counters, so that the search

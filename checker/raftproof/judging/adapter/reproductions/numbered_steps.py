@@ -21,9 +21,9 @@ class NumberedStep(NamedTuple):
     """One step of a run as reports show it, with the server's state and log before and after the step.
 
     Attributes:
-        number: Its number, from 1. The first starts of the servers have the number 0.
-        request: The number of its request in the run, from 1, or 0 for the beginning of the run.
-        reported: What the adapter has reported, if anything.
+        number: The step's number, from 1. The first starts of the servers have the number 0.
+        request: The number of the step's request in the run, from 1, or 0 for the beginning of the run.
+        reported: The step as the adapter has reported it, or None if it reported no step.
         before: The server's state before the step.
         old_log: The server's log before the step, and `log` is its log after the step.
         idle_ticks: The server's ticks without a visible effect since its previous step.

@@ -48,7 +48,7 @@ class Reproduction:
             For other failures, the deviations that are connected with them, which is only a suspicion.
         needs: The unusual events and settings of the schedule, such as "a restart".
         saved: The schedule and its steps. For a stall, the steps include the liveness test.
-        pattern: What identifies the failure.
+        pattern: The symptom, cause and circumstances by which the same bug is recognized in other runs.
         found_by: The part of the suite that found the failure.
         original_length: The number of events before shrinking; None if it was not shrunk.
         unmet_goal: For a liveness violation, what failed to happen, such as "server 2 does not catch up".

@@ -65,7 +65,7 @@ class BatchResult:
         steps: The number of state transitions that the judge has checked.
         abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
         played_steps: The number of events in the random runs that the adapter has executed by itself.
-        hangs: The number of those runs in which the adapter stopped responding.
+        hangs: The number of random runs in which the adapter stopped responding.
         pairs: The pairs of a step and a fault that an `OrdinaryRunsPart` has found.
         tried_pairs: The number of pairs whose fault a `SweepPart` has injected.
         open_conditions: A message for each failure that could not be reproduced. It makes the verdict inconclusive.
@@ -77,7 +77,7 @@ class BatchResult:
         shortened_runs: The runs that a known safety violation or panic has ended early.
         failures: The shortest runs for each new symptom and cause.
         shrunk: The input and the result of a `ShrinkingPart`.
-        corpus: What the batch has added to its corpus.
+        corpus: The tapes and coverage counts that the batch has added to its corpus.
         refused_sizes: The numbers of members and spares with which the adapter cannot begin a run, and its reasons.
         skip_reason: Why the adapter cannot run these tests.
         error: How the adapter has broken the protocol outside a run, or has not responded.

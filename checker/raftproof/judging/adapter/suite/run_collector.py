@@ -62,7 +62,7 @@ class RunCollector:
         has_violation: Whether a run has shown a violation that the baseline does not list.
         rechecks: For each earlier finding, simplified versions of some runs that resemble it.
         after_deviations: The liveness tests that test whether the deviations so far can stop the cluster.
-        after_notes: Likewise, the liveness tests for each optional duty that a server has neglected.
+        after_notes: The queued liveness tests for each optional duty that a server has neglected.
         unsafe_starts: The simplest schedules that end in an unsafe deviation, each with its rank. There is one for
             each combination of guard, server and configuration.
         harmful_guards: The specification's preconditions (guards) that were broken in a run with a safety violation.

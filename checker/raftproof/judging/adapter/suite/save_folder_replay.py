@@ -17,7 +17,7 @@ class EarlierFinding(NamedTuple):
 
     Attributes:
         fails: Whether the schedule still breaks its requirement, or violates a property.
-        is_complete: Whether all its events were possible. After a change, the library may send other messages.
+        is_complete: Whether all events could be replayed. After a change, the library may send other messages.
         problem: Why the replay can neither confirm the finding nor show that it is fixed, or "".
         reproduction: The finding, unless it is gone or the baseline accepts it.
     """

@@ -25,7 +25,7 @@ class FailureTriage:
 
     Attributes:
         shrunk: The runs that have been shrunk, as far as their budgets allowed.
-        waiting: The shortest of the other runs. None of them matches a shrunk one.
+        waiting: The shortest failing runs that are not shrunk yet. None of them matches a shrunk run.
         suspected_stalls: The stalls of the current iteration, which have had only a short liveness test.
     """
 

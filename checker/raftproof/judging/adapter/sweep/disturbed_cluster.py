@@ -22,7 +22,7 @@ class DisturbedCluster(AdapterCluster):
 
     Attributes:
         victim: The server at which the fault was injected, or None before that.
-        muted: The servers whose messages are lost.
+        muted: The servers whose outgoing messages are all lost.
         deaf: The servers to which all messages are lost.
         late: The messages that arrive after the present stage and, if the network repeats them, after each later one.
         very_late: The messages that arrive after the last stage.

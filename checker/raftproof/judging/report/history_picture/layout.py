@@ -93,7 +93,7 @@ class Layout:
         bar_height: The height of a bar.
         bars: The operations that are drawn.
         places: The x coordinate of each drawn event, keyed by its position in the history.
-        breaks: Where events are omitted.
+        breaks: The breaks in the time axis, where events are omitted.
     """
 
     width: float
