@@ -31,7 +31,7 @@ from raftproof.judging.adapter.schedules.macro_steps import campaign, complete, 
 from raftproof.judging.adapter.tapes.interpreter import CRASH_POINTS
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError, UnknownStateError
-from raftproof.oracle.trace_format import AppendEntries, Message, PreVote, RequestVote, TraceStep
+from raftproof.oracle.trace_format import AppendEntries, Message, PreVote, PreVoteResponse, RequestVote, TraceStep
 from raftspec import properties
 
 ELECTION_ATTEMPTS = 5
@@ -192,6 +192,19 @@ class QuestionScripts:
         expect(
             replaces_leader(*self.working()), "the followers do not elect a new leader when the old leader is isolated"
         )
+
+    def pre_vote(self) -> None:
+        expect("pre_vote" in self.begin().can, 'the adapter does not declare "pre_vote"', NotApplicableError)
+        cluster = self.begin(self.setup._replace(options=ClusterOptions(pre_vote=True)))
+        with suppress(*FAILURES):  # the runs report a failure of the library, with its cause
+            campaign(cluster, cluster.servers[0], cluster.servers)
+        sent = cluster.messages.sent
+        requests = {(message.sender, message.to, message.term) for message in sent if isinstance(message, PreVote)}
+        grants = [message for message in sent if isinstance(message, PreVoteResponse) and message.granted]
+        expect(grants, "no server grants a pre-vote in the first election", NotApplicableError)
+        for grant in grants:
+            problem = f"{grant.sender} grants a pre-vote for term {grant.term}, which {grant.to} has not asked for"
+            expect((grant.to, grant.sender, grant.term) in requests, problem)
 
     def truncation(self) -> None:
         cluster, leader, followers = self.working()
@@ -476,6 +489,11 @@ QUESTIONS = (
         "Does timeout work after a server has heard a leader?",
         "run the whole suite, which shows why a majority elects no leader, and then make sure that timeout "
         "advances the server's clock until its election timeout and the leader's lease have expired",
+    ),
+    Question(
+        QuestionScripts.pre_vote,
+        "Does a granted pre-vote carry the term of its request?",
+        "report a granted PreVoteResponse with the term of the PreVote that it answers, not with the voter's own term",
     ),
     Question(
         QuestionScripts.truncation,

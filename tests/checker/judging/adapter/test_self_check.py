@@ -42,6 +42,10 @@ class Mistaken(ReferenceAdapter):
                     step["state"]["term"] = before["term"]
                 case "reports only appends" if "log" in step and step["log"]["keep"] < before["last"]:
                     del step["log"]
+                case "grants pre-votes in the voter's term":
+                    for sent in step.get("sends", ()):
+                        if sent["type"] == "PreVoteResponse":
+                            sent["term"] = step["state"]["term"]
             self.states[step["server"]] = step["state"]
         return response
 
@@ -109,6 +113,7 @@ FOUND_BY = {
     "applies at once": "lagging",
     "ignores apply": "lagging",
     "keeps the lease": "new_leader",
+    "grants pre-votes in the voter's term": "pre_vote",
     "reports only appends": "truncation",
     "refuses with error": "wrong_role",
     "refuses with unsupported": "wrong_role",
@@ -160,6 +165,7 @@ def test_each_part_of_the_disk_is_checked(fault: str) -> None:
 def test_questions_that_need_a_working_cluster_are_not_asked() -> None:
     answers = answers_of(checked(Mistaken("delivers nothing")))
     answered = {"begin_again": "yes", "committed": "no", "pending": "not_applicable", "spare": "yes"}
+    answered["pre_vote"] = "not_applicable"
     assert answers == dict.fromkeys(BY_SCRIPT, "not_asked") | answered
 
 
