@@ -50,7 +50,6 @@ def deviation_text(violation: Violation, subject: str) -> str:
 
 
 def violation_text(violation: Violation) -> str:
-    """Return a sentence that says which requirement an event violates, and why."""
     if violation.precondition:
         return f"This violates the specification: {name_the_server(violation.reason)}."
     # Advice gets no parenthesis or full stop, because it may end with an option to copy, such as "--initial 0".
@@ -300,7 +299,6 @@ class Judgement(BaseResult):
                 yield from ("", *lines)
 
     def _stop_lines(self) -> Iterator[str]:
-        """Yield the violation that ended the check, or how far an inconclusive check got."""
         checked = self._checked_text
         is_one = self.checked == 1
         if self.violation:

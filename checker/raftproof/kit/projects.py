@@ -142,7 +142,6 @@ def write_project(language: str, directory: Path, style: str = "steps") -> None:
 
 
 def render_project(name: str, style: str = "steps") -> dict[Path, str]:
-    """Return the text of each file, by its path within the project."""
     language = LANGUAGES[name]
     files = read_sources(TEMPLATES / (name if style == "steps" else f"{name}_{style.replace('-', '_')}"))
     if language.kit:

@@ -246,6 +246,7 @@ class AdapterCluster:
 
     @property
     def running(self) -> list[str]:
+        """The servers that are not crashed."""
         return [server for server in self.servers if server not in self.crashed]
 
     def running_leaders(self) -> list[str]:

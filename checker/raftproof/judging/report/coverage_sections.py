@@ -32,7 +32,6 @@ def unseen_input_sections(unseen: Sequence[UnseenInput]) -> Iterator[CoverageSec
 
 
 def unseen_code_summary(coverage: CodeCoverage) -> str:
-    """Say in one sentence how much of the library's code never ran."""
     if coverage.not_measured:
         return "The library's code coverage was not measured."
     caveat = " (the measurement is incomplete)" if coverage.is_only_main or coverage.lost_processes else ""

@@ -26,13 +26,11 @@ MARKS = {"complete": "✓", "finding": "✗"}
 
 
 def exploration_line(summary: ExplorationSummary) -> str:
-    """Return the progress line for a finished model-checking search, with its outcome and its number of states."""
     remarks = [counted_states(summary.states, summary.abstract), summary.reason or summary.bounds.in_brief()]
     return join_lines(wrapped(f"{summary.name}: {'; '.join(remarks)}", f"  {MARKS.get(summary.ending, '?')} "))
 
 
 def result_text(result: AdapterResult, verbose: bool = False) -> str:
-    """Return what was explored, the counterexamples, and the verdict."""
     unsound_hashes = [line for summary in result.explorations for line in summary.explanation]
     steps = None if verbose else BRIEF_STEPS
     blocks = [

@@ -61,5 +61,4 @@ def cases_of(report: FindingsReport) -> Iterator[JunitCase]:
 
 
 def junit_report(report: FindingsReport) -> str:
-    """Return a report as JUnit XML, with test cases for the verdict, the findings and the parts of the suite."""
     return junit_xml(report.judgement.subject, report.judgement.seconds, cases_of(report))

@@ -138,6 +138,7 @@ class Cluster:
         return self._respond(self.members[name], request)
 
     def close(self) -> None:
+        """Shut down all servers."""
         with self._own_random_state(), self._own_clocks():
             self._discard_members()
 

@@ -289,7 +289,6 @@ class ObservedServer:
         self._applied = self._read_entries("applied") if hasattr(self.server, "applied") else []
 
     def steps(self, request: Mapping[str, Any]) -> list[Json]:
-        """Execute a request; return its steps."""
         self.take(request)
         if request["do"] == "crash":
             return []

@@ -116,7 +116,6 @@ class SteppedLoop(asyncio.BaseEventLoop):
             self._errors.append(error)
 
     def report(self, error: BaseException) -> None:
-        """Keep an unhandled exception for `take_errors`."""
         self._errors.append(error)
 
     def forget_ready(self) -> None:

@@ -222,7 +222,6 @@ class Shrinking:
         self._simplest: Schedule | None = None  # until shrinking has finished
 
     def run(self) -> None:
-        """Shrink until nothing more can be removed, or the budget is spent."""
         if self.found.symptom.requirement != TIMELY_RESPONSES:
             with suppress(LimitReachedError, *END_OF_RUN):
                 schedule = self.found.saved.schedule

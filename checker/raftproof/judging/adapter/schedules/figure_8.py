@@ -62,7 +62,6 @@ def take_over(cluster: ScriptedCluster, server: str, rival: str) -> None:
 
 
 def append_alone(cluster: ScriptedCluster, leader: str, *values: str) -> None:
-    """Let the leader append values to its log without replicating them."""
     for value in values:
         cluster.ask("propose", leader, value=value)
     cluster.waiting.clear()

@@ -157,6 +157,5 @@ def named_servers(played: PlayedTape) -> set[str | None]:
 
 
 def request_for(tape: Tape) -> dict[str, Any]:
-    """Encode a tape as JSON values, for the request that asks an adapter to execute it."""
     request = tape.setup.request() | {"operations": tape.code.hex()}
     return request | {"network": tape.setup.network.value} if tape.setup.network else request

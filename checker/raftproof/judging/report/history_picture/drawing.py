@@ -190,7 +190,6 @@ def draw_arrows(root: Element, content: PictureContent, layout: Layout) -> None:
 
 
 def curve_between(source: Bar, target: Bar, layout: Layout) -> list[Point]:
-    """Return the four points of a Bézier curve from one bar to another."""
     space = layout.lane_height - layout.bar_height
     if source.lane == target.lane:  # an arc: forward in time above the lane, backward below it
         is_forward = source.left <= target.left

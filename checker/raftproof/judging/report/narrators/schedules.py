@@ -20,7 +20,6 @@ ACTIONS_WITH_GUARDS = {guard.action for guard in GUARDS.values()} - CATALOGUE.ke
 
 
 def narrate_schedule(saved: SavedSchedule) -> Narration:
-    """Describe the steps of a saved schedule and the failure that they lead to."""
     footer = ", ".join([saved.implementation, *saved.options.describe(), f"seed {saved.seed}, network {saved.network}"])
     narration = ScheduleNarrator(saved).narrate(footer)
     if saved.down is not None:

@@ -227,7 +227,6 @@ def sent_in(step: RecordedStep) -> Sequence[RecordedMessage]:
 
 
 def add_violation(narration: Narration, requirement: str, reason: str) -> None:
-    """Mark the last step as the one that breaks a requirement."""
     breaks = f"neglects the duty {requirement}" if requirement in DUTIES else f"breaks {requirement}"
     narration.title = f"Step {narration.skipped + len(narration.steps)} {breaks}"
     if narration.steps:
