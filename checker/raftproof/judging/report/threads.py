@@ -122,7 +122,7 @@ def cause_rows(found: RunReproduction, narrator: ThreadsNarrator) -> Iterator[Re
         yield ReportRow("cause", "unknown: the violation could not be traced to a single step")
     for event in found.events:
         if event.kind == "unreadable":
-            yield ReportRow("state", f"unknown, so each log shows only the applied commands: {event.text}")
+            yield ReportRow("state", f"unknown, so each log shows only the applied commands: {event.why_unreadable}")
 
 
 def circumstance_rows(found: RunReproduction, is_lab: bool) -> Iterator[ReportRow]:

@@ -116,11 +116,11 @@ def judge_program(
     without = [known_name("kind of fault", name, FAULT_KINDS) for name in without]
     with built(Path(folder), build, progress) as program, tasks_on(workers) as tasks:
         started = time.monotonic()
-        library = program.run(FaultSchedule(servers=1, seed=0, steps=())).events[0]
-        lacking = [kind for kind in OPTIONAL if kind not in library.features]
+        header = program.run(FaultSchedule(servers=1, seed=0, steps=())).events[0]
+        lacking = [kind for kind in OPTIONAL if kind not in header.features]
         fault_kinds = frozenset(kind for kind in FAULT_KINDS if kind not in (*without, *lacking))
         deadline = None if max_seconds is None else time.time() + max_seconds
-        plan = ThreadsPlan(fault_kinds, seed, runs, effort, servers, fail_fast, deadline, "indexes" in library.features)
+        plan = ThreadsPlan(fault_kinds, seed, runs, effort, servers, fail_fast, deadline, "indexes" in header.features)
         suite = ThreadsSuite(program, plan, progress)
         suite.run(tasks)
         for first in findings_of(suite)[:1]:
@@ -134,7 +134,7 @@ def judge_program(
         skipped.append(SkippedPart(listed(sorted(without)), "excluded by the options"))
     if servers is not None:
         skipped.append(SkippedPart(f"clusters that do not have {servers} servers"))
-    return judgement_of(suite, library.text or str(folder), skipped, time.monotonic() - started)
+    return judgement_of(suite, header.library or str(folder), skipped, time.monotonic() - started)
 
 
 def require_valid_suite(effort: float, runs: int | None, seed: int, seconds: float | None, workers: int | None) -> None:

@@ -54,61 +54,66 @@ class RecordedMessage(Struct, frozen=True):
 class RunEvent(Struct, frozen=True, gc=False):
     """One record in the event log of a run.
 
-    `time` is in microseconds. The meaning of the other fields depends on `kind`:
+    Each field has one meaning, but an event sets only the fields that its `kind` needs:
 
-    - library: The first event, which gives the library's name and `features`.
-    - end: The last event. If the run reached a limit, `text` names it.
-    - step: The schedule's step with the id `index` begins.
+    - library: The first event, which gives the `library`'s name and its `features`.
+    - end: The last event. It names the `limit` that stopped the run, if any.
+    - step: The schedule's step with the id `step` begins.
     - start, crash, failure: `server` starts, is crashed, or is about to panic or exit.
     - partition, elect, transfer, watch: The `ScheduleStep` of this name takes effect.
-    - recover, recovery_ends: A liveness test begins or ends. `servers` stay down during the test. If `ok` is set,
-      the other servers must apply `command` or a later command.
-    - waiter: After a stall, a goroutine is waiting at `place` for `text`. `ok` means that it holds a lock.
-    - fault: A `fault` hits the message of `call`, or the goroutine at `place`. `ok` means that a lock is held.
+    - recover, recovery_ends: A liveness test begins or ends. The servers that are not `cut_off` must elect a leader
+      or, with `needs_commit`, apply `command` or a later command.
+    - waiter: After a stall, a goroutine at `place` `waits_for` something, such as "sync.Mutex.Lock".
+    - fault: A `fault` hits the message of `call`, or the goroutine at `place`.
     - resume: A paused goroutine continues.
-    - leadership: The server reports its `term`, and `ok` if it leads. It was asked `age` microseconds earlier.
+    - leadership: The server reports its `term` and whether it `is_leader`. It was asked `age` microseconds earlier.
     - propose: The server is given `command`.
-    - promise: The server accepts `command`, and returns the `index` and `term` of the new entry.
+    - accept: The server accepts `command`, and returns the `index` and `term` of the new entry.
     - vote: The server votes for `peer` in `term`.
-    - apply: The server applies `command` at `index`. When an index is first applied, `servers` lists the servers that
-      have the command on disk.
+    - apply: The server applies `command` at `index`. The first event for an index lists in `stored_on` the servers
+      that have the command on disk.
     - snapshot, restore: The server takes or restores a snapshot up to `index`. `content` is the index at which the
-      restored data really ends.
-
-    If an apply or a restore came through a channel, the goroutine `sender` sent it at `place`, and `ok` means that this
-    goroutine held a lock.
+      restored data really ends. If an apply or a restore came through a channel, the goroutine `sender` sent it.
 
     A detailed run also records these kinds:
 
-    - call, deliver, reply, return: The four stages of the RPC `call` between `server` and `peer`. `text` shows the
-      library's own message fields.
+    - call, deliver, reply, return: The four stages of the RPC `call` between `server` and `peer`. `message_fields`
+      shows the `message` in the library's own format.
     - saved: The entries in `call` reached the disk before the reply was sent.
     - state: The server's `state` changed before it reached `place`, possibly while handling `call`.
-    - unreadable: The server's state cannot be read, for the reason in `text`.
+    - unreadable: The server's state cannot be read, for the reason in `why_unreadable`.
     """
 
     kind: Literal[
         "library", "end", "step", "start", "crash", "failure", "partition", "elect", "transfer", "watch", "recover",
-        "recovery_ends", "waiter", "fault", "resume", "leadership", "propose", "promise", "vote", "apply",
+        "recovery_ends", "waiter", "fault", "resume", "leadership", "propose", "accept", "vote", "apply",
         "snapshot", "restore", "call", "deliver", "reply", "return", "saved", "state", "unreadable",
     ]  # fmt: skip
-    time: int = 0
+    time: int = 0  # in microseconds
+    step: int = 0
     age: int = 0
     server: int = 0
     peer: int = 0
-    servers: tuple[int, ...] = ()
+    cut_off: tuple[int, ...] = ()
+    stored_on: tuple[int, ...] = ()
     term: int = 0
     index: int = 0
     command: int = 0
     content: int = 0
-    ok: bool = False
+    is_leader: bool = False
+    needs_commit: bool = False
     call: int = 0
     sender: int = 0
     message: RecordedMessage | None = None
+    message_fields: str = ""
     state: RecordedState | None = None
     fault: SingleFault | None = None
-    place: str = ""
-    text: str = ""
+    place: str = ""  # the source line at which a goroutine is
+    holds_lock: bool = False  # whether that goroutine holds a lock
+    waits_for: str = ""
+    why_unreadable: str = ""
+    limit: str = ""
+    library: str = ""
     features: tuple[str, ...] = ()
     work: int = 0
     digest: int = 0

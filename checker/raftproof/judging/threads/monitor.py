@@ -105,8 +105,8 @@ class RunMonitor:
         self._servers = [ServerFacts() for _ in range(self._size)]
         self._leaders: dict[int, int] = {}  # by term
         self._votes: dict[tuple[int, int], int] = {}  # by server and term
-        self._promises: dict[tuple[int, int], int] = {}  # by index and term
-        self._promise_of: dict[int, int] = {}  # by command
+        self._accepts: dict[tuple[int, int], int] = {}  # by index and term
+        self._accept_of: dict[int, int] = {}  # by command
         self._applies: dict[int, int] = {}  # by index
         self._liveness_test_start = 0
         self._watched: list[int] | None = None  # the elections since a watch has begun
@@ -118,7 +118,7 @@ class RunMonitor:
             "leadership": self._check_leadership,
             "step": self._end_watch,
             "watch": self._begin_watch,
-            "promise": self._check_promise,
+            "accept": self._check_accept,
             "vote": self._check_vote,
             "apply": self._check_apply,
             "restore": self._check_restore,
@@ -144,10 +144,10 @@ class RunMonitor:
     # Elections
 
     def _check_leadership(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
-        self._servers[event.server].leads = event.ok
-        if event.ok:
+        self._servers[event.server].leads = event.is_leader
+        if event.is_leader:
             yield from self._check_leader(position, event)
-        if event.ok and self._watched is not None:
+        if event.is_leader and self._watched is not None:
             self._watched.append(position)
             if len(self._watched) > MAX_QUIET_ELECTIONS:
                 reason = f"{len(self._watched)} further leaders are elected in a network without any fault"
@@ -163,7 +163,7 @@ class RunMonitor:
         first = self._leaders.setdefault(event.term, position)
         if (other := self._events[first].server) != event.server:
             reason = f"{server_name(other)} and {server_name(event.server)} both lead term {event.term}"
-            if event.kind == "promise":
+            if event.kind == "accept":
                 reason = (
                     f"{server_name(other)} leads term {event.term}, "
                     f"but {server_name(event.server)} accepts a command as its leader"
@@ -179,12 +179,12 @@ class RunMonitor:
 
     # Commands
 
-    def _check_promise(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
-        self._promise_of[event.command] = position
+    def _check_accept(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
+        self._accept_of[event.command] = position
         if event.index < 1:  # that is wrong only if the command is ever applied
             return
         yield from self._check_leader(position, event)
-        first = self._promises.setdefault((event.index, event.term), position)
+        first = self._accepts.setdefault((event.index, event.term), position)
         if first != position:
             commands = f"{command_name(self._events[first].command)} and {command_name(event.command)}"
             reason = f"{server_name(event.server)} accepts both {commands} as entry {event.index} in term {event.term}"
@@ -200,8 +200,8 @@ class RunMonitor:
             yield from self._check_agreement(position, index)
         yield from self._check_index(position, event)
         # If it is on no disk at all, this library's format is unknown.
-        if 0 < len(event.servers) <= self._size // 2 and not self._run.schedule.ignores_disks:
-            disks = f"the disk{'s' * (len(event.servers) > 1)} of {listed(list(map(server_name, event.servers)))}"
+        if 0 < len(event.stored_on) <= self._size // 2 and not self._run.schedule.ignores_disks:
+            disks = f"the disk{'s' * (len(event.stored_on) > 1)} of {listed(list(map(server_name, event.stored_on)))}"
             reason = f"{self._applying(position, event.index)}, but only {disks} of {self._size} servers had it"
             yield unsafe(properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST, reason, position)
         if event.index > server.applied:
@@ -228,14 +228,14 @@ class RunMonitor:
             yield unsafe(properties.STATE_MACHINE_SAFETY, reason, first, position)
 
     def _check_index(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
-        promise = self._promise_of.get(event.command)
-        if promise is not None and (promised := self._events[promise]).index != event.index:
-            index = f"index {promised.index}" if promised.index > 0 else "no valid index"
-            told = f"{server_name(promised.server)} returned {index} for this command"
+        accept = self._accept_of.get(event.command)
+        if accept is not None and (accepted := self._events[accept]).index != event.index:
+            index = f"index {accepted.index}" if accepted.index > 0 else "no valid index"
+            told = f"{server_name(accepted.server)} returned {index} for this command"
             yield unsafe(
                 properties.REQUESTS_ARE_EXECUTED_FAITHFULLY,
                 f"{self._applying(position, event.index)}, but {told}",
-                promise,
+                accept,
                 position,
             )
 
@@ -269,13 +269,13 @@ class RunMonitor:
 
     def _check_liveness_test(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
         start = self._events[self._liveness_test_start]
-        live = [server for server in range(self._size) if server not in start.servers]
+        live = [server for server in range(self._size) if server not in start.cut_off]
         behind = [server for server in live if self._servers[server].last_command < start.command]
         has_leader = any(self._servers[server].leads for server in live)
-        if not behind or (has_leader and not start.ok):
+        if not behind or (has_leader and not start.needs_commit):
             return
         during = self._events[self._liveness_test_start : position]
-        locked = sorted({seen.server for seen in during if seen.kind == "waiter" and "Lock" in seen.text} & set(live))
+        locked = sorted({seen.server for seen in during if "Lock" in seen.waits_for} & set(live))
         was_led = any(seen.kind == "propose" and seen.server in live for seen in during)
         names = listed(list(map(server_name, locked or behind)))
         if locked:
@@ -288,7 +288,7 @@ class RunMonitor:
             goal, text = NO_LEADER, "no leader is elected"
         if not locked and sum(seen.kind == "restore" for seen in during) > MAX_RESTORES:
             goal = SNAPSHOT_LOOP
-        violated = properties.AVAILABILITY if start.servers and goal != DEADLOCK else properties.LIVENESS
+        violated = properties.AVAILABILITY if start.cut_off and goal != DEADLOCK else properties.LIVENESS
         reason = f"{text} in {(event.time - start.time) // SECOND} s without faults"
         symptom = Symptom("stall", violated.name, goal)
         yield RunViolation(

@@ -83,7 +83,7 @@ class Program(NamedTuple):
             raise UsageError(f"the simulation does not begin: {reason}")
         output = result.output[-MAX_OUTPUT_BYTES:] if schedule.is_detailed else b""
         if events[-1].kind == "end":
-            return SimulatedRun(schedule, events, limit=events[-1].text, output=output)
+            return SimulatedRun(schedule, events, limit=events[-1].limit, output=output)
         if result.limit:
             return SimulatedRun(schedule, events, limit=result.limit + busy_place(result.output), output=output)
         return SimulatedRun(schedule, events, failure=failure_in(result), output=output)

@@ -205,7 +205,7 @@ class ServerStepBuilder:
         self._terms: dict[int, int] = {}  # by command
         requests = [(e.server, e.message) for e in events if e.kind == "call" and e.message]
         self._campaigns = {(server, m.term) for server, m in requests if m.type.startswith("RequestVote")}
-        self._led = {(e.server, e.term) for e in events if e.kind == "leadership" and e.ok}
+        self._led = {(e.server, e.term) for e in events if e.is_leader}
         self._own_votes = {(e.server, e.state.term) for e in events if e.state and e.state.vote == e.server}
         """The pairs (server, term) for which a later event will show that the server voted for itself."""
         self._proposed = {(e.server, e.command) for e in events if e.kind == "propose"}
@@ -368,11 +368,11 @@ class ServerStepBuilder:
         if not self.is_readable and (event.term > view.term or (event.term < view.term and is_current)):
             view = view._replace(term=event.term, vote=NOBODY, role="follower")
             self._change(event, view)
-        if view.term == event.term and event.ok != (view.role == "leader") and (event.ok or is_current):
-            self._change(event, view._replace(role="leader" if event.ok else "follower"))
+        if view.term == event.term and event.is_leader != (view.role == "leader") and (event.is_leader or is_current):
+            self._change(event, view._replace(role="leader" if event.is_leader else "follower"))
         self._add(event)
 
-    def _on_promise(self, event: RunEvent) -> None:
+    def _on_accept(self, event: RunEvent) -> None:
         self._terms[event.command] = event.term
         self._add(event)
 

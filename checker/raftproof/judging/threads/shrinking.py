@@ -46,7 +46,7 @@ def pinned(run: SimulatedRun, end: int) -> FaultSchedule:
     current: list[SingleFault] = []
     for event in run.events[: end + 1]:
         if event.kind == "step":
-            current = faults.setdefault(event.index, [])
+            current = faults.setdefault(event.step, [])
         elif event.fault:
             current.append(event.fault)
     steps = [step for step in run.schedule.steps if step.id in faults]

@@ -1,5 +1,6 @@
 """Selects the steps of a run that are worth reporting, because even a short run has hundreds of heartbeats."""
 
+import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby, islice
@@ -69,7 +70,7 @@ def proposals_of(steps: Sequence[ServerStep], violating_steps: Sequence[ServerSt
 
     If a server reported that it accepted a command, the report already shows that, so the proposal is omitted.
     """
-    accepted = {step.event.command for step in steps if step.event.kind == "promise"}
+    accepted = {step.event.command for step in steps if step.event.kind == "accept"}
     commands = {step.event.command for step in violating_steps if step.event.kind == "apply"} - accepted
     return (step for step in steps if step.event.kind == "propose" and step.event.command in commands)
 
@@ -82,7 +83,7 @@ def notable(steps: Sequence[ServerStep], is_readable: bool) -> Iterator[ServerSt
         event, before, after = step.event, step.before, step.after
         if not step.input:
             is_fault = event.fault is not None and event.fault.kind in ("lose", "pause", "fail", "hang")
-            is_write = event.kind == "promise" and not is_readable
+            is_write = event.kind == "accept" and not is_readable
             is_notable = is_fault or is_write or event.kind in ALWAYS_SHOWN or event.kind in OF_THE_NETWORK
         elif step.input == "start":
             is_notable = event.time > 0
@@ -122,7 +123,7 @@ def summarized(
     def is_routine(step: ServerStep) -> bool:
         before, after = step.before, step.after
         only_grows = (before.term, before.role, before.log) == (after.term, after.role, after.log[: len(before.log)])
-        is_write = step.event.kind == "promise" or (step.input is not None and step.after != step.before)
+        is_write = step.event.kind == "accept" or (step.input is not None and step.after != step.before)
         return only_grows and is_write and not step.repeats and step not in kept and step.call not in late_calls
 
     result: list[ServerStep] = []
@@ -238,9 +239,9 @@ def without_idle_partitions(shown: Sequence[ServerStep]) -> list[ServerStep]:
         event = stretch[-1].event
         if not is_of_network:
             kept += stretch
-        elif event.kind != "partition" or network != (event.kind, event.servers):
+        elif event.kind != "partition" or network != (event.kind, event.cut_off):
             kept.append(stretch[-1])
-            network = ("partition" if event.kind == "recover" else event.kind, event.servers)
+            network = ("partition" if event.kind == "recover" else event.kind, event.cut_off)
     return kept
 
 
@@ -263,12 +264,12 @@ def steps_of_stall(
     yield from calls
     waiters = [step for step in steps if step.event.kind == "waiter" and step.server in violation.servers]
     if violation.symptom.detail != DEADLOCK:
-        waiters = [step for step in waiters if step.event.text != "call"]
-    blocked = [step for step in waiters if step.event.ok or "Lock" in step.event.text or "send" in step.event.text]
+        waiters = [step for step in waiters if step.event.waits_for != "call"]
+    blocked = [step for step in waiters if step.event.holds_lock or re.search("Lock|send", step.event.waits_for)]
     # Any server has idle goroutines, and many leak some. They are suspects only if the calls explain nothing.
     is_explained = any(map(is_setback, calls)) and violation.symptom.detail != NO_LEADER
     suspects = [] if is_explained else blocked or waiters
-    yield from sorted(suspects, key=lambda step: not step.event.ok)[:MAX_WAITERS]
+    yield from sorted(suspects, key=lambda step: not step.event.holds_lock)[:MAX_WAITERS]
 
 
 def is_setback(step: ServerStep) -> bool:

@@ -52,7 +52,7 @@ ACTIVITIES = {
     "crash": "crashes",
     "snapshot": "snapshots",
     "transfer": "transfers",
-    "promise": "accepted commands",
+    "accept": "accepted commands",
     "vote": "votes",
 }
 FAULT_NAMES = {
@@ -153,8 +153,8 @@ def activities_in(run: SimulatedRun) -> Iterator[str]:
         if event.kind == "apply" and event.index > committed:
             committed = event.index
             yield "commits"
-            yield from ["commits found on disks"] if event.servers else ()
-        elif event.kind == "leadership" and event.ok:
+            yield from ["commits found on disks"] if event.stored_on else ()
+        elif event.is_leader:
             yield "elections"
         elif event.kind in ACTIVITIES:
             yield ACTIVITIES[event.kind]

@@ -14,7 +14,7 @@ def run_of(*events: RunEvent, features: tuple[str, ...] = (), failure: str = "",
 
 
 def leads(server: int, term: int) -> RunEvent:
-    return RunEvent("leadership", server=server, term=term, ok=True)
+    return RunEvent("leadership", server=server, term=term, is_leader=True)
 
 
 def applies(server: int, index: int, command: int, **fields: Any) -> RunEvent:

@@ -51,7 +51,7 @@ def explain(events: list[RunEvent]) -> RunReproduction:
 APPEND = RecordedMessage("AppendEntries", 1, entries=LOG)
 SNAPSHOT = RecordedMessage("InstallSnapshot", 1, index=1, index_term=1, content=0)
 STORE = exchange(2, APPEND, has(1, entries=20, call=2))
-COMMIT = [has(0, entries=20, commit=1), applies(0, 1, X1, servers=(0,))]
+COMMIT = [has(0, entries=20, commit=1), applies(0, 1, X1, stored_on=(0,))]
 
 RUNS = {
     "commit-without-a-quorum": COMMIT,
@@ -68,15 +68,15 @@ RUNS = {
         RunEvent("state", server=1, state=RecordedState(1, 0, 0, 0, saved=2)),
         restores(1, 1, content=2),
     ],
-    "count-pending-entries": [*STORE, COMMIT[0], applies(0, 1, X1, servers=(1,))],
+    "count-pending-entries": [*STORE, COMMIT[0], applies(0, 1, X1, stored_on=(1,))],
     "wrong-log-after-entries": [*STORE, *exchange(3, RecordedMessage("AppendEntries", 1), has(1, call=3)), *COMMIT],
     "Restart.log": [*STORE, *RESTART, has(1), *COMMIT],
     "Restart.vote": [*RESTART, has(1, vote=NOBODY), *election(2, 2)],
     "vote-changes-without-a-request": [has(1, vote=NOBODY), *election(2, 2)],
     "vote-twice": election(2, 2),
     "lead-without-a-quorum": [has(2, vote=2), leads(2, 1)],
-    "accept-without-leading": [RunEvent("promise", server=1, command=X1, index=1, term=1)],
-    "return-another-index": [RunEvent("promise", command=X1, index=2, term=1), applies(0, 1, X1)],
+    "accept-without-leading": [RunEvent("accept", server=1, command=X1, index=1, term=1)],
+    "return-another-index": [RunEvent("accept", command=X1, index=2, term=1), applies(0, 1, X1)],
     "apply-another-entry": [*STORE, applies(0, 1, X1), applies(1, 1, X2)],
     "install-stale-snapshot": [applies(1, 1, X1), applies(1, 2, X2), *exchange(2, SNAPSHOT, restores(1, 1))],
     "entries-overtake-snapshot": [*exchange(2, SNAPSHOT), applies(1, 2, X2)],
@@ -113,7 +113,9 @@ def test_a_snapshot_that_was_installed_in_time_is_not_blamed_for_its_repetition(
 
 
 def test_sends_under_a_lock_are_no_race() -> None:
-    assert not explain([applies(1, 1, X1, sender=1, ok=True), applies(1, 1, X1, sender=2, ok=True)]).guards
+    assert not explain(
+        [applies(1, 1, X1, sender=1, holds_lock=True), applies(1, 1, X1, sender=2, holds_lock=True)]
+    ).guards
 
 
 def test_a_deletion_is_told_completely_although_a_picture_shows_only_the_last_entries() -> None:

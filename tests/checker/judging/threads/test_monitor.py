@@ -12,12 +12,16 @@ def votes(server: int, candidate: int, term: int) -> RunEvent:
     return RunEvent("vote", server=server, peer=candidate, term=term)
 
 
-def promises(server: int, command: int, index: int, term: int) -> RunEvent:
-    return RunEvent("promise", server=server, command=command, index=index, term=term)
+def accepts(server: int, command: int, index: int, term: int) -> RunEvent:
+    return RunEvent("accept", server=server, command=command, index=index, term=term)
 
 
 def liveness_test(*events: RunEvent, down: tuple[int, ...] = (), needs_commit: bool = True) -> list[RunEvent]:
-    return [RunEvent("recover", servers=down, command=X2, ok=needs_commit), *events, RunEvent("recovery_ends")]
+    return [
+        RunEvent("recover", cut_off=down, command=X2, needs_commit=needs_commit),
+        *events,
+        RunEvent("recovery_ends"),
+    ]
 
 
 def all_apply(*servers: int) -> list[RunEvent]:
@@ -25,17 +29,17 @@ def all_apply(*servers: int) -> list[RunEvent]:
 
 
 RESTART = [RunEvent("crash"), RunEvent("start")]
-LOCKED = RunEvent("waiter", text="sync.Mutex.Lock")
+LOCKED = RunEvent("waiter", waits_for="sync.Mutex.Lock")
 
 LEGAL = {
     "leaders of different terms": [leads(0, 1), leads(1, 2), leads(0, 1)],
     "a repeated vote": [votes(0, 1, 1), votes(0, 1, 1), votes(0, 2, 2)],
-    "one index in two terms": [promises(0, X1, 1, 1), promises(1, X2, 1, 2), applies(1, 1, X2)],
+    "one index in two terms": [accepts(0, X1, 1, 1), accepts(1, X2, 1, 2), applies(1, 1, X2)],
     "all entries again after a restart": [*all_apply(0), *RESTART, *all_apply(0)],
     "the dummy entry": [applies(0, 0, 0), applies(0, 1, X1)],
     "a snapshot, twice": [*all_apply(1), restores(0, 2), restores(0, 2), applies(0, 3, X3)],
     "an empty snapshot": [restores(0, 0), restores(0, -1, 0)],
-    "a majority of disks": [applies(0, 1, X1, servers=(0, 2))],
+    "a majority of disks": [applies(0, 1, X1, stored_on=(0, 2))],
     "a liveness test": liveness_test(*all_apply(0, 1, 2)),
     "a liveness test by a snapshot": liveness_test(*all_apply(0, 1), restores(2, 2)),
     "a liveness test of a majority": liveness_test(*all_apply(0, 1), down=(2,)),
@@ -44,10 +48,10 @@ LEGAL = {
 
 VIOLATED = {
     "two leaders": ([leads(0, 1), leads(1, 1)], "Election Safety", ""),
-    "a second leader that only Start shows": ([leads(0, 1), promises(1, X1, 1, 1)], "Election Safety", ""),
+    "a second leader that only Start shows": ([leads(0, 1), accepts(1, X1, 1, 1)], "Election Safety", ""),
     "two votes around a restart": ([votes(0, 1, 1), *RESTART, votes(0, 2, 1)], "One Vote per Term", ""),
-    "one place for two commands": ([promises(0, X1, 1, 1), promises(0, X2, 1, 1)], "Log Matching", ""),
-    "another index than promised": ([promises(0, X1, 2, 1), applies(0, 1, X1)], "Requests Are Executed Faithfully", ""),
+    "one place for two commands": ([accepts(0, X1, 1, 1), accepts(0, X2, 1, 1)], "Log Matching", ""),
+    "another index than returned": ([accepts(0, X1, 2, 1), applies(0, 1, X1)], "Requests Are Executed Faithfully", ""),
     "different commands": ([applies(0, 1, X1), applies(1, 1, X2)], "State Machine Safety", ""),
     "another command after a restart": ([applies(0, 1, X1), *RESTART, applies(0, 1, X2)], "State Machine Safety", ""),
     "a gap": ([applies(0, 2, X1)], IN_ORDER, "a gap"),
@@ -55,7 +59,7 @@ VIOLATED = {
     "an entry twice": ([applies(0, 1, X1), applies(0, 1, X1)], IN_ORDER, "an entry again"),
     "an old snapshot": ([*all_apply(0), restores(0, 1), applies(0, 2, X2)], "Snapshots Only Advance", ""),
     "the data of another snapshot": ([restores(0, 2, 1)], "Snapshots Match Their Entries", ""),
-    "a minority of disks": ([applies(0, 1, X1, servers=(0,))], "Acknowledged Writes Are Never Lost", ""),
+    "a minority of disks": ([applies(0, 1, X1, stored_on=(0,))], "Acknowledged Writes Are Never Lost", ""),
     "restless leaders": ([RunEvent("watch"), leads(0, 1), leads(1, 2), leads(0, 3)], "No Disruptive Election", ""),
     "a cluster that does nothing": (liveness_test(), LIVENESS, "no leader"),
     "a leader that is down": (liveness_test(leads(2, 1), down=(2,), needs_commit=False), "Availability", "no leader"),
@@ -79,7 +83,7 @@ def test_a_violation_is_found(case: str) -> None:
 
 
 def test_half_of_the_disks_are_no_majority() -> None:
-    assert violations_in(run_of(applies(0, 1, X1, servers=(0, 1)), servers=4))
+    assert violations_in(run_of(applies(0, 1, X1, stored_on=(0, 1)), servers=4))
 
 
 def test_a_library_may_skip_only_the_indexes_that_all_servers_skip() -> None:

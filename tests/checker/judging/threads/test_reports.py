@@ -68,7 +68,7 @@ def test_the_files_have_the_cause_and_the_schedule(tmp_path: Path) -> None:
 
 def test_unreadable_fields_lose_the_cause_but_not_the_narration() -> None:
     events = [each for each in recorded_events() if each.kind != "state"]
-    text = report_text(report_of([events[0], RunEvent("unreadable", text="no vote field"), *events[1:]]))
+    text = report_text(report_of([events[0], RunEvent("unreadable", why_unreadable="no vote field"), *events[1:]]))
     assert "no vote field" in text
     assert "s0 gets an acknowledgement of entry 1 from s2" in text
     assert "unknown: the violation could not be traced" in text
@@ -94,8 +94,8 @@ def test_the_recording_is_that_of_the_simulation(tmp_path: Path, request: pytest
 
 
 def test_an_unreadable_narration_shows_who_proposed_a_command_and_invents_no_term() -> None:
-    events = [each for each in recorded_events() if each.kind not in ("state", "promise")]
-    text = report_text(report_of([events[0], RunEvent("unreadable", text="no vote field"), *events[1:]]))
+    events = [each for each in recorded_events() if each.kind not in ("state", "accept")]
+    text = report_text(report_of([events[0], RunEvent("unreadable", why_unreadable="no vote field"), *events[1:]]))
     narration, _, end = text.partition("At the end")
     assert narration.index("s0 gets the command x1") < narration.index("s0 applies x1")
     assert end.startswith(":")

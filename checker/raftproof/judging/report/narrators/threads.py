@@ -61,8 +61,8 @@ def shown_state(view: ObservedState, is_complete: bool = False) -> ShownState:
 
 
 def network_text(event: RunEvent) -> str:
-    names = listed([server_name(server) for server in sorted(set(event.servers))])
-    is_one = len(set(event.servers)) == 1
+    names = listed([server_name(server) for server in sorted(set(event.cut_off))])
+    is_one = len(set(event.cut_off)) == 1
     if event.kind == "elect":
         return f"Only the RPCs that {server_name(event.server)} makes get through"
     if event.kind == "recover":
@@ -126,8 +126,8 @@ class ThreadsNarrator:
         """Return the raw fields of an RPC or its reply, and a clause that says where it is made or answered."""
         call, reply = self._calls[step.call], self._replies.get(step.call)
         if reply and step.event.kind == "return":
-            return reply.text, call.place and f"; the call is at {call.place}"
-        return call.text, f"; it replies after {reply.place}" if reply and reply.place else ""
+            return reply.message_fields, call.place and f"; the call is at {call.place}"
+        return call.message_fields, f"; it replies after {reply.place}" if reply and reply.place else ""
 
     def _describe_step(self, told: NarratedStep, step: ServerStep) -> None:
         before, after = step.before, step.after
@@ -181,7 +181,7 @@ class ThreadsNarrator:
 
     def _describe_event(self, told: NarratedStep, step: ServerStep) -> None:
         event = step.event
-        told.is_key = event.kind in ("crash", "fault", "failure") or (event.kind == "waiter" and event.ok)
+        told.is_key = event.kind in ("crash", "fault", "failure") or (event.kind == "waiter" and event.holds_lock)
         if event.fault and event.fault.kind == "lose":
             call = self._calls[event.call]
             request = request_of(call)
@@ -247,7 +247,7 @@ def input_text(step: ServerStep, is_readable: bool) -> str:
 
 def event_text(event: RunEvent) -> str:
     at = event.place and f" at {event.place}"
-    locked = ", holding a lock" if event.ok else ""
+    locked = ", holding a lock" if event.holds_lock else ""
     if event.fault and event.fault.kind in ("fail", "hang"):
         return f"has a disk write that {event.fault.kind}s{at}{locked}"
     return {
@@ -255,12 +255,12 @@ def event_text(event: RunEvent) -> str:
         "fault": f"has a goroutine that pauses{at}{locked}",
         "resume": f"resumes the goroutine{at}",
         "failure": f"fails{at}",
-        "waiter": f"has a goroutine that waits {WAITS.get(event.text, f'({event.text})')}{at}{locked}",
+        "waiter": f"has a goroutine that waits {WAITS.get(event.waits_for, f'({event.waits_for})')}{at}{locked}",
         "apply": f"applies {command_name(event.command)} at index {event.index}",
         "snapshot": f"takes a snapshot up to entry {event.index}",
         "restore": f"restores its state machine from a snapshot up to entry {event.index}",
-        "promise": f"accepts {command_name(event.command)} as entry {event.index} in term {event.term}",
-        "leadership": f"says that it {'leads' if event.ok else 'is in'} term {event.term}",
+        "accept": f"accepts {command_name(event.command)} as entry {event.index} in term {event.term}",
+        "leadership": f"says that it {'leads' if event.is_leader else 'is in'} term {event.term}",
         "vote": f"votes for {server_name(event.peer)} in term {event.term}",
         "transfer": f"is asked to hand over to {server_name(event.peer)}",
         "propose": f"gets the command {command_name(event.command)}",
@@ -297,9 +297,9 @@ def log_text(event: RunEvent) -> str:
     if event.fault and event.fault.kind not in ("pause", "fail", "hang"):
         return f"{name} gets the {event.fault.at} #{event.call} late, or never" if event.call else ""
     texts = {
-        "call": f"calls {peer}: #{event.call} {event.message and event.message.type} {event.text}",
+        "call": f"calls {peer}: #{event.call} {event.message and event.message.type} {event.message_fields}",
         "deliver": f"gets #{event.call} from {peer}",
-        "reply": f"replies to #{event.call}: {event.text}",
+        "reply": f"replies to #{event.call}: {event.message_fields}",
         "return": f"gets the reply to #{event.call} from {peer}",
     }
     return f"{name} {texts.get(event.kind) or event_text(event)}"

@@ -161,7 +161,7 @@ def stale_install(run: RunEvidence, requests: Sequence[ServerStep], index: int) 
 def race(step: ServerStep, other: RunEvent) -> Iterator[RunCause]:
     """Blame a race if two goroutines passed entries or snapshots to the state machine, and one held no lock."""
     event = step.event
-    if event.sender and other.sender not in (0, event.sender) and not (event.ok and other.ok):
+    if event.sender and other.sender not in (0, event.sender) and not (event.holds_lock and other.holds_lock):
         what = f"{'entry' if other.kind == 'apply' else 'the snapshot up to entry'} {other.index}"
         reason = f"another goroutine sends {what} at {other.place}, and no lock orders the two sends"
         yield RunCause(step, "unordered-applies", reason)

@@ -13,7 +13,7 @@ def explain_index(run: RunEvidence) -> Iterator[RunCause]:
     """Yield a cause if a leader appended a command at one index, but told the client a different index."""
     for violating in run.violating_steps:
         event = violating.event
-        for step in run.history(event.server) if event.kind == "promise" else ():
+        for step in run.history(event.server) if event.kind == "accept" else ():
             commands = [entry.command for entry in step.after.log]
             is_appended = step.input == "propose" and event.command in commands[len(step.before.log) :]
             if is_appended and (index := commands.index(event.command) + 1) != event.index:
@@ -134,7 +134,7 @@ def broken_guarantee(run: RunEvidence, guarantee: ServerStep, entry: RunEvent) -
         yield RunCause(guarantee, "acknowledge-unmatched-entries", f"it reports success, but its log lacks {text}")
     elif run.is_readable and run.history(guarantee.server)[-1].after.command_at(entry.index) != entry.command:
         yield from lost_entry(run, guarantee, entry)
-    elif 0 < len(entry.servers) <= run.servers // 2 and guarantee.server not in entry.servers:
+    elif 0 < len(entry.stored_on) <= run.servers // 2 and guarantee.server not in entry.stored_on:
         if guarantee.after.role == "leader":
             yield RunCause(guarantee, "count-pending-entries", f"it counts itself, but its disk lacks {text}")
         elif any((event.kind, event.call) == ("saved", guarantee.call) for event in run.events):

@@ -39,7 +39,7 @@ def explain_leaders(run: RunEvidence) -> Iterator[RunCause]:
             if led[0].message and led[0].message.term < term:
                 reason += f"; this vote was given in term {led[0].message.term}"
             yield RunCause(led[0], "lead-without-a-quorum", reason)
-        elif violating.event.kind == "promise":
+        elif violating.event.kind == "accept":
             reason = f"it never won term {term}, so it must have read its role and its term at different moments"
             yield RunCause(violating, "accept-without-leading", reason)
 

@@ -83,7 +83,7 @@ func newCluster(library Library, plan schedule) *cluster {
 func (c *cluster) run() {
 	deterministic.OnPoint(c.atPoint)
 	deterministic.OnFailure(c.atFailure)
-	c.record(event{Kind: "library", Text: c.library.Name, Features: c.features()})
+	c.record(event{Kind: "library", Library: c.library.Name, Features: c.features()})
 	for id := range c.hosts {
 		c.hosts[id] = &Host{Disk: c.library.NewDisk()}
 	}
@@ -94,7 +94,7 @@ func (c *cluster) run() {
 		// Each step has its own random numbers, so that leaving out one changes little in the others.
 		deterministic.Reseed(mix(c.plan.Seed, c.step.ID))
 		clear(c.throws)
-		c.record(event{Kind: "step", Index: int(c.step.ID)})
+		c.record(event{Kind: "step", Step: c.step.ID})
 		c.take(c.step)
 		time.Sleep(2 * time.Microsecond)
 	}
@@ -114,7 +114,7 @@ func (c *cluster) features() (features []string) {
 func (c *cluster) work() int { return int(deterministic.Points()) + workPerCall*c.calls }
 
 func (c *cluster) end(limit string) {
-	c.record(event{Kind: "end", Text: limit, Work: c.work(), Digest: c.digest})
+	c.record(event{Kind: "end", Limit: limit, Work: c.work(), Digest: c.digest})
 	deterministic.Exit()
 }
 
@@ -216,7 +216,7 @@ func (c *cluster) partition(servers []int, areAlone bool) {
 		}
 	}
 	if !areAlone {
-		c.record(event{Kind: "partition", Servers: servers})
+		c.record(event{Kind: "partition", CutOff: servers})
 	}
 }
 
@@ -269,7 +269,7 @@ func (c *cluster) recover(down []int, needsCommit bool, longest time.Duration) {
 	c.partition(down, true)
 	c.release()
 	first := c.nextCommand
-	c.record(event{Kind: "recover", Servers: down, Command: first, OK: needsCommit})
+	c.record(event{Kind: "recover", CutOff: down, Command: first, NeedsCommit: needsCommit})
 	hasRecovered := func() bool {
 		hasLeader, haveApplied := false, true
 		for _, h := range c.hosts {

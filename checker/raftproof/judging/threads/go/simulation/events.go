@@ -14,27 +14,35 @@ import (
 
 // ../../events.py explains this type.
 type event struct {
-	Kind     string   `json:"kind"`
-	Time     int64    `json:"time"`
-	Age      int64    `json:"age,omitempty"`
-	Server   int      `json:"server"`
-	Peer     int      `json:"peer,omitempty"`
-	Servers  []int    `json:"servers,omitempty"`
-	Term     int      `json:"term,omitempty"`
-	Index    int      `json:"index,omitempty"`
-	Command  int      `json:"command,omitempty"`
-	Content  int      `json:"content,omitempty"`
-	OK       bool     `json:"ok,omitempty"`
-	Call     int      `json:"call,omitempty"`
-	Sender   int      `json:"sender,omitempty"`
-	Message  *Message `json:"message,omitempty"`
-	State    *State   `json:"state,omitempty"`
-	Fault    *fault   `json:"fault,omitempty"`
-	Place    string   `json:"place,omitempty"`
-	Text     string   `json:"text,omitempty"`
-	Features []string `json:"features,omitempty"`
-	Work     int      `json:"work,omitempty"`
-	Digest   uint64   `json:"digest,omitempty"`
+	Kind          string   `json:"kind"`
+	Time          int64    `json:"time"`
+	Step          uint64   `json:"step,omitempty"`
+	Age           int64    `json:"age,omitempty"`
+	Server        int      `json:"server"`
+	Peer          int      `json:"peer,omitempty"`
+	CutOff        []int    `json:"cut_off,omitempty"`
+	StoredOn      []int    `json:"stored_on,omitempty"`
+	Term          int      `json:"term,omitempty"`
+	Index         int      `json:"index,omitempty"`
+	Command       int      `json:"command,omitempty"`
+	Content       int      `json:"content,omitempty"`
+	IsLeader      bool     `json:"is_leader,omitempty"`
+	NeedsCommit   bool     `json:"needs_commit,omitempty"`
+	Call          int      `json:"call,omitempty"`
+	Sender        int      `json:"sender,omitempty"`
+	Message       *Message `json:"message,omitempty"`
+	MessageFields string   `json:"message_fields,omitempty"`
+	State         *State   `json:"state,omitempty"`
+	Fault         *fault   `json:"fault,omitempty"`
+	Place         string   `json:"place,omitempty"`
+	HoldsLock     bool     `json:"holds_lock,omitempty"`
+	WaitsFor      string   `json:"waits_for,omitempty"`
+	WhyUnreadable string   `json:"why_unreadable,omitempty"`
+	Limit         string   `json:"limit,omitempty"`
+	Library       string   `json:"library,omitempty"`
+	Features      []string `json:"features,omitempty"`
+	Work          int      `json:"work,omitempty"`
+	Digest        uint64   `json:"digest,omitempty"`
 }
 
 const (
@@ -78,7 +86,7 @@ func (c *cluster) recordMessage(kind string, call, server, peer int, message any
 			described.Fields = message
 		}
 		fields, _ := json.Marshal(described.Fields)
-		e.Message, e.Text = &described, shortened(fields)
+		e.Message, e.MessageFields = &described, shortened(fields)
 	}
 	c.record(e)
 }
@@ -116,7 +124,7 @@ func (c *cluster) noteUnreadable(server Server) {
 		if explainer, ok := server.(interface{ WhyUnreadable() string }); ok {
 			reason = explainer.WhyUnreadable()
 		}
-		c.record(event{Kind: "unreadable", Text: reason})
+		c.record(event{Kind: "unreadable", WhyUnreadable: reason})
 	}
 }
 
@@ -131,9 +139,9 @@ func (c *cluster) recordWaiters(longWait time.Duration) {
 		if h.hasCrashed() || place == "" || w.Since < longWait && w.HeldLocks == 0 {
 			continue
 		}
-		e := event{Kind: "waiter", Server: h.ID, Place: place, Text: w.Reason, OK: w.HeldLocks > 0}
+		e := event{Kind: "waiter", Server: h.ID, Place: place, WaitsFor: w.Reason, HoldsLock: w.HeldLocks > 0}
 		if w.Context.IsPassive {
-			e.Text = "call"
+			e.WaitsFor = "call"
 		}
 		if key := fmt.Sprint(e); !recorded[key] {
 			recorded[key] = true

@@ -182,7 +182,7 @@ func (c *cluster) interfere(h *Host, holdsLock bool) {
 	if f == nil {
 		return
 	}
-	c.record(event{Kind: "fault", Server: h.ID, Fault: f, Place: at.place, OK: holdsLock})
+	c.record(event{Kind: "fault", Server: h.ID, Fault: f, Place: at.place, HoldsLock: holdsLock})
 	if f.Kind == "crash" {
 		c.crash(h, f.Duration.duration(), at.place)
 	} else {
@@ -204,7 +204,7 @@ func (c *cluster) atWrite(h *Host, holdsLock bool) bool {
 	if f == nil {
 		return false
 	}
-	c.record(event{Kind: "fault", Server: h.ID, Fault: f, Place: at.place, OK: holdsLock})
+	c.record(event{Kind: "fault", Server: h.ID, Fault: f, Place: at.place, HoldsLock: holdsLock})
 	if f.Kind == "hang" {
 		c.pause(h, f, at, holdsLock)
 	}

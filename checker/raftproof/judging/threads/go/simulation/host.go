@@ -112,7 +112,7 @@ func (h *Host) askLeadership() {
 		h.term, h.isLeader = term, isLeader
 		h.observe(0)
 		age := time.Since(asked).Microseconds()
-		h.cluster.record(event{Kind: "leadership", Server: h.ID, Term: term, OK: isLeader, Age: age})
+		h.cluster.record(event{Kind: "leadership", Server: h.ID, Term: term, IsLeader: isLeader, Age: age})
 		h.cluster.noteLeadership(h)
 	}
 }
@@ -124,7 +124,7 @@ func (h *Host) propose(command int) {
 	h.stopIfCrashed()
 	h.observe(0)
 	if index != 0 {
-		h.cluster.record(event{Kind: "promise", Server: h.ID, Command: command, Index: index, Term: term})
+		h.cluster.record(event{Kind: "accept", Server: h.ID, Command: command, Index: index, Term: term})
 	}
 }
 
@@ -172,7 +172,7 @@ func (h *Host) Apply(index, command int) (wantsSnapshot bool) {
 		c.noteProgress()
 		for _, other := range c.hosts {
 			if command != 0 && other.Disk.Has(index, command) {
-				applied.Servers = append(applied.Servers, other.ID)
+				applied.StoredOn = append(applied.StoredOn, other.ID)
 			}
 		}
 	}
@@ -197,7 +197,7 @@ func (h *Host) withSender(e event) event {
 	if _, isKnown := c.sites[sender.Stack]; !isKnown {
 		c.sites[sender.Stack] = c.siteOf(sender.Stack[:])
 	}
-	e.Sender, e.Place, e.OK = c.senders[sender.Goroutine], c.sites[sender.Stack].place, sender.HeldLocks > 0
+	e.Sender, e.Place, e.HoldsLock = c.senders[sender.Goroutine], c.sites[sender.Stack].place, sender.HeldLocks > 0
 	return e
 }
 
