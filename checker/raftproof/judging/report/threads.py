@@ -129,7 +129,7 @@ def circumstance_rows(found: RunReproduction, is_lab: bool) -> Iterator[ReportRo
     if found.needs:
         yield ReportRow("involves", listed(found.needs))
     if is_lab and found.harsh_needs:
-        yield ReportRow("course", f"this run has {listed(found.harsh_needs)}, which the course's tests never inject")
+        yield ReportRow("course", f"this run has {listed(found.harsh_needs)}, unlike any run of the course's tests")
     elif is_lab:
         yield ReportRow(
             "course", "the course's tests may also hit this bug, since they inject the same kinds of faults"
