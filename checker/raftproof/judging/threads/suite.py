@@ -261,15 +261,17 @@ class ThreadsSuite:
         seed = plan.first_seed
         end = 2**63 if plan.runs is None else seed + plan.runs
         while self._done() < 1 and seed < end and not self.early_end:
-            runs = totals.runs.total()
+            runs, done_before = totals.runs.total(), self._done()
             size = max(1, BATCH_WORK * runs // totals.work) if runs else 1
             batches = [range(first, min(first + size, end)) for first in range(seed, end, size)[:BATCHES_PER_PASS]]
             seed = batches[-1].stop
             work = partial(
                 run_batch, self._program, plan, frozenset(candidate.symptom for candidate in totals.candidates)
             )
-            for seeds, result in tasks.completed(work, batches, in_new_process=False):
+            for finished, (seeds, result) in enumerate(tasks.completed(work, batches, in_new_process=False), 1):
                 self._add(result or RunTotals(open_conditions={seeds.start: "its worker was lost"}))
+                # A pass runs to its end even if the budget is spent earlier, so 100% must wait for its last batch.
+                self._show_progress(min(self._done(), 1 - (1 - done_before) * (1 - finished / len(batches))))
                 if self._done() > 2:  # the runs are far more expensive than expected, as with an endless loop
                     break
             if plan.is_late:
@@ -285,8 +287,10 @@ class ThreadsSuite:
         ):
             detail = symptom.detail and f" ({symptom.detail})"
             self._progress(SuiteProgress(f"found: {symptom.requirement} is violated{detail}", is_news=True))
+
+    def _show_progress(self, done: float) -> None:
         runs = counted(self.totals.runs.total(), "run")
-        self._progress(SuiteProgress(f"{min(self._done(), 1):.0%}: {runs}, {len(self.totals.candidates):,} violations"))
+        self._progress(SuiteProgress(f"{int(100 * done)}%: {runs}, {len(self.totals.candidates):,} violations"))
 
     def _shrink(self, tasks: Tasks) -> None:
         groups = list(self.candidates().values())[:MAX_SHRUNK_SYMPTOMS]
