@@ -142,7 +142,7 @@ class RecordedCall(Struct, frozen=True, cache_hash=True):
     id: CallId
     operation: Operation
     after: frozenset[CallId]
-    """The operations that were answered when this one began."""
+    """The operations that had already completed when this operation was invoked."""
 
     result: Hashable = UNKNOWN
 

@@ -37,11 +37,14 @@ ASCII_SIGNS = {
     **dict.fromkeys("┌┬┐├┼┤└┴┘", "+"),
     **dict.fromkeys("“”", '"'),
 }
-"""Substitutes for our signs, if the output's encoding lacks them. Python would print "?", which means inconclusive."""
+"""ASCII substitutes for symbols such as ✓, used if the output's encoding lacks them.
+
+Python would otherwise print "?", which our reports use for an inconclusive result.
+"""
 
 
 def substitute_ascii(error: UnicodeError) -> tuple[str, int]:
-    """An error handler for `codecs`, which replaces our signs with their substitutes, and escapes other characters."""
+    """A codec error handler that replaces unencodable symbols with ASCII substitutes, and escapes other characters."""
     assert isinstance(error, UnicodeEncodeError)
     missing = error.object[error.start : error.end]
     return "".join(ASCII_SIGNS.get(character) or json.dumps(character)[1:-1] for character in missing), error.end
@@ -82,7 +85,10 @@ class EscapingBuffer(io.RawIOBase):
 
 @contextmanager
 def escaping_output() -> Iterator[None]:
-    """Escape all that the block writes to stdout and stderr, also in a pipe or a file, which may be displayed later."""
+    """Escape the control characters in everything that the block writes to stdout and stderr.
+
+    Pipes and files are escaped too, because their contents may be displayed later.
+    """
     codecs.register_error("raftproof", substitute_ascii)
     with ExitStack() as undo:
         for stream, redirect in ((sys.stdout, redirect_stdout), (sys.stderr, redirect_stderr)):
@@ -95,5 +101,5 @@ def escaping_output() -> Iterator[None]:
 
 
 def unescaped(stream: TextIO) -> TextIO:
-    """Return the stream on which a status line can move the cursor. The caller must escape any text that it writes."""
+    """Return the underlying stream, which does not escape control characters, so a status line can move the cursor."""
     return getattr(stream, "unescaped", stream)  # other wrappers around an EscapingStream pass the attribute on

@@ -29,14 +29,14 @@ from raftproof.proving.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftspec import properties
 
 CLUSTERS = (Bounds(servers=5, terms=2, writes=0, crashes=1), Bounds(servers=3, terms=2, writes=1, crashes=1))
-"""Even without a client's write, each leader replicates and commits an entry."""
+"""The bounds of the clusters that the demo checks. Even with `writes=0`, each leader commits an entry of its own."""
 
 VACUOUS_PROPERTIES = (
     properties.SNAPSHOTS_ONLY_ADVANCE,
     properties.SNAPSHOTS_MATCH_THEIR_ENTRIES,
     properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS,
 )
-"""These properties are about snapshots and reads, which never occur in CLUSTERS, so the demo does not count them."""
+"""The properties that the demo does not count, because they concern snapshots and reads, which it never exercises."""
 
 FAULTY_RAFT = "commit-old-terms"
 
@@ -135,7 +135,7 @@ def prove_theorems() -> Section:
 
 
 def verdict_lines(results: Sequence[PropertyResult | TheoremResult], rows: Sequence[Sequence[str]]) -> list[str]:
-    """Return a line for each row of names if all results are true; otherwise one for each result that is not."""
+    """Return the demo's result lines: each of `rows` with a check mark if everything passed, or else the failures."""
     failed = [result for result in results if result.verdict not in ("holds", "proved")]
     if failed:
         return [f"{INDENT}{result.name}: {result.verdict}" for result in failed]

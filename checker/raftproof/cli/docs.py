@@ -14,7 +14,7 @@ from raftproof.common.report.wrapping import wrapped
 from raftproof.common.wording import counted
 
 BUNDLED_PAGES = Path(__file__).resolve().with_name("pages")
-"""Where hatch_build.py puts the documentation in a wheel."""
+"""The folder of the documentation pages in an installed wheel, where hatch_build.py puts them."""
 
 PAGES = BUNDLED_PAGES if BUNDLED_PAGES.is_dir() else BUNDLED_PAGES.parents[3] / "docs"
 

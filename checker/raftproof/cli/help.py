@@ -16,7 +16,7 @@ from raftproof.cli.program import Command, Program
 from raftproof.common.report.wrapping import SCREEN_LINES, text_columns, wrapped, wrapped_list
 
 MAX_TERM_SHARE = 0.3
-"""An option that takes more of the width gets a line of its own, so that it does not narrow all descriptions."""
+"""The largest fraction of the help's width that the column of option names may take. Longer names get a full line."""
 
 MAX_UNGROUPED_OPTIONS = 8
 
@@ -25,7 +25,7 @@ MAX_SHORT_EXAMPLES = 3
 EXAMPLES = "Examples"
 
 BREAKING_SPACE = r""" (?=--\w|".{40})(?=(?:[^"']|"[^"]*"|'[^']*')*$)"""
-"""A space before an option or a long quoted argument. All quotes after it are paired, so it is not inside quotes."""
+"""Matches the spaces at which a shell command may be wrapped: outside quotes, before an option or a long string."""
 
 
 class HelpRow(NamedTuple):
@@ -164,7 +164,7 @@ def parse_docstring(text: str) -> Docstring:
 
 
 def section_texts(sections: dict[str, list[str]]) -> list[str]:
-    """Return a paragraph for each section. Its entries are commands, or rows with two spaces between the columns."""
+    """Format each section of a docstring, such as "Examples:", whose entries are commands or two-column rows."""
     texts = []
     for title, entries in sections.items():
         if title == EXAMPLES:
@@ -189,7 +189,7 @@ def example_text(command: str) -> str:
 
 
 def layout(tables: dict[str, list[HelpRow]]) -> list[str]:
-    """Return a paragraph for each table, under its title. The descriptions of all tables start in the same column."""
+    """Format each table of the help under its title, with all descriptions starting in the same column."""
     widths = [len(row.term) for rows in tables.values() for row in rows]
     term_width = max((width for width in widths if width <= MAX_TERM_SHARE * text_columns()), default=0)
     indent = " " * (term_width + 4)

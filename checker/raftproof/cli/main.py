@@ -26,7 +26,7 @@ MAX_ERROR_LENGTH = 1000
 """The maximum number of characters in an error message. A message may quote a whole file or argument."""
 
 INTERRUPTED_IN_TYPER = 130
-"""Typer catches Ctrl-C in a command, and returns this code."""
+"""The exit code that Typer returns when it catches Ctrl-C in a command."""
 
 ClickException: Any = next(base for base in typer.BadParameter.__mro__ if base.__name__ == "ClickException")
 """The base of typer's errors for invalid arguments. Its module depends on the version of typer."""
@@ -191,11 +191,11 @@ def build_parser(program: Program, name: str, function: Callable[..., int]) -> C
 
 
 OTHER_OPTIONS = {"--nodes": "--servers", "--members": "--servers", "--health": "--down", "--timeout": "--max-seconds"}
-"""Options that users may try, and the option to suggest for each."""
+"""Maps nonexistent options that users are likely to try to the option that the error message suggests."""
 
 
 def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
-    """Return an error of typer in the style of our own errors."""
+    """Convert one of Typer's errors for invalid arguments into a UsageError that is worded like our own."""
     if type(error).__name__ == "NoSuchOption":
         known = [name for parameter in parser.params for name in (*parameter.opts, *parameter.secondary_opts)]
         options = [name for name in known if name.startswith("-")]

@@ -25,7 +25,7 @@ class OptionsRecord:
     """
 
     DEFAULTS: ClassVar[Mapping[str, Any]] = {}
-    """Lets a subclass change the defaults of inherited options."""
+    """The defaults that a subclass overrides for inherited options, by field name."""
 
     context: typer.Context
 
@@ -41,11 +41,10 @@ class OptionsRecord:
         return [name for name, source in sources.items() if source and source.name == "COMMANDLINE"]
 
     def to_dict(self) -> dict[str, Any]:
-        """Return the values of the options and arguments, except those that are None."""
         return {name: value for name in self.declarations() if (value := getattr(self, name)) is not None}
 
     def keywords_for(self, function: Callable[..., object], **overrides: Any) -> dict[str, Any]:
-        """Return the arguments for a function's keyword-only parameters that have the names of options.
+        """Return the option values to pass to a function: those named like one of its keyword-only parameters.
 
         An option that is None is omitted if the function has a default for it.
         """
@@ -65,7 +64,7 @@ class OptionsRecord:
 
 
 def expand_record(command: Callable[..., int]) -> Callable[..., int]:
-    """Return the function for typer to call. The command's parameter `options`, if any, becomes one for each field."""
+    """Wrap a command that takes an `OptionsRecord` in a function for Typer, which has one parameter per option."""
     record: type[OptionsRecord] | None = command.__annotations__.get("options")
     if record is None:
         return command

@@ -16,7 +16,10 @@ class OptionGroup(NamedTuple):
     title: str
 
     def option(self, metavar: str, text: str, *names: str, default: object = None) -> Any:
-        """Declare an option with a value. Without `names`, it is named after its field. `default=...` requires it."""
+        """Declare an option that takes a value. It is named after its field unless `names` are given.
+
+        Pass `default=...` to make the option required.
+        """
         return typer.Option(default, *names, help=text, metavar=metavar, rich_help_panel=self.title)
 
     def flag(self, text: str, *names: str, default: bool | None = False) -> Any:
@@ -89,7 +92,7 @@ def parse_memory(text: str | None) -> int | None:
 
 
 def parse_candidates(text: str | None, names: Sequence[str]) -> dict[int, int]:
-    """Return the index of the server that may start elections, by term. `names` lists the cluster's servers."""
+    """Parse --candidates into a map from each term to the index of the only server that may campaign in it."""
     example = f"1:{names[0]},2:{names[-1]}"
     pairs = parse_list("--candidates", text, r"(\d{1,3})\s*:\s*(\w{1,9})", example) if text else []
     candidates: dict[int, int] = {}
@@ -101,7 +104,7 @@ def parse_candidates(text: str | None, names: Sequence[str]) -> dict[int, int]:
 
 
 def parse_cut(text: str | None, names: Sequence[str]) -> tuple[tuple[int, int], ...]:
-    """Return a pair of server indexes for each two-way cut. `names` lists the cluster's servers."""
+    """Parse a list of cut links, such as "0-2", into pairs of indexes into the server `names`."""
     example = ",".join(f"{names[0]}-{other}" for other in names[1:3]) or "SERVER-SERVER"
     pairs = parse_list("--cut", text, r"(\w{1,9})\s*-\s*(\w{1,9})", example) if text else []
     return tuple(parse_link(one, "-", other, names) for one, other in pairs)

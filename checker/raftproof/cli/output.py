@@ -14,23 +14,22 @@ from raftproof.common.saved_files import FileKind
 from raftproof.common.version import __version__
 
 STDOUT = "-"
-"""With this value, --json prints the JSON document on stdout instead of the report."""
+"""The value of --json that prints the JSON document on stdout instead of the text report."""
 
 
 def print_text(text: str, json_target: str | None) -> None:
-    """Print a part of a report, unless --json has taken stdout."""
+    """Print a part of the text report, unless --json prints its document on stdout."""
     if json_target != STDOUT:
         typer.echo(text)
 
 
 def print_report(report: Report, json_target: str | None) -> None:
-    """Print a report, and write its JSON document if --json is given."""
     write_json(report.document, json_target)
     print_text(report.text, json_target)
 
 
 def write_json(document: dict[str, Any], target: str | None) -> None:
-    """Write a document as --json says: to a file, to stdout, or not at all. Raises UsageError if that fails."""
+    """Write a JSON document to the file or stdout that --json names, if any. Raises UsageError if that fails."""
     if target == STDOUT:  # JSON must be UTF-8, whatever the encoding of stdout is, so it gets only ASCII
         typer.echo(re.sub(r"[^\0-\x7f]+", lambda text: json.dumps(text[0])[1:-1], json_text(document)), nl=False)
     elif target:

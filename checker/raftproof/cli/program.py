@@ -13,7 +13,7 @@ class Command(NamedTuple):
     """A command of a program. It names its functions instead of importing them, so only the command that runs loads."""
 
     name: str
-    """One word, or the name of a group and a word."""
+    """The name that users type: one word such as "check", or a group and a word such as "judge trace"."""
     function: str
     """The function that implements the command, as MODULE.FUNCTION in the program's package `cli`."""
     summary: str
@@ -29,15 +29,15 @@ class Program:
     name: str
     description: str
     uses: Mapping[str, Sequence[Command]]
-    """The commands, under the headings of the help."""
+    """The program's commands, grouped by the headings under which the help lists them."""
     everyday_commands: Sequence[str]
-    """The commands that `-h` describes. It only names the others."""
+    """The commands that the short help (`-h`) describes. The other commands are only listed by name."""
     everyday_options: Mapping[str, str]
-    """By command, the options that `COMMAND -h` shows. A command that is missing here shows all of its options."""
+    """Maps a command to the options that `COMMAND -h` shows. A command without an entry shows all of its options."""
     groups: Mapping[str, str]
     """The help of each group of commands, in the form of a command's docstring."""
     other_words: Mapping[str, str]
-    """Words that users may try as commands, and the command to suggest for each."""
+    """Maps nonexistent commands that users are likely to try to the command that the error message suggests."""
     moved_commands: Mapping[str, str] = field(default_factory=dict)
     """Commands and groups that an earlier version had, and the error message for each."""
 
@@ -49,7 +49,7 @@ class Program:
         return [command for name, command in self.commands.items() if name.startswith(f"{group} ")]
 
     def load(self, function: str) -> Callable[..., Any]:
-        """Import a function that a command names."""
+        """Import and return a function that is given as MODULE.FUNCTION, such as `Command.function`."""
         module, _, name = function.rpartition(".")
         loaded: Callable[..., Any] = getattr(import_module(f"{self.name}.cli.{module}"), name)
         return loaded

@@ -16,10 +16,10 @@ from raftproof.common.resource_limits import SearchProgress
 from raftproof.common.wording import counted_states, depth_text, printable
 
 PLAIN_INTERVAL_SECONDS = 10.0
-"""Time between two lines if they cannot be redrawn, as in the log of a CI job."""
+"""The time between two progress lines if stderr is not a terminal, as in the log of a CI job."""
 
 PULSE_SECONDS = 2.0
-"""How often a search that reports nothing, such as during an audit, shows that it is still working."""
+"""The time between two "still working" messages while a search reports no progress of its own."""
 
 ERASE_LINE = "\r\x1b[2K"
 
@@ -34,7 +34,6 @@ class StatusLine:
 
     @property
     def is_live(self) -> bool:
-        """Whether the line is redrawn in place."""
         return self._live is not None
 
     def show(self, text: str, at_once: bool = False) -> None:
@@ -139,7 +138,7 @@ def pulsing(show: Callable[[float], None]) -> Iterator[None]:
 def progress_on_stderr(
     title: str, describe: Callable[[SearchProgress], str] = exploration_progress, may_redraw: bool = True
 ) -> Iterator[Callable[[SearchProgress], None]]:
-    """Yield the `progress` callback for a search."""
+    """Show a search's progress on stderr while the block runs, and yield the `progress` callback that updates it."""
     has_reported = False
     note = ""
 

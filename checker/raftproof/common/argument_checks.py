@@ -24,7 +24,7 @@ from raftproof.common.wording import counted, listed
 F = TypeVar("F", bound=Callable[..., Any])
 
 MAX_CONVERTED_ITEMS = 100_000
-"""A longer generator is refused instead of being converted to a list, because it may be endless."""
+"""The maximum number of items to convert from a generator to a list. A longer one is refused, as it may be endless."""
 
 PLAIN_TYPES = {
     str: "a string",
@@ -46,7 +46,7 @@ ADVICE = {
     "Labels": "to change how a report shows your model, subclass raftproof.checking.report.labels.PlainLabels",
     "Deployment": "for example, pass Deployment({'east': ['a', 'b'], 'west': ['c']})",
 }
-"""How to get a value of a class. The classes are given by name, because this module must not import them."""
+"""Maps a class name to advice on how to obtain an instance, for the error about an argument of the wrong type."""
 
 
 def checks_arguments(function: F) -> F:
@@ -197,7 +197,7 @@ def is_container_for(value: object, option: Any) -> bool:
 
 
 def items_of(container: Any, option: Any) -> Iterator[tuple[str, Any, Any]]:
-    """Yield the items of a container, each with a template for its name and with its annotation."""
+    """Yield (label, item, expected type) for each item of a container. The label is a template such as "{}[0]"."""
     parameters = get_args(option)
     if issubclass(get_origin(option), Mapping):
         for key, item in container.items():
@@ -210,7 +210,7 @@ def items_of(container: Any, option: Any) -> Iterator[tuple[str, Any, Any]]:
 
 
 def expectation(annotation: Any) -> str:
-    """Return what an annotation expects in words, with advice on how to get such a value."""
+    """Describe a type annotation in words for an error message, with advice on how to obtain such a value."""
     kinds = [kind for option in options_of(annotation) for kind in (option, *get_args(option))]
     advice = [ADVICE[kind.__name__] for kind in kinds if isinstance(kind, type) and kind.__name__ in ADVICE]
     return "; ".join([f"expected {in_words(annotation)}", *advice[:1]])

@@ -18,7 +18,7 @@ if sys.platform == "win32":
     import psutil
 
 WORKER_BYTES = 400 * MIB
-"""The least memory that a worker gets. Python and its libraries need half of it."""
+"""The minimum memory to allow for each worker process. Python and its libraries alone need half of it."""
 
 OWN_CGROUPS = Path("/proc/self/cgroup")
 CGROUP_ROOT = Path("/sys/fs/cgroup")
@@ -74,7 +74,7 @@ def cgroup_folders(controller: str) -> Iterator[Path]:
 
 
 def read_limits(*files: Path) -> list[int]:
-    """Return the numbers in those cgroup files that exist. "max" and -1 mean no limit, and are omitted."""
+    """Return the limits that the given cgroup files contain, skipping missing files and "max" or -1 (no limit)."""
     words: list[bytes] = []
     for file in files:
         with suppress(OSError):

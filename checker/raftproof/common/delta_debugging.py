@@ -10,10 +10,10 @@ Found = TypeVar("Found")
 def shrink(
     found: Found, events_of: Callable[[Found], Sequence[E]], repeat: Callable[[Sequence[E]], Found | None]
 ) -> Iterator[Found]:
-    """Yield ever shorter behaviours, the last of which needs all its events.
+    """Minimize a failing sequence of events by delta debugging, and yield each shorter behaviour that still fails.
 
-    Tries to leave out large parts first, so it can handle long behaviours. `repeat` executes events and returns the
-    behaviour if it still shows the fault; it may leave out events without effect.
+    Large parts are removed first. `repeat` executes the given events, and returns the behaviour if it still fails; it
+    may drop events that have no effect. No single event can be removed from the last behaviour.
     """
     while True:
         length = len(events_of(found))

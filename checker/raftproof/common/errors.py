@@ -15,7 +15,7 @@ MIN_SIMILARITY = 0.7
 """How similar a known name must be for a suggestion, from 0 to 1. difflib's default suggests unrelated names."""
 
 RECORDS = "the records"
-"""The name of a history or trace that is passed as Python values. Its records are numbered like the lines of a file."""
+"""The file name that errors show for a history or trace that was passed as Python values instead of a file."""
 
 
 class RaftproofError(Exception):
@@ -104,7 +104,7 @@ def require_unix(feature: str) -> None:
 
 
 def unexpected_exit(error: SystemExit) -> ModelError:
-    """Return the error for user code that tried to end the program, with the place of the call."""
+    """Return the error to raise when the user's code calls `sys.exit`, naming the line of that call."""
     frame, line = list(traceback.walk_tb(error.__traceback__))[-1]
     place = f"{frame.f_code.co_filename}:{line}"
     return ModelError(f"the checked code raised SystemExit({error.code!r}) at {place}: expected it to return")

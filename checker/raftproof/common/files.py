@@ -78,7 +78,7 @@ def try_writing(path: Path) -> None:
 
 
 def require_directory(directory: Path | None, option: str) -> None:
-    """Create the directory of an option. Raises UsageError if no file can be written there."""
+    """Create the output directory that an option names. Raises UsageError if no file can be written there."""
     try:
         if directory:
             directory.mkdir(parents=True, exist_ok=True)
@@ -96,7 +96,7 @@ def temporary_directory(prefix: str, option: str) -> Path:
 
 
 def cache_home() -> Path | None:
-    """Return the directory for files that can be made again, which may not exist yet; None without a home."""
+    """Return raftproof's cache directory, which may not exist yet, or None if the user has no home directory."""
     home = os.environ.get("RAFTPROOF_CACHE") or Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "raftproof")
     try:
         return Path(home).expanduser().absolute()

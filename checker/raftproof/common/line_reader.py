@@ -15,7 +15,7 @@ from typing import IO, Any
 from raftproof.common.errors import RECORDS, FormatError
 
 MAX_LINE_BYTES = 16 * 2**20
-"""Limit in bytes, so that an invalid file cannot fill the memory."""
+"""The maximum length of an input line, so that an invalid file cannot fill the memory."""
 
 GZIP_MAGIC = b"\x1f\x8b"
 
@@ -39,7 +39,7 @@ class Lines:
         self._peeked: list[str] = []
 
     def peek(self) -> str:
-        """Return the next line that is not empty, and leave it to be read."""
+        """Return the next non-empty line without consuming it."""
         self._peeked = [next(filter(str.strip, self), "")]
         return self._peeked[0]
 
@@ -72,7 +72,7 @@ class Lines:
             return line.decode(encoding, errors="replace")
 
     def error(self, what: str, line: int | None = None) -> FormatError:
-        """Return the error for the latest line, or for an earlier one."""
+        """Return a FormatError that points to the line last read, or to `line` if it is given."""
         return FormatError(self.name, self.number if line is None else line, what)
 
 

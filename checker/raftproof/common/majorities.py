@@ -7,7 +7,7 @@ from raftproof.common.errors import UsageError
 
 
 def _require_integer(servers: object) -> None:
-    """Check the argument of a quorum function. With a decorator, `prove_code` could not read the rules that call it."""
+    """Raise UsageError unless `servers` is an integer. This is no decorator, because `prove_code` cannot read those."""
     if not isinstance(servers, Integral):
         raise UsageError(f"invalid servers {servers!r}: expected the number of servers, as an integer")
 

@@ -28,7 +28,7 @@ class Rng:
 
 
 def seed_of_walk(seed: int, number: int) -> int:
-    """Return the seed that repeats walk `number` (from 0) as the first walk of a simulation."""
+    """Return the seed of random walk `number` (from 0). A simulation with that seed begins with the same walk."""
     if number == 0:
         return seed
     return int.from_bytes(sha256(f"{seed}/{number}".encode()).digest()[:4], "big")

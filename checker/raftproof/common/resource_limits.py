@@ -16,7 +16,7 @@ PROGRESS_SECONDS = 0.25
 """The shortest time between two reports of progress."""
 
 MAX_ALARM_S = 10**6
-"""Longer alarms overflow the timers of some systems."""
+"""The longest time limit for which a timer is set, because longer ones overflow the timers of some systems."""
 
 
 @dataclass(frozen=True)
@@ -51,16 +51,16 @@ class SearchLimits:
     """Limits of an exploration; None is no limit. Raises UsageError for an invalid one."""
 
     max_states: int | None = None
-    """Distinct states."""
+    """The maximum number of distinct states to explore."""
 
     max_depth: int | None = None
-    """Steps from the initial state."""
+    """The maximum number of steps from the initial state."""
 
     max_seconds: float | None = None
-    """The time for compiling does not count, so a first run has the same verdict as later ones."""
+    """The time limit. Compilation does not count, so that a first run has the same verdict as later ones."""
 
     max_memory: int | None = None
-    """Bytes of the whole Python process."""
+    """The memory limit for the whole Python process, in bytes."""
 
     def __post_init__(self) -> None:
         _require_at_least("max_states", self.max_states, 1)
@@ -167,7 +167,7 @@ class Budget:
         self.activity = ""
 
     def continue_from(self, earlier: "Budget") -> None:
-        """Count the time of an earlier search too."""
+        """Start this budget's clock where an earlier search's clock started, so that both share one time limit."""
         self._start = earlier._start
         self._counted_from = earlier._counted_from
 
@@ -179,12 +179,12 @@ class Budget:
         return SEARCH_CLOCK.now() - self._counted_from
 
     def remaining_limits(self) -> SearchLimits:
-        """Return the limits with the time that is left."""
+        """Return the search limits, with `max_seconds` reduced by the time already used."""
         most = self.limits.max_seconds
         return replace(self.limits, max_seconds=most and max(0, most - self._counted_seconds()))
 
     def note(self, text: str) -> bool:
-        """Report a slow task; return whether anybody gets reports."""
+        """Announce a slow task, such as compiling, to the progress callback. Return whether there is a callback."""
         if self._progress:
             self._progress(
                 SearchProgress(states=0, transitions=0, depth=0, frontier=0, seconds=self.seconds, note=text)

@@ -21,12 +21,12 @@ def interpreter_command(*arguments: str) -> list[str]:
 
 
 def environment_with_import_path() -> dict[str, str]:
-    """Return the environment for a child process that must unpickle the functions and classes of this process."""
+    """Return the environment for a child process, with a PYTHONPATH that lets it import this process's modules."""
     return os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
 
 
 def drop_current_folder() -> None:
-    """Undo the entry that `python -m` has added to `sys.path`."""
+    """Remove the current folder from the front of `sys.path`, where `python -m` puts it."""
     if not sys.flags.safe_path and sys.path[0] == os.getcwd():
         del sys.path[0]
 
@@ -75,7 +75,7 @@ def importing_module() -> Mapping[str, Any]:
 
 
 def import_root(module: Mapping[str, Any]) -> Path | None:
-    """Return the folder that contains a module, or its outermost package. `module` are its global variables."""
+    """Return the folder that contains a module or its outermost package, given the module's global variables."""
     file = module.get("__file__")
     if not file:
         return None

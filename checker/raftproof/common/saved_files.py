@@ -56,7 +56,7 @@ class FileKind(Enum):
 
 
 LINE_KINDS = (FileKind.TRACE, FileKind.ETCD_TRACE, FileKind.HISTORY)
-"""These files contain one JSON value per line. Every other kind is a single JSON document."""
+"""The kinds of files that contain one JSON value per line. Every other kind is a single JSON document."""
 
 
 class FileSignature(msgspec.Struct):
@@ -77,7 +77,7 @@ class FileSignature(msgspec.Struct):
 
     @property
     def file_kind(self) -> FileKind | None:
-        """The kind regardless of the format's version, so that its reader can report an unsupported version."""
+        """The kind of file that these fields identify, ignoring the format's version, which the reader checks."""
         if self.process is not None:  # a history's header is optional, and its events may contain any other field
             return FileKind.HISTORY
         if self.tag == "trace" or (isinstance(self.event, dict) and "nid" in self.event):
@@ -93,7 +93,7 @@ def without_version(format: str) -> str:
 
 
 def parse_signature(text: str | bytes) -> FileSignature:
-    """Return the signature of a JSON object, or an empty signature for any other text."""
+    """Decode the top-level JSON fields that identify a file's kind. They are all unset if the text is not an object."""
     try:
         return msgspec.json.decode(text, type=FileSignature)
     except JSON_ERRORS:

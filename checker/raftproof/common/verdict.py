@@ -41,7 +41,7 @@ POSITIVE: tuple[Verdict, ...] = ("holds", "proved", "accept", "not violated")
 """The verdicts that confirm a claim. Only these have the exit code 0."""
 
 NEGATIVE: tuple[Verdict, ...] = ("violated", "refuted", "reject")
-"""The verdicts that rest on a counterexample. They stand even if other parts of the claim remain open."""
+"""The verdicts that rest on a counterexample. An open condition does not make them inconclusive."""
 
 EXPLANATIONS = {
     "vacuous": "no property is violated, but an expected situation never occurred",
@@ -49,7 +49,7 @@ EXPLANATIONS = {
 }
 
 MAX_REPR_LENGTH = 240
-"""pytest cuts the middle out of a longer representation."""
+"""The maximum length of a result's `repr`, because pytest cuts the middle out of a longer one."""
 
 
 class VerificationError(AssertionError):

@@ -7,7 +7,7 @@ from typing import TypeVar
 Name = TypeVar("Name", bound=str)
 
 SEPARATORS = re.compile(r"[\s_.,:'()/-]")
-"""The characters that do not distinguish names. Operators do, because a user may name a property "x < 3"."""
+"""Matches the spaces and punctuation that are ignored when names are compared. Operators such as "<" are not."""
 
 
 def counted(number: int, noun: str, plural: str | None = None) -> str:
@@ -18,7 +18,7 @@ def counted(number: int, noun: str, plural: str | None = None) -> str:
 
 
 def span(first: int, last: int) -> str:
-    """Return a range of numbers, such as "2-5"; a single number if both ends are equal."""
+    """Format a range of numbers, such as "2-5", or a single number if both ends are equal."""
     return str(first) if first == last else f"{first}-{last}"
 
 
@@ -48,12 +48,12 @@ def join_lines(lines: Iterable[str]) -> str:
 
 
 def requirement_text(action: str, precondition: str) -> str:
-    """Return a clause that says what an action of the specification requires, given the meaning of a false guard."""
+    """Return the clause "ACTION requires that ...", given the description of the guard that was false."""
     return f"{action} requires that {name_the_server(precondition)}"
 
 
 def name_the_server(clause: str) -> str:
-    """Replace a leading "it" or "its", which after the name of an action or a guard would seem to refer to that."""
+    """Replace a leading "it" or "its" with "the server" or "the server's", so that a clause is clear on its own."""
     return re.sub(r"^its\b", "the server's", re.sub(r"^it\b", "the server", clause))
 
 
@@ -63,7 +63,7 @@ def server_phrase(name: str) -> str:
 
 
 def spelling_key(name: str) -> str:
-    """Return what all spellings of a name have in common.
+    """Normalize a name, so that spellings that differ only in case or punctuation compare equal.
 
     >>> {spelling_key(name) for name in ("Election Safety", "ElectionSafety", "election-safety", "election_safety")}
     {'electionsafety'}

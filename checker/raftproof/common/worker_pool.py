@@ -58,10 +58,10 @@ R = TypeVar("R")
 MAX_WORKERS = 1_000
 
 MAX_RETRIES = 3
-"""How often the task of a worker that died is repeated."""
+"""How many times a task is retried after its worker has died."""
 
 TASKS_AHEAD = 32
-"""Tasks for each worker that are submitted before their results are needed."""
+"""How many tasks per worker are submitted ahead of the result that the caller is waiting for."""
 
 POLL_SECONDS = 1
 """The longest single wait for a result. Windows delivers Ctrl-C only between waits, and a Ray cluster may grow."""
@@ -70,12 +70,12 @@ KILLED_STATUSES = (-9, -15)
 """The exit statuses after SIGKILL and SIGTERM."""
 
 NEW_PROCESS_GROUP: dict[str, Any] = {"process_group": 0}
-"""With these arguments of Popen, Ctrl-C reaches only this process, which reports the results so far."""
+"""The Popen arguments that give a worker its own process group, so that Ctrl-C reaches only the main process."""
 if sys.platform == "win32":
     NEW_PROCESS_GROUP = {"creationflags": subprocess.CREATE_NEW_PROCESS_GROUP}
 
 RAY_ENVIRONMENT = {"RAY_USAGE_STATS_ENABLED": "0", "RAY_COLOR_PREFIX": "0"}
-"""Ray must not phone home, nor colour the lines that it forwards, because our output escapes control characters."""
+"""Environment variables that turn off Ray's usage statistics, and its colours, which our output would escape."""
 
 
 class WorkerLostError(ChildProcessError):
@@ -90,7 +90,6 @@ class Tasks:
 
     @property
     def width(self) -> int:
-        """The number of workers."""
         return 1
 
     def share_memory(self, memory: int | None, count: int) -> tuple[int, int | None]:
@@ -222,7 +221,7 @@ class LocalTasks(RemoteTasks):
 
 
 def pickle_with_modules(task: object) -> bytes:
-    """Return a request for a fork server: the names of our own modules that a task refers to, and the pickled task."""
+    """Pickle a task for a fork server, with the names of our modules that the server should import first."""
     modules: list[str] = []
 
     class RecordingPickler(pickle.Pickler):
@@ -301,7 +300,7 @@ class WorkerPool:
 
 
 def wait_for_start(worker: subprocess.Popen[bytes]) -> None:
-    """Raise WorkerStartError if a new worker fails. A worker that is killed is merely lost, and will be replaced."""
+    """Wait until a new worker has started. Raises WorkerStartError if it fails, but not if it is merely killed."""
     assert worker.stdout
     output = ""
     for line in worker.stdout:
@@ -324,20 +323,18 @@ def exchange(worker: subprocess.Popen[bytes], task: bytes) -> bytes | None:
 
 
 def becomes_ready(fork_server: subprocess.Popen[bytes]) -> bool:
-    """Wait until the process that has just answered has exited; return whether the server accepts another task."""
+    """Wait until a fork server's child has exited, and return whether the fork server is ready for another task."""
     assert fork_server.stdout
     return fork_server.stdout.read(1) == READY
 
 
 def cancel(worker: subprocess.Popen[bytes]) -> None:
-    """Tell a worker to exit, even if it is executing a task."""
     assert worker.stdin
     with suppress(OSError):
         worker.stdin.close()
 
 
 def stop(worker: subprocess.Popen[bytes]) -> None:
-    """Cancel a worker, and wait until it has ended."""
     assert worker.stdout
     cancel(worker)
     worker.stdout.close()
@@ -392,7 +389,7 @@ def tasks_on(
     code: Callable[[], str] = source_digest,
     package: str | None = None,
 ) -> Iterator[Tasks]:
-    """Yield the tasks for the options --workers and --ray. By default, `default_workers` chooses their number.
+    """Yield a pool of local or Ray workers, as --workers and --ray ask. `default_workers` gives the default size.
 
     The address of Ray is HOST:PORT, "auto", or "local[:WORKERS]" for a new cluster. `code` must return the same hash on
     all its machines. If the tasks belong to another `package` than raftproof, every worker must also have the same
@@ -442,7 +439,6 @@ def running_ray(address: str, options: dict[str, Any]) -> Iterator[Any]:
 
 
 def set_variable(name: str, value: str | None) -> None:
-    """Set an environment variable, or remove it if the value is None."""
     if value is None:
         os.environ.pop(name, None)
     else:
@@ -455,7 +451,7 @@ def require_valid_workers(workers: int | None) -> None:
 
 
 def require_reachable(address: str) -> None:
-    """Raise UsageError at once: Ray would try for many minutes."""
+    """Raise UsageError if no Ray cluster answers at the address, because Ray itself would retry for many minutes."""
     found = re.fullmatch(r"(?:ray://)?(?P<host>[\w.-]+):(?P<port>\d{1,5})", address)
     if not found or found["host"] == "local":
         raise UsageError(f"invalid --ray {address!r}: expected HOST:PORT, auto, local or local:WORKERS")

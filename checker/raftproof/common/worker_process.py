@@ -33,26 +33,26 @@ R = TypeVar("R")
 PACKAGES = ("raftspec", "raftimpl", "raftproof")
 
 BEFORE_WORKER_EXITS: list[Callable[[], None]] = []
-"""A worker calls these when it is cancelled or has no more tasks, possibly from another thread."""
+"""The clean-up functions that a worker calls before it exits, possibly from another thread."""
 
 EXITS_AFTER_TASK = threading.Event()
-"""Set in a process that executes only one task, which therefore need not free its memory."""
+"""A flag that is set if this process exits after a single task, and therefore need not free its memory."""
 
 EXIT_LOCK = threading.Lock()
-"""Several threads of a worker may want to exit, and none may cut another's clean-up short."""
+"""The lock that a worker's thread takes in order to exit, so that no thread cuts another's clean-up short."""
 
 ANSWERED_STATUS = 99
 """The exit status of a process that has sent the whole outcome of its only task. A cancelled worker exits with 0."""
 
 READY = b"\0"
-"""A fork server sends this byte after its child has answered and exited. No pickle starts with it."""
+"""The byte that a fork server sends after its child has answered and exited. No pickle starts with this byte."""
 
 
 STARTUP_CODE = f"import os, sys; sys.stderr = open(os.dup(1), 'w', encoding='utf-8'); import {__name__} as worker"
 """The first statements of a new worker. Until the worker has started, its errors go to the caller."""
 
 STARTED = b"\0started\n"
-"""A new worker sends this line when it can accept tasks. If it fails earlier, it sends its traceback instead."""
+"""The line that a new worker sends when it is ready for tasks. If it fails earlier, it sends its traceback instead."""
 
 
 class WorkerStartError(ChildProcessError):
@@ -60,7 +60,7 @@ class WorkerStartError(ChildProcessError):
 
     @classmethod
     def caused_by(cls, error: Exception | str) -> "WorkerStartError":
-        """Describe an exception, or the last line of a traceback."""
+        """Build the error for a worker that could not start, from an exception or from the last line of a traceback."""
         text = error if isinstance(error, str) else f"{type(error).__name__}: {error}"
         return cls(f"cannot start a worker process: {text.strip().splitlines()[-1]}")
 
@@ -116,7 +116,6 @@ class TaskOutcome(NamedTuple):
 
 
 def call(code: Callable[[], str], expected: str, function: Callable[[T], R], item: T) -> TaskOutcome:
-    """Execute a task in a worker; return its result or its exception."""
     try:
         if code() != expected:
             raise UsageError(f"the worker on {socket.gethostname()} has another version of raftproof or of the rules")
@@ -145,7 +144,7 @@ def source_digest(names: tuple[str, ...] = PACKAGES) -> str:
 
 
 def with_package(code: Callable[[], str], package: str | None) -> str:
-    """Return the hash from `code`, extended by the hash of a further package if one is named."""
+    """Return the source hash that `code` computes, followed by the source hash of `package` if one is named."""
     return code() + (source_digest((package,)) if package else "")
 
 
@@ -154,7 +153,7 @@ def digest_of(files: Iterable[Path]) -> str:
 
 
 def work() -> None:
-    """Execute the tasks on stdin, and write their outcomes to stdout."""
+    """Run a worker's main loop: read pickled tasks from stdin, execute them, and write their outcomes to stdout."""
     requests: SimpleQueue[bytes] = SimpleQueue()
     tasks, outcomes = task_pipes()
 
@@ -233,7 +232,7 @@ def preload(module: str) -> None:
 
 
 def wait_for_answer(child: int) -> None:
-    """Wait for a fork. If it was lost or cancelled, exit likewise, because the pipe may contain half an outcome."""
+    """Wait for a forked child. If it died or was cancelled, exit too, because the pipe may hold half of its result."""
     _, wait_status = os.waitpid(child, 0)
     status = os.waitstatus_to_exitcode(wait_status)
     if status != ANSWERED_STATUS:

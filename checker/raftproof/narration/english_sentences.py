@@ -14,7 +14,7 @@ from raftproof.narration.records import NarratedStep, ShownState
 from raftproof.oracle import trace_format as trace
 
 LogView = Literal["exact", "applied", "unrelated"]
-"""What a shown log reveals: the effect of the message, only the applied entries, or a change for another cause."""
+"""How to interpret a step's displayed log: as the message's effect, as only the applied entries, or as unrelated."""
 
 
 def entries_text(first: int, last: int) -> str:
@@ -22,7 +22,7 @@ def entries_text(first: int, last: int) -> str:
 
 
 def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for each type
-    """Return a message as a noun."""
+    """Describe a message as a noun phrase for use in a sentence."""
     match message:
         case trace.RequestVote():
             return "a vote request"
@@ -99,7 +99,7 @@ def add_sentence(
 
 
 def ending_text(before: ShownState, step: trace.TraceStep, is_elected: bool) -> str:
-    """Return the facts that a step's sentence still lacks: a new term or role, and the timer or failed call."""
+    """Return the end of a step's sentence, which names a new term or role, and the timer or failed call behind it."""
     is_of_loop = bool(step.timer or step.failed_call)
     text = ""
     if is_of_loop and step.state.role == "follower" and step.state.term != before.term:
@@ -112,7 +112,7 @@ def ending_text(before: ShownState, step: trace.TraceStep, is_elected: bool) -> 
 
 
 def unprompted_text(before: ShownState, step: trace.TraceStep, applies_later: bool) -> str:
-    """Describe a step without a message, unless its input says more than its effect."""
+    """Describe a step that receives no message, such as a timeout. Return "" if its default description is better."""
     if step.failed_call and step.event != "timeout":
         return f"sees that {failed_call_text(step)}"
     is_timer = step.event in ("timeout", "other")
@@ -149,7 +149,7 @@ def failed_call_text(step: trace.TraceStep) -> str:
 
 
 def is_answer(sent: trace.Message, request: trace.Message) -> bool:
-    """Return whether a message may answer a request. The same step may also release messages that were waiting."""
+    """Return whether `sent` has the right type and receiver to be the response to `request`."""
     return sent.to == request.sender and type(sent).__name__ == f"{type(request).__name__}Response"
 
 
@@ -209,7 +209,7 @@ def log_change_text(before: ShownState, after: ShownState, message: trace.Messag
 
 
 def has_all(state: ShownState, request: trace.AppendEntries) -> bool:
-    """Return whether a request has entries, and a log lacks none of them."""
+    """Return whether an AppendEntries request carries entries, and the server's log is not known to lack any."""
     entries = enumerate(request.entries, request.prev_index + 1)
     return bool(request.entries) and not any(lacks(state, index, entry.term) for index, entry in entries)
 

@@ -43,7 +43,7 @@ class Page(NamedTuple):
 
 
 def to_json(page: Page) -> str:
-    """Return a page as JSON that cannot end a script element. `static/types.d.ts` has its type."""
+    """Serialize a page as JSON that is safe to embed in a <script> element. `static/types.d.ts` declares its type."""
     diagram = Diagram(page.narration)
     data: dict[str, Any] = msgspec.to_builtins(page.narration)
     data["drawing"] = drawing_of(diagram)
@@ -66,7 +66,7 @@ def to_json(page: Page) -> str:
 
 
 def drawing_of(diagram: Diagram) -> str:
-    """Return HTML that places each shape in the grid of the rows. CSS numbers the lines of a grid from 1."""
+    """Return the sequence diagram as HTML, with each shape placed in the CSS grid rows of its steps."""
     boxes = [
         f'<svg style="grid-row:{shape.first_row + 1}/{shape.last_row + 1}">{shape.markup}</svg>'
         for shape in diagram.shapes()
@@ -75,7 +75,7 @@ def drawing_of(diagram: Diagram) -> str:
 
 
 def html(page: Page) -> str:
-    """Return a complete HTML file for one behaviour."""
+    """Return a complete HTML file that shows one narrated run."""
     return document(to_json(page), is_live=page.options is not None)
 
 
@@ -96,7 +96,7 @@ def findings_html(title: str, pages: Mapping[str, Page], above: str, below: str)
 def document(
     data: str, is_live: bool = False, title: str = "raftproof", above: str = "", below: str = "", style: str = ""
 ) -> str:
-    """Fill in `static/page.html`. Its policy lets only its own script run, and only a live page make requests."""
+    """Fill in the template `static/page.html`, with a Content Security Policy that allows only our own script."""
     modules = ("elements.js", "steps.js", "panel.js", *(("faults.js", "explorer.js") if is_live else ("report.js",)))
     script = re.sub(r"^import .*\n", "", "\n".join(map(static_file, modules)), flags=re.MULTILINE)
     digest = b64encode(sha256(script.encode()).digest()).decode()

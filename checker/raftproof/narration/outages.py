@@ -32,14 +32,13 @@ class Outage(NamedTuple):
     cut: frozenset[tuple[int, int]] = frozenset()
 
     def toggle(self, pid: int, peer: int | None) -> tuple["Outage", OutageChange]:
-        """Begin or end the fault of a process, or of its link to `peer`. Return the new outage and the change."""
+        """Take a process down or up, or cut or heal its link to `peer`. Return the new outage and what has changed."""
         if peer is None:
             return self._replace(down=self.down ^ {pid}), OutageChange(None, pid not in self.down)
         link = (min(pid, peer), max(pid, peer))
         return self._replace(cut=self.cut ^ {link}), OutageChange(peer, link not in self.cut)
 
     def connects(self, one: int, other: int) -> bool:
-        """Return whether two processes are up and can talk to each other."""
         return not ({one, other} & self.down or {(one, other), (other, one)} & self.cut)
 
     def prevents(self, pid: int, input: Any) -> bool:

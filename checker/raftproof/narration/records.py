@@ -11,10 +11,10 @@ from msgspec import Struct, field
 from raftproof.common.wording import server_phrase
 
 COMMITTED_LANE = -1
-"""In a `Place`: the log of all entries that any server has ever committed."""
+"""The special lane with which a `Place` refers to the log of all entries that any server has ever committed."""
 
 WHOLE_SERVER = 0
-"""In a `Place`: the server itself, not one of its entries."""
+"""The special index with which a `Place` refers to a server as a whole, rather than to one of its entries."""
 
 DOWN = "down"
 """The role of a process that has crashed, or that the user of the explorer keeps down."""
@@ -164,7 +164,7 @@ class Narration(Struct):
 
     @property
     def has_variables(self) -> bool:
-        """Whether the only lane is that of shared variables, which has no name."""
+        """Whether the narration is of a model with shared variables, which has a single lane without a name."""
         return self.lanes == [""]
 
     def sentence(self, step: NarratedStep, text: str | None = None) -> str:
@@ -178,10 +178,10 @@ class Narration(Struct):
         self.steps[start].heading = heading
 
     def grounds_of(self, position: int) -> set[int]:
-        """Return the earlier steps on which a step depends directly. Both count from 0, like the list `steps`.
+        """Return the positions in `steps` of the earlier steps on which the step at `position` depends directly.
 
-        They have sent its message, or given its server the term and vote, the role, the log or the commit index that it
-        has.
+        These are the step that sent its message, and the steps that last changed its server's term, vote, role, log or
+        commit index.
         """
         step = self.steps[position]
         last_change = {}
@@ -197,7 +197,6 @@ class Narration(Struct):
         return {*last_change.values(), *([sent - 1] if sent else [])}
 
     def final_states(self) -> list[ShownState]:
-        """Return the state of each process after the last step."""
         states = list(self.start)
         for step in self.steps:
             states[step.lane] = step.state

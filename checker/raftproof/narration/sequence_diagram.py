@@ -40,10 +40,10 @@ PALETTE = {
     "t4": Colour("#870f74", "#d873b5"),
     "t5": Colour("#1f7ba5", "#4cc3ee"),
 }
-"""Colours by CSS class. Colour-blind readers can tell those of terms apart. Red is only for faults, with a ✗."""
+"""The diagram's colours, by CSS class. The colours of terms suit colour-blind readers; red is only for faults."""
 
 TERM_CLASSES = ("t0", "t1", "t2", "t3", "t4", "t5")
-"""Term 0 is grey, and the other colours repeat."""
+"""The CSS classes that colour terms. The first (grey) is for term 0, and later terms cycle through the others."""
 
 LANE_STYLES = {
     "leader": 'stroke-width="8"',
@@ -58,13 +58,13 @@ PLAIN_LANE_STYLE = 'stroke-width="2.5"'
 TAIL_GAP = 0.13
 HEAD_GAP = 0.21
 LOOP_WIDTH = 0.45
-"""Of a message that a process sends to itself."""
+"""The width of the arrow for a message that a process sends to itself, as a fraction of the distance between lanes."""
 
 RISE = 3
-"""Pixels. An arrow ends this far above the middle of a symbol, and the answer begins this far below it."""
+"""How many pixels above the middle of a step's symbol an arrow ends, and how far below it the reply's arrow begins."""
 
 LOST_AFTER = 0.7
-"""The part of its way that a lost message travels."""
+"""The fraction of the way to its receiver after which the arrow of a lost message ends."""
 
 CROSS = '<path d="M-5 -5l10 10m0 -10l-10 10" stroke="currentColor" stroke-width="2"/>'
 
@@ -85,7 +85,7 @@ def term_class(term: int) -> str:
 
 
 def definitions() -> str:
-    """Return the arrow heads that shapes refer to. Safari cannot give a marker the colour of its line."""
+    """Return the SVG definitions of the arrow heads, one per colour, because Safari cannot inherit a line's colour."""
     markers = [
         f'<marker id="head-{name}" class="{name}" viewBox="0 0 8 8" refX="6" refY="4" markerWidth="8" markerHeight="8" '
         'orient="auto" markerUnits="userSpaceOnUse"><path d="M0 0L8 4L0 8z" fill="currentColor"/></marker>'
@@ -101,7 +101,7 @@ class Diagram:
         self._narration = narration
 
     def shapes(self) -> list[Shape]:
-        """Return lanes, arrows and symbols, from the back to the front."""
+        """Return the diagram's lanes, arrows and symbols in drawing order, from the back to the front."""
         rows = list(enumerate(self._narration.steps, 1))
         shapes = list(self._lanes())
         for row, step in rows:
@@ -112,11 +112,11 @@ class Diagram:
         return shapes
 
     def idle_lanes(self) -> str:
-        """Return the lanes after the last step, for a box of any height."""
+        """Return SVG that continues each process's vertical line below the last step, to any height."""
         return "".join(self._lane(lane, state) for lane, state in enumerate(self._narration.final_states()))
 
     def legend(self) -> list[tuple[str, str]]:
-        """Return the meaning and the markup of each kind of symbol, for a box as high as a line of text."""
+        """Return the legend: for each kind of symbol, its meaning and an SVG sample as high as a line of text."""
         state = next(iter(self._narration.start), ShownState("follower", 0))
         alone = Diagram(Narration("", ["one"], [state]))
         is_raft = state.fields is None
@@ -143,15 +143,15 @@ class Diagram:
         return items
 
     def possible_step(self, step: NarratedStep) -> str:
-        """Return a step that could be next, for a flat box above its symbol.
+        """Return SVG for a step that the explorer offers next: its symbol, and a short arrow for its message.
 
-        Its arrow begins in this box. From their real senders, the arrows of all possible steps would be a tangle.
+        The arrow does not start at the step that sent the message, because so many long arrows would be a tangle.
         """
         arrow = "" if step.message is None else self._arrow(self._narration.messages[step.message], step)
         return arrow + self._symbol(step, y="100%")
 
     def _lanes(self) -> Iterator[Shape]:
-        """Yield a line for each stretch in which a process keeps its role and its term."""
+        """Yield the pieces of each process's vertical line, one for each period with the same role and term."""
         states = list(self._narration.start)
         since = [0] * len(states)
         for row, step in enumerate(self._narration.steps, 1):
@@ -196,7 +196,7 @@ class Diagram:
         return f'{markup}{line} {start} x2="{self._x(head)}" y2="100%" marker-end="url(#head-{colour})"/>'
 
     def _symbol(self, step: NarratedStep, y: str = "0") -> str:
-        """Return a square for an election that is won, a cross for a crash, a dot for a message, else a ring."""
+        """Return a step's symbol: a square for a won election, a cross for a crash, a dot for a message, else a ring."""
         colour = term_class(step.state.term) if step.state.fields is None else "t1"
         square = 'x="-10" y="-10" width="20" height="20" rx="4" fill="currentColor"'
         if step.badge is not None:
@@ -217,7 +217,7 @@ class Diagram:
         return self._at(step.lane, y, colour, markup)
 
     def _at(self, lane: float, y: str, colour: str, markup: str) -> str:
-        """Move elements with coordinates in pixels to a position in percent."""
+        """Wrap SVG elements that use pixel coordinates, so that they appear at a position given in percent."""
         return f'<svg class="{colour}" x="{self._x(lane)}" y="{y}" overflow="visible">{markup}</svg>'
 
     def _x(self, lane: float) -> str:

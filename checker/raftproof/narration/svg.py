@@ -19,10 +19,10 @@ LINE_HEIGHT = 19
 ENTRY_SIZE = 26
 INDENT_WIDTH = 8
 BASELINE = 5
-"""From the middle of a line of text."""
+"""The distance in pixels from the middle of a line of text down to its baseline."""
 
 MAX_LINE_LENGTH = 56
-"""Characters that fit into TEXT_WIDTH. SVG cannot wrap text, and the reader's font is not known."""
+"""How many characters fit into TEXT_WIDTH. This is an estimate, because SVG cannot wrap text and fonts vary."""
 
 FONT = "-apple-system,BlinkMacSystemFont,'Segoe UI',Helvetica,Arial,sans-serif"
 LOGS_CAPTION = "The final logs. Each box shows an entry's term; filled boxes are committed."
@@ -41,7 +41,7 @@ def svg(narration: Narration, theme: Theme | None = None) -> str:
 
 
 def svg_file(title: str, width: int, height: int, elements: Sequence[str], theme: Theme | None = None) -> str:
-    """Return elements as a file, with the colours of PALETTE. Sizes are in pixels; `theme` is as in `svg`."""
+    """Wrap SVG elements in a file with the colours of PALETTE. Sizes are in pixels; `theme` is as in `svg`."""
     size = f'width="{width}" height="{height}" viewBox="0 0 {width} {height}"'
     if theme is None:
         style = f"{colour_rules('light')} @media (prefers-color-scheme: dark) {{ {colour_rules('dark')} }}"
@@ -61,7 +61,7 @@ def svg_file(title: str, width: int, height: int, elements: Sequence[str], theme
 
 
 def colour_rules(theme: Theme) -> str:
-    """Return CSS without variables, which many programs that convert SVG do not know."""
+    """Return the CSS rules for the colours. They avoid CSS variables, which many SVG converters do not support."""
     return " ".join(f".{name}{{color:{colour.in_theme(theme)}}}" for name, colour in PALETTE.items())
 
 
@@ -119,7 +119,7 @@ class Sheet:
         self._y += ROW_HEIGHT - LINE_HEIGHT
 
     def _add_verdict(self) -> None:
-        """Name the violated property, unless a step does: no single step is at fault in a loop or at the start."""
+        """Draw the verdict and its explanation, unless a note on one of the steps already shows that explanation."""
         narration = self._narration
         texts = [note.text for step in narration.steps for note in step.notes if note.text]
         is_shown = any(text in narration.explanation for text in texts)
@@ -128,7 +128,7 @@ class Sheet:
             self._add_paragraph(narration.explanation, "bad")
 
     def _add_stuck_run(self) -> None:
-        """Add the lines on a stuck run across the whole width. SVG drops leading spaces, so they become an offset."""
+        """Draw the text on how a stalled run continues. Leading spaces become an offset, because SVG drops them."""
         narration = self._narration
         columns = MAX_LINE_LENGTH * (self._text_x + TEXT_WIDTH - 2 * INDENT_WIDTH) // TEXT_WIDTH
         for paragraph in (*narration.stuck_run, *narration.remarks) if narration.stuck_run else ():

@@ -15,7 +15,7 @@ DETAIL_INDENT = " " * 7
 
 
 def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
-    """Yield the numbered steps with their faults. The caller explains the violation in the last step."""
+    """Yield the numbered steps with notes on what they do wrong. The caller explains the last step's violation."""
     for position, step in enumerate(narration.steps, 1):
         if step.heading and step.repeats and step.state.fields is not None:
             yield f"  {step.heading}:"
@@ -25,10 +25,10 @@ def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
 
 
 def narration_lines(narration: Narration, max_steps: int, columns: int, is_brief: bool) -> Iterator[str]:
-    """Yield the steps of a finding. A long run keeps its faulty steps with their grounds, and the steps around them,
-    each heading and the end.
+    """Yield the lines that show a finding's steps in the terminal.
 
-    A brief narration only names the faults of a step, and omits its exact input.
+    A long run is cut down to the faulty steps, the steps on which they depend, the headings, the last step, and the
+    steps nearest to these. With `is_brief`, a step's faults are only named, and its exact input is omitted.
     """
     steps = narration.steps
     landmarks = [at for at, step in enumerate(steps) if step.notes or step.heading] + [len(steps) - 1]
@@ -92,7 +92,7 @@ def _note_text(note: Note, narration: Narration) -> str:
 
 
 def server_lines(narration: Narration, moment: str = "At the end", columns: int | None = None) -> Iterator[str]:
-    """Yield a table of the Raft servers after the last step; nothing for other processes."""
+    """Yield a table of the Raft servers' final states, or nothing if the processes are not Raft servers."""
     states = narration.final_states()
     if any(state.fields is not None for state in states):
         return
@@ -108,7 +108,7 @@ def server_lines(narration: Narration, moment: str = "At the end", columns: int 
 
 
 def _log_text(state: ShownState) -> str:
-    """Return a log. The term 0 stands for an unknown term."""
+    """Format a server's log as "[term:command ...]", omitting the terms that are unknown (0)."""
     entries = " ".join(f"{entry.term}:{entry.command}" if entry.term else entry.command for entry in state.log)
     if state.offset and not state.has_snapshot:
         return f"[... {entries}], up to entry {state.last}"

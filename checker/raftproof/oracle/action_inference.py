@@ -108,7 +108,7 @@ def has_appended(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> boo
 
 
 def receive(sequence: ActionSequence, step: TraceStep, message: Any, content: Content) -> None:
-    """Take the actions that handle a message."""
+    """Take the specification's actions that handle the message that a step receives."""
     kind = type(message)
     if type(content) is Append:
         if content.term == sequence.now.current_term:
@@ -225,16 +225,16 @@ def act_as_leader(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> No
 
 
 def commit(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
-    """Advance the commit index to the reported one."""
+    """Take the actions that advance the leader's commit index to the value that `step` reports."""
     if sequence.now.commit_index < step.state.commit:
         prepare_commit(sequence, step, log, step.state.commit)
         sequence.commit(step.state.commit)
 
 
 def settle(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
-    """Commit as much as possible before a configuration change is appended.
+    """Advance the leader's commit index as far as possible before it appends a configuration change.
 
-    The reported commit index may be out of reach at this point, because it may need the new configuration.
+    The commit index that the step reports may still be out of reach, because it may need the new configuration.
     """
     known = sequence.now.log
     highest = min(step.state.commit, known.last)
@@ -316,13 +316,13 @@ def apply_reported(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> N
 
 
 def require_equal(sequence: ActionSequence, state: TraceState, log: SpecLog) -> None:
-    """Raise StepViolation unless the actions lead to the reported state."""
+    """Raise StepViolation unless the specification's actions have produced the state that the server reported."""
     for violation in unexplained_values(sequence, state, log):
         raise violation
 
 
 def unexplained_values(sequence: ActionSequence, state: TraceState, log: SpecLog) -> Iterator[StepViolation]:
-    """Yield a violation for each reported value to which the actions do not lead."""
+    """Yield a violation for each value that the server reported, but the specification's actions do not produce."""
     now = sequence.now
     members = state.configuration
     role = "follower" if state.role == "pre-candidate" else state.role

@@ -93,7 +93,7 @@ class ActionSequence:
         self._actions = actions
 
     def deviate(self, violation: StepViolation) -> None:
-        """Report a false guard, by default by raising it. If this method returns, the action is taken anyway."""
+        """Report a broken guard, by default by raising it. If this method returns, the action is taken anyway."""
         self._on_deviation(violation)
 
     def take(self, name: str, received: Fact | None = None, append: Append | None = None, **arguments: Any) -> None:
@@ -148,7 +148,7 @@ class ActionSequence:
         return StepViolation(action, f"{reason}, although {rule}" if rule else reason, name)
 
     def require_sent(self, action: str, fact: Fact) -> None:
-        """Check that an action of this step sends this message."""
+        """Report a deviation unless one of this step's actions has sent the message `fact`."""
         if fact not in self.sent_facts:
             allowed = next((sent for sent in reversed(self.sent_facts) if sent.name == fact.name), None)
             reason = fact.difference_from(allowed)
@@ -163,7 +163,7 @@ class ActionSequence:
         self.take("Timeout")
 
     def vote(self, candidate: str, term: int, index: int, last_term: int) -> None:
-        """Vote for a candidate whose log ends at `index`."""
+        """Take HandleRequestVote: grant a vote to a candidate whose log ends at `index`."""
         request = Fact("request_vote", (candidate, term, index, last_term))
         self.take("HandleRequestVote", request, c=candidate, i=index, u=last_term)
 
@@ -192,16 +192,16 @@ class ActionSequence:
         self.now = self._actions.configured(replace(self.now, log=self.now.log.cut(last)))
 
     def follow_leader(self, append: Append) -> None:
-        """Follow the leader of the term, if the server is a candidate."""
+        """Take StepDown if the server is a candidate, because it has heard from the leader of its term."""
         if self.now.candidate:
             self.take("StepDown", append=append)
 
     def handle(self, append: Append) -> None:
-        """Append the missing entries and update the commit index."""
+        """Take HandleAppendEntries: append the entries that the log lacks, and update the commit index."""
         self.take("HandleAppendEntries", append=append, k=self.now.log.first_difference(append.entries))
 
     def refuse_entries(self, append: Append, last: int) -> None:
-        """Refuse entries, and keep the log up to `last`."""
+        """Take RefuseAppendEntries: reject the request, and keep the log only up to index `last`."""
         self.take("RefuseAppendEntries", append=append, i=last)
 
     def count_acknowledgement(self, follower: str, term: int, index: int) -> None:
@@ -224,7 +224,7 @@ class ActionSequence:
         self.take("AdvanceCommitIndex", i=index, q=self.now.matching(index) | {self.n})
 
     def next_change(self) -> int:
-        """Return the index of the first change that still has to be applied to take effect, or 0 if there is none."""
+        """Return the index of the first configuration change that is not in effect until it is applied, or 0."""
         if self._actions.when_appended or not self.now.log.changes:
             return 0
         return next((at for at, _ in self.now.log.changes if at > self.now.applied), 0)
@@ -255,7 +255,7 @@ class ActionSequence:
     # Sent entries
 
     def send(self, append: Append) -> Append:
-        """Send AppendEntries with the contents in the trace."""
+        """Take the action AppendEntries, which checks that the leader may send the request `append`."""
         entries = append.entries
         self.take("AppendEntries", append=append, prev=entries.start, last=entries.last, commit=append.commit)
         return append

@@ -32,7 +32,7 @@ FIELD_NAMES = {
     "acknowledgement": ("follower", "term", "index"),
     "told": ("commit index", "commit term", "term"),
 }
-"""The names of the arguments of each fact, for reports."""
+"""The names that reports use for the fields of each kind of message (`Fact`) in the specification."""
 
 NOUNS = {
     "request_vote": "a vote request",
@@ -42,7 +42,7 @@ NOUNS = {
     "acknowledgement": "an acknowledgement",
     "told": "news of a commit",
 }
-"""What reports call each fact."""
+"""The noun that reports use for each kind of message (`Fact`) in the specification."""
 
 FIELDS_OF_A_REQUEST = {
     "append_term": "the term",
@@ -52,7 +52,7 @@ FIELDS_OF_A_REQUEST = {
     "append_last": "the last index",
     "append_commit": "leaderCommit",
 }
-"""The paper's names for the fields of AppendEntries, by the specification's functions."""
+"""Maps the specification's functions for the fields of AppendEntries to their names in the Raft paper."""
 
 
 class Fact(msgspec.Struct, frozen=True, gc=False):
@@ -66,7 +66,7 @@ class Fact(msgspec.Struct, frozen=True, gc=False):
         return f"{self.name}({', '.join(f'{name} {value}' for name, value in fields)})"
 
     def difference_from(self, allowed: "Fact | None") -> str:
-        """Say why a server may not send this message, given the one of this kind that its step allows, if any."""
+        """Explain why the server may not send this message, by comparing it with the `allowed` one of its type."""
         noun, names = NOUNS[self.name], FIELD_NAMES[self.name]
         if allowed is None:
             values = ", ".join(f"{name} {value}" for name, value in zip(names, self.arguments, strict=True))

@@ -12,7 +12,7 @@ from raftproof.oracle.server_state import SpecServer
 
 
 def reason_about_elections(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:  # noqa: C901
-    """Explain a guard of an election, or return "". `given` has the parameters of its action in `raftspec.raft`."""
+    """Explain why an election guard is false, or return "" for other guards. `given` holds the action's parameters."""
     term = server.current_term
     match guard:
         case "time-out-while-leading":
@@ -48,7 +48,7 @@ def reason_about_elections(guard: str, server: SpecServer, given: Mapping[str, A
 
 
 def reason_about_logs(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:  # noqa: C901
-    """Explain a guard of log replication, or return "". `given["m"]` is the request that is sent or received."""
+    """Explain why a replication guard is false, or return "". `given["m"]` is the request that is sent or received."""
     term, log, request = server.current_term, server.log, given["m"]
     match guard:
         case "append-of-any-term":
@@ -89,7 +89,7 @@ def reason_about_logs(guard: str, server: SpecServer, given: Mapping[str, Any]) 
 
 
 def reason_about_commits(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:
-    """Explain a guard of a commit or a membership change, or return ""."""
+    """Explain why a guard of a commit or a membership change is false, or return "" for other guards."""
     term, log = server.current_term, server.log
     match guard:
         case "commit-what-is-not-there" | "commit-of-old-terms" if given["i"] > log.last:
@@ -118,7 +118,7 @@ def reason_about_commits(guard: str, server: SpecServer, given: Mapping[str, Any
 
 
 def reason_of(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:
-    """Return why `guard` is false for a server in this state, or "" if there is no more to say than its meaning."""
+    """Explain with the server's actual values why `guard` is false, or return "" if its general description must do."""
     reasons = (
         reason(guard, server, given) for reason in (reason_about_elections, reason_about_logs, reason_about_commits)
     )

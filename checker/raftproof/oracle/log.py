@@ -45,9 +45,9 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
     """The index before the first entry: 0 for a complete log, prevLogIndex for the entries of a message."""
     last: int = 0
     firsts: tuple[int, ...] = ()
-    """The first index of each run."""
+    """The first index of each run of consecutive entries that have the same term."""
     terms: tuple[int, ...] = ()
-    """The term of each run."""
+    """The term of each run of entries that `firsts` lists."""
     changes: tuple[LoggedChange, ...] = ()
     """The configuration changes, in order of index."""
 
@@ -66,7 +66,6 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         return LogEntry(self.term_at(index), self.change_at(index))
 
     def change_at(self, index: int) -> Any:
-        """Return the configuration change of an entry, or None."""
         if not self.changes:
             return None
         position = bisect_left(self.changes, index, key=index_of)
@@ -82,11 +81,10 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         return self.changes[position - 1].at if position else 0
 
     def changes_after(self, index: int) -> list[int]:
-        """Return the indexes of the configuration changes after an index."""
         return [at for at, _ in self.changes if at > index]
 
     def cut(self, last: int) -> "SpecLog":
-        """Return the entries up to `last`."""
+        """Return the prefix of the log that ends at index `last`."""
         if last >= self.last:
             return self
         runs = bisect_right(self.firsts, last)
@@ -105,7 +103,6 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
         return SpecLog(start, whole.last, (start + 1, *whole.firsts[first + 1 :]), whole.terms[first:], changes)
 
     def followed_by(self, entries: Iterable[tuple[int, Any]]) -> "SpecLog":
-        """Return the log with more entries at its end."""
         last = self.last
         # Without a new term, the tuples are shared: an append does not take longer with more terms.
         firsts = self.firsts

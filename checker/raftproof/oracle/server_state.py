@@ -40,12 +40,12 @@ class SpecServer(msgspec.Struct, frozen=True, gc=False):
     applied: int = 0
     """The index of the last applied configuration change."""
     configuration: TraceConfiguration = TraceConfiguration()
-    """The members that count for its quorums."""
+    """The members from which the server currently forms its quorums."""
 
     # Facts about its past, which the specification keeps in the set of all sent messages or does not need
 
     configurations: tuple[AppliedConfiguration, ...] = ()
-    """The initial members, and those after each change that it has applied."""
+    """The server's initial configuration, followed by the configuration after each change that it has applied."""
     acknowledged: TermIndex = TermIndex()
     """The latest term in which the server acknowledged entries, and the highest index that it acknowledged then."""
     leader_commit: TermIndex = TermIndex()
@@ -86,7 +86,7 @@ class SpecServer(msgspec.Struct, frozen=True, gc=False):
         return frozenset([server for server, known in self.match_index if known >= index])
 
     def described(self) -> dict[str, Any]:
-        """Return the state for the report."""
+        """Return the server's state in the form in which a report shows it."""
         known: dict[str, Any] = {
             "term": self.current_term,
             "vote": self.voted_for or "none",

@@ -43,7 +43,7 @@ class TracedEntry(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
 
 
 term_and_change = attrgetter("term", "configuration")
-"""Returns the fields of a `TracedEntry` that a `SpecLog` stores."""
+"""A function that extracts the term and the configuration change from a `TracedEntry`, which a `SpecLog` stores."""
 
 
 class TraceConfiguration(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

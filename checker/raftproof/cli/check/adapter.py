@@ -38,11 +38,11 @@ NOT_FOR_ADAPTERS = {
     ("graph", "graph_max_states"): "which draws no graph; to browse the states, use raftproof explorer --adapter",
     OF_OUR_CORE: "because it applies only to raftproof's own Raft",
 }
-"""The parameters of `check` that --adapter refuses, with the end of the error message."""
+"""Maps the options of `check` that cannot be combined with --adapter to the reason that the error message gives."""
 
 
 def check_library(command: str, bounds: Bounds, options: CheckOptions) -> int:
-    """Explore the bounds if the command line names any, or else built-in explorations. Return the exit code."""
+    """Run `check --adapter` within the given bounds, or else the built-in explorations. Return the exit code."""
     for names, reason in NOT_FOR_ADAPTERS.items():
         options.refuse(names, f"--adapter, {reason}")
     if options.mode == "variables":
@@ -79,7 +79,7 @@ def check_library(command: str, bounds: Bounds, options: CheckOptions) -> int:
 
 
 def list_explorations(command: str) -> Iterator[str]:
-    """Yield the lines of a shell script, with one command for each exploration that the adapter can follow."""
+    """Yield a shell script with one `check` command for each built-in exploration that the adapter supports."""
     with running(command, RESPONSE_TIMEOUT_S) as adapter:
         try:
             capabilities = capabilities_of(adapter)
@@ -92,7 +92,7 @@ def list_explorations(command: str) -> Iterator[str]:
 
 
 def save_counterexamples(result: AdapterResult, directory: Path | None) -> str:
-    """Write the schedule and the page of each counterexample as --save says. Return what the user can do next."""
+    """Save each counterexample as a schedule and an HTML page, if --save is given. Return the suggested next steps."""
     if directory is None:
         return "To step through it in a browser, and to replay it, add --save DIR."
     findings = report.counterexamples_of(result)

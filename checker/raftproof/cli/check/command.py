@@ -191,7 +191,7 @@ def refuse_given(options: Mapping[str, object], reason: str) -> None:
 
 
 def check_suite(options: CheckOptions) -> int:
-    """Print the explorations of the suite as they end, then the verdict; return the exit code."""
+    """Run the built-in suite, printing each exploration as it ends, and then the verdict. Return the exit code."""
     only = suite_property_names(options.only)
     suite = select_explorations(only, options.exploration or (), has_changed_rules=options.variant is not None)
     if options.list_only:
@@ -218,7 +218,6 @@ def watch_suite(
     run: Callable[[Tasks], Iterator[tuple[Exploration, Result | None]]],
     options: CheckOptions,
 ) -> SuiteResults:
-    """Run a suite, and print its explorations as they end."""
     # With --json -, stdout has only the document. The stream is chosen now, because Ray redirects stdout.
     write = partial(print, end="", file=sys.stderr if options.json == STDOUT else sys.stdout, flush=True)
     printer = SuitePrinter(suite, options.verbose, write, options.variant)
@@ -234,7 +233,10 @@ def watch_suite(
 
 
 def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) -> int:
-    """Check one cluster, print the result, and return the exit code. Bounds that are not `named` grow in levels."""
+    """Check one cluster, print the result, and return the exit code.
+
+    Bounds that the user has not set (those not in `named`) start small and grow level by level.
+    """
     o.require_range("--cases", options.cases, 1, MAX_CASES)
     require_directory(options.checkpoint, "--checkpoint")
     mode = options.mode
@@ -271,7 +273,7 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) 
 
 
 def require_few_permutations(bounds: Bounds, options: CheckOptions) -> None:
-    """Refuse a cluster that is too large for symmetry reduction. Unlike the engine, we can suggest other options."""
+    """Raise UsageError if the cluster has too many servers for symmetry reduction, and suggest other options."""
     if factorial(bounds.servers) * factorial(bounds.spares) > MAX_PERMUTATIONS:
         raise UsageError(
             f"{bounds.all_servers} servers are too many for symmetry reduction: give fewer --servers, add "
@@ -305,7 +307,7 @@ def require_graph_file(file: Path, max_states: int) -> None:
 def save_graph(
     file: Path, system: System, properties: Sequence[Property], options: CheckOptions, labels: Labels
 ) -> str:
-    """Write the state graph; return a line about it. Raises UsageError if it has too many states."""
+    """Write the --graph file, and return a report line about it. Raises UsageError if the graph has too many states."""
     from raftproof.checking.report.graph import state_graph  # networkx is slow to import
 
     max_states = options.graph_max_states

@@ -28,7 +28,7 @@ from raftproof.common.report.wrapping import wrapped
 from raftproof.common.resource_limits import LimitKind
 
 EXACT_MODE: Mode = "abstraction"
-"""A check with a chosen mode never goes term by term, so it announces exactly the counts that it checks."""
+"""The --mode to suggest for checking exactly the given bounds, instead of any number of crashes and other events."""
 
 
 class CheckWithProgress(RaftCheck):
@@ -65,7 +65,7 @@ class LevelPrinter(CheckObserver):
 def levels_report(
     problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions, larger: Bounds | None
 ) -> Report:
-    """Return the report of the last level, and what to try next: the `larger` bounds, if the properties hold."""
+    """Return the report of the last level that was checked. If it holds, suggest the `larger` bounds to try next."""
     last = levels[-1]
     shown = ReportOptions(options.variant, options.save, options.verbose, requested_words(problem))
     report = result_report(last.result, last.bounds, shown)
@@ -95,7 +95,7 @@ def levels_report(
 
 
 def advice_lines(problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions) -> list[str]:
-    """Return the commands to try after the last level was stopped. They are not wrapped, because they get copied."""
+    """Return the commands to suggest after the last level stopped early, unwrapped so that users can copy them."""
     bounds, result = levels[-1]
     stopped = replace(problem, bounds=bounds)
     lines = []
@@ -117,7 +117,7 @@ def simulate_command(bounds: Bounds, options: CheckOptions) -> str:
 
 
 def narrowing_advice(bounds: Bounds, options: CheckOptions) -> list[str]:
-    """Return the commands to try after the search by terms has left the `bounds` undecided."""
+    """Return the commands to suggest when a term-by-term search could decide only smaller bounds than it announced."""
     exact = replace(options, mode_name=EXACT_MODE)
     counts = {name: getattr(bounds, name) for name in UNCOUNTED}
     more_events: dict[str, Any] = {name: min(count + 1, MAX_COUNT) for name, count in counts.items() if count}

@@ -24,10 +24,13 @@ from raftproof.model.actions import variables_of
 from raftproof.model.model_loader import MODULE, ModelFile
 
 NO_STEP = r"^\s*return( None| DEFER)?\s*(#.*)?$"
-"""Lines that coverage ignores: a search need not record an input that has no effect."""
+"""Matches the lines of a model that return without taking a step, which are excluded from statement coverage.
+
+A search need not record an input that has no effect, so such a line could wrongly seem never to have run.
+"""
 
 MAX_LISTED_LINES = 8
-"""A short report lists only this many of the lines that never ran."""
+"""The maximum number of never-executed lines that a short report lists."""
 
 
 class ModelCoverage(NamedTuple):
@@ -38,7 +41,7 @@ class ModelCoverage(NamedTuple):
 
 
 def arcs_in(model: ModelFile, steps: Iterable[tuple[int, Value, Value]]) -> frozenset[Arc]:
-    """Return the arcs in the file of a model that steps take, given as (pid, state, input)."""
+    """Replay `steps`, given as (pid, state, input), and return the line-to-line jumps that they cover in the model."""
     file = str(model.path.resolve())
     with new_measurement([file]) as measurement:
         with measurement.collect():
@@ -76,7 +79,7 @@ def coverage_in(model: ModelFile, arcs: Iterable[Arc]) -> ModelCoverage:
 
 
 def code_in(code: CodeType) -> Iterator[CodeType]:
-    """Yield the code of all functions, lambdas and classes in some code."""
+    """Yield the code objects of all functions, lambdas and classes that are nested in a code object."""
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
             yield constant
@@ -90,7 +93,7 @@ def explorer_command(model: ModelFile, found: Counterexample) -> str:
 
 
 def model_report(model: ModelFile, result: Result | Simulation, directory: Path | None, verbose: bool) -> Report:
-    """Return the report of a result, and save the pictures of its counterexample in the directory."""
+    """Return the report of checking a user-defined model, and save pictures of any counterexample in the directory."""
     narrator = narrator_for(model.system, model.properties)
     document: dict[str, Any] = result_document(result, narrator.labels) | {"model": str(model.path)}
     blocks = result_rows(result, ", ".join((f"as defined in {model.path}", *model.settings)), (), verbose)
@@ -128,7 +131,7 @@ def coverage_text(covered: ModelCoverage, verbose: bool) -> str:
 
 
 def uncovered_parts(model: ModelFile, result: Result | Simulation) -> list[str]:
-    """Return the questions that a result does not answer, starting with the one that users are most likely to miss."""
+    """Return what the check of a model did not cover, such as "deadlock", starting with what is easiest to overlook."""
     names = {checked.name for checked in result.properties}
     checked = [known for known in model.properties if known.name in names]
     kinds = {known.kind for known in checked}

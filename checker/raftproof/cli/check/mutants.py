@@ -81,7 +81,6 @@ def mutants(
 
 
 def check_with_progress(chosen: Sequence[Mutant], tasks: Tasks) -> list[CheckedMutant]:
-    """Check the mutants, and print each result on stderr as it arrives."""
     finished = count(1)
     with status_on_stderr("mutants") as status:
 

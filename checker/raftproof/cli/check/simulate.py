@@ -31,7 +31,7 @@ from raftproof.common.worker_pool import tasks_on
 from raftproof.model.model_loader import ModelFile, blaming, load_model
 
 DEFAULT_TOTAL_STEPS = 50_000
-"""Steps of all walks together, unless --walks is given."""
+"""The default number of steps, summed over all random walks. It applies unless --walks is given."""
 
 FOR_MODELS = {"model", "settings", "only", "seed", "steps", "walks", "max_seconds", "verbose", "json", "save"}
 
@@ -126,7 +126,6 @@ def simulate(options: SimulateOptions) -> int:
 
 
 def simulate_model(model: ModelFile, options: SimulateOptions, seed: int, walks: int) -> engine.Simulation:
-    """Take random walks through a user-defined model."""
     properties = select_properties(model.properties, options.only)
     undecidable = [property.name for property in properties if property.kind.needs_all_states]
     # The engine refuses such a property if the user asks for it, or if nothing else would be left to check.

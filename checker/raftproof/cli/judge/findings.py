@@ -52,14 +52,14 @@ def require_no_conflicts(options: OptionsRecord, conflicts: dict[str, list[str]]
 
 
 def require_replay(shrink: bool, replay: Path | None) -> None:
-    """Raise UsageError unless --shrink has a file that it can replace."""
+    """Raise UsageError if --shrink is given without --replay, which names the schedule to shrink."""
     if shrink and replay is None:
         raise UsageError("--shrink needs a saved schedule: add --replay FILE")
     require_writable(replay if shrink else None)
 
 
 def keep_shrunk(report: FindingsReport, file: Path, json: str | None) -> None:
-    """Replace a replayed file by its shrunk schedule, and say what has happened to the file."""
+    """Overwrite the --replay file with the shrunk schedule, and tell the user what happened to the file."""
     shown = next((shown for shown in report.reproductions if shown.was_shrunk), None)
     if shown is None or shown.saved is None:
         print_text(f"{file} is unchanged, because its finding does not occur, or is a hang.", json)

@@ -42,10 +42,10 @@ SEVERAL_NOT_COVERED = (
 )
 
 MAX_LISTED_FILES = 8
-"""With more files, the accepted ones are only counted, so that a success still fits on the screen."""
+"""The maximum number of files that the report lists one by one. With more, the accepted files are only counted."""
 
 FileJudge = Callable[..., HistoryJudgement]
-"""`judge_with_progress` with the options of the command line."""
+"""A function that judges one history file: `judge_with_progress`, with the command's options already bound."""
 
 
 @dataclass(frozen=True)

@@ -6,6 +6,5 @@ from raftproof.judging.report.judgements import judgement_text
 
 
 def print_judgement(judgement: Judgement, not_covered: str, json_target: str | None, verbose: bool) -> None:
-    """Print a judgement, and write it to the target of --json."""
     write_document("judge", document_of(judgement), json_target)
     print_text(judgement_text(judgement, not_covered, is_brief=not verbose), json_target)

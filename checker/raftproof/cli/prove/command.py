@@ -66,21 +66,21 @@ class QuorumRules(NamedTuple):
         return f" (elections by {election}, commits by {commit}, {members} members)" if self.are_given else ""
 
     def validate(self, subject: str) -> None:
-        """Raise UsageError unless the rules are formulas in n, and the subject is the code."""
+        """Raise UsageError if quorum rules are given for a proof other than `prove code`, or are not formulas in n."""
         if self.are_given and subject != "code":
             raise UsageError("--election-rule, --commit-rule and --fixed-members are for prove code and prove quorum")
         for rule in filter(names_servers, (self.election_rule, self.commit_rule)):
             raise UsageError(f"invalid rule {rule!r}: expected a formula in n, because the proof is for every size")
 
     def prove_overlap(self) -> RuleResult:
-        """Return the result of `prove quorum` for the given rules. Raises UsageError."""
+        """Prove that the custom quorums overlap, as `prove quorum` does, and return the result. Raises UsageError."""
         result = check_quorum_rule(**self._asdict())
         if result.verdict == "vacuous":
             raise UsageError("invalid quorum rules: no cluster has both quorums; expected sizes of at most n")
         return result
 
     def applied_to(self, variant: str | None) -> type[Raft]:
-        """Return the class of a variant with these quorums. Raises UsageError."""
+        """Return the `Raft` subclass named `variant`, changed to use these quorum rules. Raises UsageError."""
         return with_quorum_rules(variant_named(variant), *self) if self.are_given else variant_named(variant)
 
 
@@ -204,7 +204,7 @@ def prove(options: ProveOptions) -> int:
 
 
 def refuse_ignored(subject: str, options: ProveOptions) -> None:
-    """Raise UsageError for an option that would have no effect on the proof of a subject or a property."""
+    """Raise UsageError if an option was given that the requested proof would ignore."""
     has_variant = options.mutant is not None or options.rules is not None
     about = provable_names().get(subject)
     reads_rules = subject in ("all", "code", "liveness") or about == "liveness" or (about == "raft" and has_variant)
@@ -235,7 +235,7 @@ def run_on_workers(reporter: Reporter, options: ProveOptions) -> Report:
 
 
 def run_stages(reporter: Reporter, tasks: Tasks, show: Callable[[list[str]], None]) -> None:
-    """Prove the stages of a run and show their results as they finish. Ctrl-C only marks the run as interrupted."""
+    """Run the stages of a proof, and show each result as it arrives. Ctrl-C marks the run as interrupted."""
     run = reporter.run
     running: ProofStage | None = None
 

@@ -22,7 +22,7 @@ import z3
 RETRY_SECONDS = 0.05
 
 CLEAN_UP_SECONDS = 1.0
-"""After KeyboardInterrupt is raised, further signals are ignored for this long, because they may be our own retries."""
+"""How long further signals are ignored after KeyboardInterrupt is raised, because they may be our own retries."""
 
 
 class InterruptWatcher:
@@ -49,7 +49,7 @@ class InterruptWatcher:
             self._report_unraisable(unraisable)
 
     def watch(self, signals: socket.socket) -> None:
-        """Run in another thread, because Python's handler has to wait until Z3 returns."""
+        """Interrupt Z3 after Ctrl-C. This runs in its own thread, because Python's handler waits until Z3 returns."""
         while (received := signals.recv(1)) and received[0] != signal.SIGINT:
             pass
         while received and not self.finished.wait(RETRY_SECONDS):
@@ -85,7 +85,7 @@ def interruptible_z3() -> Iterator[None]:
 
 
 def install(watcher: InterruptWatcher, undo: ExitStack) -> None:
-    """Give the signals to a watcher until `undo` is closed."""
+    """Make `watcher` handle Ctrl-C instead of Z3, and start its thread. Closing `undo` restores the old handlers."""
     undo.callback(z3.set_param, "ctrl_c", z3.get_param("ctrl_c"))
     z3.set_param("ctrl_c", False)
     undo.callback(setattr, sys, "unraisablehook", sys.unraisablehook)

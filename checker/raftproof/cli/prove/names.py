@@ -29,7 +29,7 @@ RELATED_PROOFS = {
     "liveness-under-synchrony": "liveness",
     "availability": "liveness",
 }
-"""Names that users may try, and the proof that contains a theorem about the same subject."""
+"""Maps names without a proof of their own to the proof that the error message suggests instead."""
 
 
 def resolve_name(given: str) -> str:

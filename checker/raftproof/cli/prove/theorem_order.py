@@ -13,7 +13,7 @@ from raftproof.proving.liveness.views import Restart
 
 
 def find_suspects(variant: str, tasks: Tasks) -> list[str]:
-    """Return the names of the theorems about code and liveness that are most likely to fail, in that order."""
+    """Return the theorems about code and liveness that changed rules are most likely to break, likeliest first."""
     tours = [exploration for exploration in SUITE if exploration.tour]
     ((_, clues),) = tasks.completed(partial(compare_rules, variant), [tours], 1)
     return suspects_from(clues.values()) if clues else []

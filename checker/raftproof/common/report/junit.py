@@ -18,14 +18,14 @@ class JunitCase(NamedTuple):
     message: str = ""
     text: str = ""
     verdict: str = ""
-    """Becomes the `type` attribute of the outcome."""
+    """The verdict, which is written as the `type` attribute of the <failure>, <error> or <skipped> element."""
     seconds: float | None = None
     has_caveats: bool = False
     """Whether to show the message even though the test passed."""
 
 
 def junit_outcome(conclusion: Conclusion) -> str:
-    """Return the `outcome` of the test case for a conclusion: a failure if a fault was found, else an error or ""."""
+    """Return the JUnit outcome for a conclusion: "" if it passed, "failure" if a bug was found, and else "error"."""
     if conclusion.is_positive:
         return ""
     return "failure" if conclusion.verdict in (*NEGATIVE, "deviates") else "error"

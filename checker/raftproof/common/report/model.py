@@ -37,7 +37,7 @@ class InlineList(NamedTuple):
 
 
 Block = Paragraph | ReportRow | InlineList | str
-"""A part of a section. A plain string is printed as it is, which suits tables, and commands that users copy."""
+"""One element of a report section. A plain string is printed without wrapping, which suits tables and commands."""
 
 
 @dataclass
@@ -48,7 +48,7 @@ class Report:
     document: dict[str, Any]
     sections: list[list[Block]] = field(default_factory=list)
     ending: list[Block] = field(default_factory=list)
-    """A section that stays last, so that a verdict in it is on the screen however much is added."""
+    """The section that is always printed last, so that its verdict stays on the screen however long the report is."""
 
     def add_section(self, *blocks: Block) -> None:
         self.sections.append(list(blocks))

@@ -7,7 +7,6 @@ from raftproof.common.report.wrapping import terminal_columns
 
 
 def plain_table(*columns: Column | str) -> Table:
-    """Return an empty table without borders."""
     return Table(*columns, box=None, pad_edge=False)
 
 

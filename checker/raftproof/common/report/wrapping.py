@@ -11,23 +11,23 @@ from contextlib import suppress
 from raftproof.common.wording import listed
 
 DEFAULT_COLUMNS = 80
-"""The width if there is no terminal, as in a CI job."""
+"""The output width to use if there is no terminal, as in a CI job."""
 
 SCREEN_LINES = 24
 """The height of a standard terminal, including the line for the next prompt."""
 
 MIN_COLUMNS = 40
-"""In a narrower window, the indentation of a report would leave no room for its text."""
+"""The minimum width at which text is wrapped. With less, a report's indentation would leave no room for its text."""
 
 MAX_COLUMNS = 100
-"""Longer lines of prose are hard to read, however wide the window is."""
+"""The maximum width at which prose is wrapped, because longer lines are hard to read even in a wide window."""
 
 
 PATH_PART = r"[/\\][^\s:/\\]+(?: [^\s:/\\]+){0,4}"
-"""A folder or file name of up to five words. A longer one is probably prose after a key, such as /registry/pods."""
+"""Matches one component of a file path, of up to five words. More words are probably prose that follows the path."""
 
 SOURCE_LOCATION = re.compile(rf"(?<!\S)\(?(?:[A-Za-z]:)?(?:{PATH_PART})+:\d+\S*")
-"""FILE:LINE with an absolute path, which may contain spaces, and the punctuation around it."""
+"""Matches FILE:LINE with an absolute path, which may contain spaces, together with the punctuation around it."""
 
 DURATION = r"(?<!\S)\(?[\d.]+ s\b\S*"
 
@@ -52,7 +52,6 @@ def terminal_columns() -> int:
 
 
 def text_columns() -> int:
-    """Return the width at which prose is wrapped."""
     return min(terminal_columns(), MAX_COLUMNS)
 
 

@@ -86,7 +86,7 @@ UNSUPPORTED_WORKLOADS = {
     "broadcast": {"broadcast", "read"},
     "kafka": {"send", "poll", "assign", "subscribe", "crash", "debug-topic-partitions", "txn"},
 }
-"""The functions of Maelstrom's workloads that have no model here, so that an error can name the workload."""
+"""The operation names of the Maelstrom workloads that we have no model for, so that an error can name the workload."""
 
 
 def resolve_names(form: str | None, model: str | Model | None) -> tuple[str | None, str | Model | None]:

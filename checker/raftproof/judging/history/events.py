@@ -158,7 +158,6 @@ class ClientCall:
 
     @property
     def summary(self) -> str:
-        """The request and its result as text."""
         if self.operation.function == "txn" and isinstance(self.result, tuple):
             return f"txn {short_text(self.result)}"  # the result repeats the request
         return str(self.operation) if self.is_silent else f"{self.operation} -> {short_text(self.result)}"

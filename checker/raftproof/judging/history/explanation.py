@@ -24,7 +24,7 @@ MAX_TRIAL_STEPS = 1 << 15
 """The maximum number of search steps for testing one candidate counterexample during shrinking."""
 
 MAX_REPEATING_STEPS = 1 << 12
-"""Limit for a `RepeatingSearch`, which is only worthwhile if the model has few states."""
+"""The step limit for a `RepeatingSearch`, a quick test for non-linearizability that pays off only with few states."""
 
 
 class RepeatingSearch(LinearizationSearch):

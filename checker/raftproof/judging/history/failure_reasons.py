@@ -31,7 +31,7 @@ REFUSALS = {
     "insufficient-funds": Refusal.INSUFFICIENT_FUNDS,
     "negative": Refusal.INSUFFICIENT_FUNDS,
 }
-"""Maps error names to refusals. Add only unambiguous names, because a wrong guess rejects a correct store.
+"""Maps error names to the `Refusal` that they mean, such as "key not found". A wrong entry rejects correct stores.
 
 `:conflict` and `:cas-failed` may also mean contention. Jepsen's lock clients answer `:not-held` and `:already-held`
 from their own memory, without asking the store.
@@ -39,7 +39,7 @@ from their own memory, without asking the store.
 
 
 def refusal_of(error: Any) -> Refusal | None:
-    """Return the refusal that `error` stands for, or None if it is unknown or ambiguous.
+    """Classify a failed operation's `error`, for example as "key not found". Return None if it is ambiguous or unknown.
 
     `error` may be a name, a list that starts with a name, or a map with a name among its values.
     """

@@ -53,7 +53,7 @@ MAX_EXPLANATION_STEPS = 500_000
 """The budget of search steps for finding the first impossible event. Shrinking gets the same budget again."""
 
 EXPLANATION_PHASE = 2
-"""The number that marks progress reports sent while a violation is being explained. The main search has number 1."""
+"""The value of `SearchProgress.phase` while a violation is being explained. The main search is phase 1."""
 
 STEPS_PER_CHECK = 1024
 """The number of steps that a search for anomalies takes between two checks of the time and memory limits."""

@@ -50,25 +50,25 @@ CONFIGURATIONS_PER_CHECK = 256
 """The number of configurations that the search visits between two checks of the time and memory limits."""
 
 FIRST_TURN_SIZE = 256
-"""The number of configurations in each group's first turn in `search_all`. Each later turn is twice as long."""
+"""How many configurations `search_all` visits in one key group before moving to the next. It doubles each round."""
 
 PRICE = 8
-"""How many completions the greedy search backtracks over before it uses another operation of unknown outcome."""
+"""The greedy search's penalty for linearizing an operation of unknown outcome, in completions of lost progress."""
 
 DELAY = 16
-"""A penalty, added to `PRICE`, for an operation of unknown outcome that does not immediately explain a result."""
+"""The greedy search's extra penalty if an operation of unknown outcome does not immediately explain a result."""
 
 GREEDY_STEPS = 10_000
-"""After this many search steps without progress, the greedy strategy gets only a quarter of further steps."""
+"""How many steps the greedy search may take without progress before it is limited to a quarter of further steps."""
 
 MAX_FURTHEST = 64
 """How many of the search states that got furthest through the history are kept for the report."""
 
 INITIAL_STATE = 0
-"""The number of the model's initial state."""
+"""The ID of the model's initial state in `ModelSteps`."""
 
 IMPOSSIBLE = -1
-"""Used instead of a state's number when the model does not allow a step."""
+"""The value that stands in for a state's ID when the model does not allow a step."""
 
 
 @dataclass(slots=True, eq=False)
@@ -250,7 +250,7 @@ def search_all(
 
 
 Candidates = tuple[int, int, Iterator[SearchConfiguration]]
-"""A heap item: a cost, a decreasing serial number that breaks ties, and the successors of one configuration."""
+"""An item in the search's priority queue: a cost, a serial number to break ties, and one configuration's successors."""
 
 
 class LinearizationSearch:

@@ -16,7 +16,7 @@ from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import StepCounter
 
 PROCESSES_PER_STEP = 16
-"""Large search states cost more: one extra step of the budget for every this many processes and key groups."""
+"""How many processes and key groups in a search state make it cost one extra step of the search budget."""
 
 
 class SequentialConfiguration(NamedTuple):

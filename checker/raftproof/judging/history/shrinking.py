@@ -25,16 +25,16 @@ from raftproof.judging.history.models.unknown_start import UnknownKeyValue, Unkn
 from raftproof.judging.history.values import distinct, same
 
 REQUESTS_PER_STEP = 32
-"""How many requests of unknown outcome the search may try in one state for the cost of one budget step."""
+"""How many operations of unknown outcome the search can try in one state for each step that it is charged."""
 
 MAX_SHORT_OUTCOMES = 16
 """The largest candidate counterexample for which a `RepeatingSearch` is tried. It rarely decides larger ones."""
 
 MAX_STALE_STEPS = 10_000
-"""The small budget for shrinking the counterexample of a stale read, which usually cannot get much shorter."""
+"""The step budget for shrinking a stale read's counterexample. It is small, because there is usually little to gain."""
 
 Numbers = frozenset[int]
-"""A set of operations, by `ClientCall.number`."""
+"""A set of operations, each identified by its `ClientCall.number`."""
 
 
 def explain(impossible: HistoryExplanation, model: Model, searcher: LimitedSearcher) -> HistoryExplanation:

@@ -139,7 +139,7 @@ def same(value: Any, other: Any) -> bool:
 
 
 def name_of(value: Any) -> str | None:
-    """Return the name in a keyword or string; None for other values."""
+    """Return the text of an EDN keyword or a string, or None for any other value."""
     if isinstance(value, Name):
         return value.text.removeprefix(":")
     return value if isinstance(value, str) else None

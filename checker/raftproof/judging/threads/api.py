@@ -26,7 +26,7 @@ from raftproof.judging.threads.verdict import AGAINST, ASSUMPTIONS, ThreadsJudge
 MAX_RUNS = 10_000_000
 
 OPTIONAL: tuple[FaultKind, ...] = ("snapshots", "transfers", "disk-faults")
-"""The features that are tested only if the library says that it supports them."""
+"""The kinds of faults that are injected only if the library declares that it supports them."""
 
 Progress = Callable[[SuiteProgress], None]
 Builder = Callable[[Path, Path], Program]

@@ -42,11 +42,11 @@ class RunViolation(NamedTuple):
     reason: str
     positions: tuple[int, ...]
     servers: tuple[int, ...] = ()
-    """For a stall: the servers that do not recover."""
+    """The servers that do not recover, if the violation is a stall."""
     unmet_goal: str = ""
-    """For a stall: what failed to happen, such as "no leader is elected"."""
+    """What failed to happen, such as "no leader is elected", if the violation is a stall."""
     place: str = ""
-    """For a panic: the file and line, if they are known."""
+    """The file and line at which a server panicked, or "" if they are unknown or there was no panic."""
 
     @property
     def position(self) -> int:

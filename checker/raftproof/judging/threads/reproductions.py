@@ -27,7 +27,7 @@ from raftproof.judging.threads.step_selection import OF_THE_NETWORK, select_step
 FORMAT = FileKind.THREADS_SCHEDULE.format
 
 USUAL_DELAYS = {"request": 27 * MILLISECOND, "reply": 2_200 * MILLISECOND}
-"""The longest delays in the network of the 6.824 / 6.5840 lab."""
+"""The longest delays of a request and of a reply in the network of the 6.824 / 6.5840 lab, in microseconds."""
 
 PAUSE = "a pause"
 LATE_REQUEST = "a late request"

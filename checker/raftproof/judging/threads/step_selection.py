@@ -52,9 +52,9 @@ def select_steps(
 
 
 def with_grounds(marked: Collection[ServerStep], steps: Sequence[ServerStep]) -> set[ServerStep]:
-    """Add the steps that gave the server of each marked step its term, vote, role, log and commit index.
+    """Return the `marked` steps, plus the steps that last changed their servers' term, vote, role, log or commit index.
 
-    Without them, a reader could not see what is wrong: a second vote needs the first.
+    A reader needs these to see what is wrong. For example, a second vote makes sense only next to the first.
     """
     grounds = set(marked)
     for step in marked:
@@ -277,7 +277,7 @@ def is_setback(step: ServerStep) -> bool:
 
 
 def loop_start(steps: Sequence[ServerStep], stall: RunViolation) -> int:
-    """Return the time in the middle of a failed liveness test. Whatever happens later is taken to repeat forever."""
+    """Return the time halfway through a failed liveness test. Whatever happens later is assumed to repeat forever."""
     began = next(step.event.time for step in steps if step.position == stall.positions[0])
     return (began + steps[-1].event.time) // 2
 

@@ -46,7 +46,7 @@ MAX_SHRUNK_SYMPTOMS = 10
 MAX_ATTEMPTS = 3
 """The maximum number of failing runs to shrink for each symptom."""
 SHORT_NARRATION = 40
-"""If a reproduction has this many steps or more, another failing run is shrunk in the hope of a shorter one."""
+"""The length, in steps, from which a reproduction counts as long, so that another failing run is shrunk as well."""
 
 ACTIVITIES = {
     "crash": "crashes",
@@ -236,7 +236,7 @@ class ThreadsSuite:
                 self.reproductions[symptom] = list(islice(filter(None, found), 1))
 
     def shrink_to_the_end(self, found: RunReproduction) -> None:
-        """Give one of the `reproductions` a budget of its own, however low the effort is."""
+        """Shrink one of the `reproductions` further, with a fixed budget that does not depend on --effort."""
         if not (found.is_minimal or self.plan.is_late or self.early_end == "interrupted"):
             alike = self.reproductions[found.symptom]
             with suppress(KeyboardInterrupt):  # even a second Ctrl-C must not lose the report

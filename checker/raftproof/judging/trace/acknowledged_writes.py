@@ -29,25 +29,25 @@ VALUE = re.compile(r"w\d+")
 MAX_OPEN_WRITES = 1_000
 
 MAX_COPIES = 1_000
-"""The most entries with one value that are remembered, both among the acknowledged ones and among the others."""
+"""The maximum number of log entries to remember per written value, for acknowledged and for other entries alike."""
 
 UNKNOWN_VALUE = ""
-"""Stands for the value of an entry that may contain a write, but whose `data` was not recorded."""
+"""A placeholder for the value of an entry that may contain a write, but whose `data` was not recorded."""
 
 
 def contains_value(data: str | None, value: str) -> bool:
-    """Return whether an entry's data is a value, or contains it as a word."""
+    """Return whether a log entry's `data` equals a written value, or contains that value as a word."""
     if not data or value not in data:
         return False
     return value in VALUE.findall(data) or bool(re.search(rf"(?<![^\W_]){re.escape(value)}(?![^\W_])", data))
 
 
 class Writes(msgspec.Struct, gc=False):
-    """The entries that contain one value, and the acknowledgements of that value.
+    """The log entries that contain one written value, and the acknowledgements to clients that they must justify.
 
     Attributes:
-        free: The entries that no acknowledgement has taken yet.
-        taken: The indexes of the committed entries that acknowledgements have taken, in ascending order.
+        free: The entries that are not yet matched with an acknowledgement.
+        taken: The indexes of the committed entries that are matched with acknowledgements, in ascending order.
         waiting: For each acknowledgement whose entry is not yet committed, the server that has answered.
         has_forgotten: Whether `free` has lost an entry because of MAX_COPIES.
     """
@@ -63,7 +63,7 @@ class Writes(msgspec.Struct, gc=False):
             self.free = (*self.free[1 - MAX_COPIES :], entry)
 
     def take_committed(self, committed: SpecLog) -> list[int]:
-        """Give the earliest committed entries to the waiting acknowledgements, and return their indexes."""
+        """Match the waiting acknowledgements with the earliest committed entries, and return their indexes."""
         indexes = sorted(entry.at for entry in self.free if committed.contains(entry.at, entry.term))
         if indexes := indexes[: len(self.waiting)]:
             self.waiting = self.waiting[len(indexes) :]
@@ -72,7 +72,7 @@ class Writes(msgspec.Struct, gc=False):
         return indexes
 
     def possible(self, committed: SpecLog) -> list[EntryId]:
-        """Return the free entries that are committed, or may still be."""
+        """Return the entries that no acknowledgement is matched with yet, and that are or may become committed."""
         return [
             entry
             for entry in self.free
@@ -86,7 +86,7 @@ class AcknowledgedWrites:
     `is_recording` is true for a file. Otherwise the judge drives the servers itself, and reports its requests.
 
     Attributes:
-        last_index: An index that every later read must include: that of the latest acknowledged write, or a lower one.
+        last_index: A lower bound on the index of the latest acknowledged write, which later reads must include.
         doubts: The reasons why the recording cannot show that each acknowledged write has an entry, by their kind.
         has_repeated_values: Whether some acknowledgement had several entries to choose from.
     """
@@ -104,7 +104,7 @@ class AcknowledgedWrites:
         self._has_data = False
 
     def note_request(self, value: str) -> None:
-        """Note that a client has asked for a write. Acknowledgements beyond the requests of a value are repetitions."""
+        """Count a client's request to write `value`, so that surplus acknowledgements are recognized as repeats."""
         self._requests[value] += 1
 
     def note_logs(self, step: msg.TraceStep, is_elected: bool) -> None:
@@ -219,7 +219,10 @@ class AcknowledgedWrites:
         self.last_index = max(self.last_index, *writes.taken[-1:], *possible[: len(writes.waiting)], 0)
 
     def _note_owner(self, index: int, value: str) -> None:
-        """Doubt an entry that serves both a value and a part of that value. Different values may share a batch."""
+        """Record that entry `index` justifies acknowledging `value`, and note if that match is ambiguous.
+
+        It is ambiguous if the entry also justifies a value that contains this one, or is contained in it.
+        """
         other = self._owners.setdefault(index, value)
         if self._is_recording and other != value and (contains_value(other, value) or contains_value(value, other)):
             self.doubts.setdefault("repetition", f"writes {other} and {value} may both be meant by entry {index}")
@@ -227,7 +230,7 @@ class AcknowledgedWrites:
             self._owners.popitem(last=False)
 
     def check_losses(self, committed: SpecLog) -> None:
-        """Raise StepViolation if the `committed` log leaves no room for an acknowledged write."""
+        """Raise StepViolation if an acknowledged write is lost, because another entry was committed in its place."""
         for value, writes in list(self._waiting.items()):
             self._settle(value, writes, committed)
             lost = [entry for entry in writes.free if is_displaced(entry, committed)] if writes.waiting else []
@@ -246,7 +249,7 @@ def is_displaced(entry: EntryId, committed: SpecLog) -> bool:
 
 
 def is_committed(entry: EntryId, server: str, servers: Mapping[str, SpecServer], logs: Mapping[str, SpecLog]) -> bool:
-    """Return whether a quorum stores an entry, and would refuse to follow any server that lacks it."""
+    """Return whether an entry can never be overwritten: a quorum stores it, and would elect no server without it."""
     positions = {name: (log.term_at(log.last), log.last) for name, log in logs.items()}
     holders = {name for name, log in logs.items() if log.contains(entry.at, entry.term)}
     rivals = [

@@ -20,7 +20,7 @@ from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
 
 PROGRESS_EVERY = 1_000
-"""Number of events between two calls of the progress function."""
+"""The number of events between two calls of the progress function."""
 
 Validator = TraceValidator | EtcdTraceValidator
 
@@ -132,7 +132,7 @@ def judge_lines(
     observe: Callable[[Validator, str], None] | None,
     progress: Callable[[int, float], None] | None,
 ) -> Violation | None:
-    """Judge lines up to the first violation, and return it. Raises FormatError and InconclusiveError."""
+    """Check the lines of a trace, and return the first violation, or None. Raises FormatError and InconclusiveError."""
     started = time.monotonic()
     for text in lines:
         number = lines.number
@@ -153,7 +153,7 @@ def judge_lines(
 
 
 def require_sent_in_time(validator: Validator, lines: Lines, texts: Iterable[str]) -> None:
-    """Raise FormatError if one of `texts` sends a message that an earlier line has received out of nowhere."""
+    """Raise FormatError if the trace is out of order: a line in `texts` sends a message that was received earlier."""
     for text in texts if validator.unsent else ():
         for message in validator.messages_sent_in(lines, text):
             if message in validator.unsent:

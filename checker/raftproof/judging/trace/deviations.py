@@ -39,7 +39,7 @@ CONSEQUENCES = {
     "send-in-another-term": ("append_term",),
     "term": ("vote",),
 }
-"""For each false guard or wrong value, the later checks of the same action that it makes meaningless."""
+"""Maps a violated guard to the later checks of the same action that fail only as its result, and are not reported."""
 
 
 def is_partly_stored(append: Append, before: SpecLog, after: SpecLog) -> bool:
@@ -384,7 +384,7 @@ class ObservedStep(ActionSequence):
             super().handle(Append(append.term, append.leader, log.term_at(commit), log.part(commit, commit), commit))
 
     def commit_acknowledged(self, content: Content) -> None:
-        """Let a follower adopt its leader's commit index without accepting a request, as after a pending write.
+        """Let a follower adopt a commit index that its leader sent earlier, for example once a disk write has finished.
 
         If it has acknowledged those entries, a heartbeat could have had the same effect, so that is harmless.
         """

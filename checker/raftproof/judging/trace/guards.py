@@ -22,10 +22,10 @@ class JudgedGuard(NamedTuple):
     """A guard that the specification names, or a further check of the judge, such as that of an action's effect."""
 
     name: str
-    """The name for reports and `--allow`. It describes a step that deviates from the guard."""
+    """The guard's name in reports and in `--allow`. It is phrased as the mistake, such as "vote-twice"."""
     action: str
     is_needed: bool
-    """Whether the proof needs it. A step that deviates from a needed guard is unsafe."""
+    """Whether the safety proof relies on this guard, in which case a step that breaks the guard is unsafe."""
 
 
 UNCHANGED = "Unchanged Variables"
@@ -40,7 +40,7 @@ ANSWER_WRITE = "Answer to a Write"
 UNCOMMITTED_WRITE = "acknowledge-an-uncommitted-write"
 
 UNCONFIRMED_READ = "read-without-a-quorum"
-"""The guard that is checked only for an adapter that declares "lease_free_reads"."""
+"""The name of the guard that a quorum must confirm each read. It applies only to adapters with "lease_free_reads"."""
 
 HARMLESS = {
     "Timeout": ["campaign-as-learner", "campaign-as-leader"],
@@ -140,11 +140,11 @@ EFFECT_NAMES = {
     ("HandleAppendEntries", "log"): "wrong-log-after-entries",
     ("TellCommitted", "sent told"): "tell-another-term",
 }
-"""The names for a wrong effect of an action, by the action and the variable. Other effects get generated names."""
+"""The names under which a wrong value after an action is reported, by action and variable. Others are generated."""
 
 
 def effect_name(action: str, value: str) -> str:
-    """Return the name of an action's effect on a value, such as Restart.log: a restart keeps the log."""
+    """Return the name under which a wrong value after an action is reported, such as "Restart.log"."""
     value = "log" if value == "last index" else value
     return EFFECT_NAMES.get((action, value), f"{action}.{value.replace(' ', '-')}")
 

@@ -22,7 +22,7 @@ MAX_PAST_STATES = 100
 """The maximum number of earlier states to remember for a server. Each term adds up to three states."""
 
 MAX_STATES_WHILE_WRITING = 3_000
-"""The larger limit on earlier states for traces with pending writes, where a slow disk delays messages longer."""
+"""The maximum number of earlier states per server in traces with pending writes, where slow disks delay messages."""
 
 MAX_UNSENT = 100
 
@@ -193,7 +193,7 @@ def possible_disks(earlier: Sequence[SpecServer], step: msg.TraceStep, log: Spec
 
 
 def reveals_more_than(disk: SpecServer, step: msg.TraceStep, log: SpecLog) -> bool:
-    """Return whether a step commits or sends something that relies on more than the state `disk`."""
+    """Return whether a step commits or sends something that proves that the server has saved more than `disk`."""
     state, saved = step.state, log.common_with(disk.log)
     if not step.sends:
         return state.commit > saved
@@ -213,7 +213,10 @@ def reveals_more_than(disk: SpecServer, step: msg.TraceStep, log: SpecLog) -> bo
 
 
 def undo_steps(states: Sequence[SpecServer], disk: msg.TraceState, log: SpecLog) -> SpecServer:
-    """Return the latest moment within `states` that explains a restart with `disk` and `log`, or else the last."""
+    """Return the state to which a crash rolled a server back, given that it restarts with `disk` and `log`.
+
+    This is the latest point in its earlier `states` that fits, or the last state if none does.
+    """
     last = states[-1]
     if (disk.term, disk.vote, log) == (last.current_term, last.voted_for, last.log):
         return last

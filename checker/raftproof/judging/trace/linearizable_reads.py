@@ -23,7 +23,7 @@ class LinearizableReads:
     def __init__(self) -> None:
         self._most_applied = 0
         self._needed = OrderedDict[tuple[str, str], NeededEntry]()
-        """For each server and read name, the entry that the answer must include."""
+        """For each server and pending read, the log entry that the answer must include in order to be linearizable."""
         self._has_forgotten = False
 
     def check(self, step: TraceStep, applied: int, acknowledged: int) -> None:

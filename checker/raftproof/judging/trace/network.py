@@ -21,10 +21,9 @@ from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import InconclusiveError
 
 MAX_REMEMBERED = 200_000
-"""Number of messages to remember; the oldest are forgotten, so that memory stays bounded."""
+"""The maximum number of sent messages to remember. The oldest are dropped, so that memory stays bounded."""
 
 Link = tuple[str, str]
-"""The sender and the receiver of a message."""
 
 
 class QueuedMessage(msgspec.Struct, gc=False):
@@ -97,7 +96,6 @@ class UnorderedNetwork(DuplicatingNetwork):
             self._has_forgotten = True
 
     def receive(self, link: Link, message: Hashable) -> Any:
-        """Remove a message that arrives; return its content."""
         contents = super().receive(link, message)
         self._count -= 1
         if len(contents) == 1:

@@ -87,7 +87,7 @@ class DiskGuarantees:
         )
 
     def _disk_before_campaign(self, crashed: SpecServer) -> SpecServer:
-        """Infer the disk at the crash from the disk after the campaign. Pending writes may have landed unreported."""
+        """Infer what a server's disk held at its crash, if the restart has already changed it by campaigning."""
         old, new = self._old_disk, self._disk
         landed = new.log.common_with(crashed.log)
         log = new.log.cut(landed) if landed > new.log.common_with(old.log) else old.log

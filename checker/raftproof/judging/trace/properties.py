@@ -37,7 +37,7 @@ class Acknowledged(msgspec.Struct, frozen=True, gc=False):
     term: int
     """The latest term in which the server has acknowledged entries."""
     last: int
-    """The last index that it has acknowledged in this term. The leader of the term may count on these entries."""
+    """The last index that the server has acknowledged in `term`, on which that term's leader may rely."""
     log: SpecLog
     """All entries that the server has acknowledged in any term, except those that a later leader has overwritten."""
 
@@ -80,16 +80,12 @@ class SafetyProperties:
         self._commits: dict[str, TermIndex] = {}
         """Each server's highest commit index, with the term in which the server first reached it."""
         self._must_keep: dict[str, int] = {}
-        """For each server, the last committed entry.
-
-        It must stay in the log even if a restart lowers the commit index.
-        """
+        """For each server, the highest committed index, which it must keep even if a restart lowers its commit index."""
         self._applied: dict[str, int] = {}
-        """The number of entries in the state machine."""
+        """For each server, the number of entries that its state machine has applied."""
 
         # Facts about the whole cluster
         self._leaders: dict[int, str] = {}
-        """The leader of each term."""
         self._last_sent: dict[int, int] = {}
         """For each term, the last index that its leader has sent. Only tracked in traces with pending writes."""
         self._committed = SpecLog()
@@ -97,9 +93,9 @@ class SafetyProperties:
         self._members: dict[EntryId, msg.TraceConfiguration] = {}
         self._data = OrderedDict[EntryId, str]()
         self._highest_forgotten = 0
-        """The highest index whose data was dropped from `_data`."""
+        """The highest index whose command was dropped from `_data` to save memory."""
         self.copy_without_data: EntryId | None = None
-        """The first entry that has appeared with its data, and later without."""
+        """The first entry that the trace showed with its `data` at one point and without it later, or None."""
 
     @property
     def committed(self) -> SpecLog:
@@ -107,7 +103,7 @@ class SafetyProperties:
 
     @property
     def lacks_data(self) -> bool:
-        """Whether entries were committed, but no entry has shown its command."""
+        """Whether entries were committed, but the trace never recorded the `data` (the command) of any entry."""
         return self._committed.last > 0 and not self._data
 
     def find_caveats(self, silent_servers: Collection[str], initial_entries: int = 0) -> Iterator[str]:

@@ -31,7 +31,7 @@ DURABILITY = {
     False: "servers write to disk before sending messages, but a leader may send entries before they reach its disk",
     True: "data that is reported to be on disk survives every crash",
 }
-"""The durability assumption that the verdict states, keyed by whether the trace has pending writes."""
+"""The sentence about durability that the report lists as an assumption, by whether the trace has pending writes."""
 
 
 class SafetyValidator:
@@ -76,7 +76,7 @@ class SafetyValidator:
         return []
 
     def log_of(self, server: str) -> SpecLog:
-        """Return the log of a server after its last judged step."""
+        """Return the log that a server has after its last checked step."""
         return self._servers[server].log if server in self._servers else SpecLog()
 
     def step(self, step: msg.TraceStep) -> Violation | None:
@@ -359,7 +359,7 @@ def described(
 
 
 def reported(step: msg.TraceStep) -> dict[str, Any]:
-    """Return the state and the messages in a step, for the report."""
+    """Return what a step reports about its server's state, log and sent messages, for display in a violation."""
     known = step.state.described()
     if step.log:
         known["log"] = f"{step.log.keep} kept, then terms {[entry.term for entry in step.log.entries]}"

@@ -83,7 +83,7 @@ class TraceValidator(SafetyValidator):
     unit = "steps"
     against = "the specification (raftspec.raft) and the safety properties in Figure 3 of the Raft paper"
     allowable_conditions: tuple[OpenCondition, ...] = ()
-    """Always empty: this format reports the whole state, so the validator never has to guess."""
+    """The guesses that `--allow` could accept. There are none, because this trace format reports the whole state."""
 
     def __init__(
         self,
@@ -113,7 +113,7 @@ class TraceValidator(SafetyValidator):
         self._is_strict = strict
         self._is_recording = is_recording
         self._excused: dict[tuple[frozenset[str], str], Deviation] = {}
-        """The deviations that unrecorded servers could explain, by those servers and by guard."""
+        """The deviations that servers missing from the trace could justify, keyed by those servers and the guard."""
         self._confirmations = confirmations
         for server in (*header.servers, *header.learners):
             self._actions.add_server(server)
@@ -125,7 +125,7 @@ class TraceValidator(SafetyValidator):
 
     @property
     def open_conditions(self) -> tuple[str, ...]:
-        """What the recording lacks in order to decide a step that may be wrong."""
+        """The reasons why the verdict is inconclusive: data or servers that the trace lacks, but that a check needs."""
         gaps = list(self.client_writes.doubts.values())
         if self._excused:
             missing = sorted({server for servers, _ in self._excused for server in servers})
@@ -185,7 +185,6 @@ class TraceValidator(SafetyValidator):
         return self.step(step)
 
     def members(self, server: str) -> frozenset[str]:
-        """Return the members of the cluster, as a server knows them."""
         configuration = self._newest_configuration(self._servers[server])
         return configuration.voters | configuration.learners
 
@@ -246,7 +245,7 @@ class TraceValidator(SafetyValidator):
         self.deviations[deviation.guard] = with_fields(known, count=known.count + 1) if known else deviation
 
     def _unrecorded_witnesses(self, guard: JudgedGuard) -> frozenset[str]:
-        """Return the servers without any step so far whose steps could show that a false guard is in fact true."""
+        """Return the servers that the trace has not shown yet, but whose steps could justify a broken guard."""
         if not self._is_recording or guard.name in self._allowed:
             return frozenset()
         witnesses = {self._step.message.sender} if self._step.message else set()
@@ -466,7 +465,7 @@ class TraceValidator(SafetyValidator):
             self._all_sent.send(link, message, content)
 
     def _receive(self, message: msg.Message) -> Content:
-        """Take a message from the network; return its content."""
+        """Remove a received message from the simulated network, and return what it carried when it was sent."""
         message = without_id(message)
         try:
             content: Content = self._network.receive((message.sender, message.to), message)

@@ -24,11 +24,11 @@ class ExplorerPage(NamedTuple):
 
     page: Page
     explorer: Explorer | None
-    """Executes further steps. A recording has none: it can only be read."""
+    """The object that executes further steps, or None for a recorded run, which can only be viewed."""
 
 
 def cluster_page(explorer: Explorer, address: str | None, is_live: bool) -> ExplorerPage:
-    """Return the page of a cluster at an address: a URL of the explorer, or only its part after #."""
+    """Return the explorer's page for the state that `address` names, which is an explorer URL or its part after #."""
     fragment = (address or "").rpartition("#")[2].removeprefix("start")
     return ExplorerPage(explorer.page(fragment, is_live=is_live), explorer)
 
@@ -44,7 +44,10 @@ def counterexample_page(file: Path, rules: str | None, address: str | None, is_l
 def library_page(
     adapter: Adapter, start: Bounds | Path, address: str | None, is_live: bool, named: Collection[str] = ()
 ) -> ExplorerPage:
-    """Return the page of a library's new cluster, or of a saved schedule. Only the `named` bounds limit stepping."""
+    """Return the explorer's page for an adapter's library, starting from a new cluster or a saved schedule.
+
+    Only the bounds that the user has set (`named`) limit which steps can be taken.
+    """
     schedule = read_schedule(start) if isinstance(start, Path) else None
     for mode in ("pending_writes", "ticks"):  # its model has neither disk queues nor a bound on clock drift
         if schedule and getattr(schedule.options, mode):
@@ -59,7 +62,7 @@ def library_page(
 
 
 def recording_page(file: Path, kind: FileKind, step: str | None) -> ExplorerPage:
-    """Return the page of a schedule or a trace. Only a trace can begin at a given step."""
+    """Return a read-only page that shows a saved schedule or a trace. `step` (from --at) is valid only for a trace."""
     if step is not None and (kind is FileKind.ADAPTER_SCHEDULE or not re.fullmatch(r"[1-9][0-9]{0,17}", step)):
         raise UsageError(f"invalid --at {step!r}: expected the number of a step in a trace")
     if kind is FileKind.ADAPTER_SCHEDULE:

@@ -130,7 +130,7 @@ def fault_tolerance(options: FaultToleranceOptions) -> int:
 
 
 def join(values: list[str] | None) -> str | None:
-    """Return the values of a repeated option as one list."""
+    """Join the values of an option that was given several times into one comma-separated list."""
     return ",".join(values) if values else None
 
 

@@ -13,7 +13,7 @@ from raftproof.common.errors import UsageError
 DEFAULT_SERVERS = 3
 
 MAX_PAUSE_PERIOD_TIMEOUTS = 20
-"""A run must contain several periods."""
+"""The longest period that --pause accepts, in election timeouts, because a run must span several periods."""
 
 
 def parse_scenario(
@@ -25,7 +25,7 @@ def parse_scenario(
     leader: str | None = None,
     stale: str | None = None,
 ) -> FaultScenario:
-    """Return the scenario for the options with these names. Raises UsageError."""
+    """Build a fault scenario from the values of --servers, --cut and the other options. Raises UsageError."""
     o.require_range("--servers", servers, 1, MAX_SERVERS)
     names = [f"s{server}" for server in range(servers or DEFAULT_SERVERS)]
     lost = o.parse_directed_cut(cut, names)

@@ -56,7 +56,7 @@ OPTIONS_OF = {
     "one deployment": DEPLOYMENT | {"server_failure", "zone_failure", "fixed_members"},
     "every size": {"fast_rule", "byzantine", "fixed_members"},
 }
-"""The options that each kind of question accepts. The options for quorum rules are accepted by all."""
+"""The options that each mode of `prove quorum` accepts, besides the quorum rules, which all modes accept."""
 
 
 @dataclass(frozen=True)
@@ -236,7 +236,10 @@ def prove_quorum(options: ProveQuorumOptions) -> int:
 
 
 def answer(rules: Mapping[str, Any], options: Mapping[str, Any], verbose: bool) -> Report:
-    """Answer the question on the command line. Both mappings contain only the given options. Raises UsageError."""
+    """Run the analysis that the options of `prove quorum` ask for, and return its report. Raises UsageError.
+
+    `rules` contains the quorum rules that the user gave, and `options` the other given options.
+    """
     if not (rules or options):
         from raftproof.proving.report.stages import (
             theorems_report,
@@ -334,7 +337,7 @@ def deployment_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> Deplo
 
 
 def zones_before(options: Mapping[str, Any]) -> Zones:
-    """Return the zones before any change, including empty ones. The servers of --servers are in ONE_ZONE."""
+    """Return the servers of each zone before any planned change. The servers of --servers are all in ONE_ZONE."""
     zones: Zones = options.get("servers") or options.get("zones", {})
     return zones
 
@@ -352,7 +355,7 @@ def servers_in(zones: Zones) -> set[str]:
 
 
 def deployment_after(start: Deployment, options: Mapping[str, Any]) -> Deployment:
-    """Return the deployment after a change. The servers that stay keep their weights and roles."""
+    """Return the target deployment of --to, --replace or --promote. Remaining servers keep their weights and roles."""
     if "replace" in options:
         if {"to", "to_rule", "promote"} & options.keys():
             raise UsageError("--replace cannot be combined with another change: name the new servers in --to")
@@ -383,7 +386,7 @@ def deployment_after(start: Deployment, options: Mapping[str, Any]) -> Deploymen
 
 
 def parse_probabilities(text: str | None, names: Sequence[str]) -> dict[str, str] | None:
-    """Return a probability for each name, from a list such as 1%,s4=5%."""
+    """Parse a list such as 1%,s4=5% into a failure probability for each of `names`. The unnamed item is the default."""
     if text is None:
         return None
     items = [item.strip().rpartition("=") for item in text.split(",")]

@@ -15,7 +15,7 @@ ROW_V2 = re.compile(
     r"(?P<id>[0-9a-f]{1,16})(?:(?P<unstarted>\[unstarted\]):|: name=(?P<name>[^=\n]*)) peerURLs=(?P<peers>\S+)"
     r"(?: clientURLs=(?P<clients>\S*))?(?: isLeader=(?:true|false))?\n"
 )
-"""A member as etcdctl 3.3 and older print it, unless ETCDCTL_API=3 is set."""
+"""Matches a line of `etcdctl member list` in the v2 format, which is the default up to etcd 3.3."""
 
 BORDER = r"\+[-+]+\+\n"
 HEADER = r"\| *ID *\| *STATUS *\| *NAME *\| *PEER ADDRS *\| *CLIENT ADDRS *\|(?P<learner> *IS LEARNER *\|)?\n"
@@ -30,7 +30,7 @@ class InputBlock(NamedTuple):
 
 
 def split_blocks(text: str) -> Iterator[InputBlock]:
-    """Yield blocks that together cover all lines that are not blank."""
+    """Split the output of etcdctl or kubectl into blocks, each a JSON value, a member list or an unrecognized part."""
     lines = re.split(r"\r*\n", ANSI_SEQUENCE.sub("", text).translate(BOX_CHARACTERS))
     text = "".join(f"{line.strip()}\n" for line in lines)
     # With --hex, some versions of etcdctl misspell a key, and print the term in hexadecimal without quotes.
@@ -48,7 +48,7 @@ def split_blocks(text: str) -> Iterator[InputBlock]:
 
 
 def read_block(text: str, start: int) -> tuple[object, int]:
-    """Return the document that begins at `start`, or None if there is none, and the position after the block."""
+    """Parse the JSON value or member list at offset `start`. Return it (None if invalid) and the offset of its end."""
     if text[start] in "{[":
         try:
             return json.JSONDecoder().raw_decode(text, start)
@@ -69,7 +69,7 @@ def read_block(text: str, start: int) -> tuple[object, int]:
 
 
 def read_rows(pattern: re.Pattern[str], text: str, position: int) -> tuple[list[object], int]:
-    """Return the members in consecutive lines of one format, and the position after those lines."""
+    """Parse consecutive member lines that match one pattern. Return the members and the offset after those lines."""
     members: list[object] = []
     end = position
     while found := pattern.match(text, position):

@@ -24,7 +24,7 @@ from raftproof.proving.results import ClusterCondition
 UNKNOWN_ZONE = "unknown"
 
 LOCAL_HOSTS = {"localhost", "127.0.0.1", "::1", "0.0.0.0", "::"}
-"""Every machine has these addresses, so they identify none."""
+"""The addresses that every machine has, and that therefore cannot be used to match a member with its node."""
 
 
 class HostAndPort(NamedTuple):
@@ -66,7 +66,7 @@ class InventoryServer:
 
     @property
     def shared_with_node(self) -> set[str]:
-        """What the server has in common with its node: the "name", the "address", or both."""
+        """How the server was matched with its Kubernetes node: by "name", by "address", or by both."""
         nodes = [self.node] if self.node else []
         hosts = {"name": [self.name], "address": self.peer_hosts}
         return {kind for kind in hosts if matching_nodes(hosts[kind], nodes)}
@@ -205,7 +205,7 @@ class Inventory:
 
 
 def name_members(listing: MemberListing) -> Iterator[InventoryServer]:
-    """Yield a server for each member. The id stands in for a name that is missing, ambiguous or invalid."""
+    """Yield a server for each etcd member, named by the member's id if its name is missing, ambiguous or invalid."""
     members = listing.learner_flags()
     uses = Counter(name for member in members for name in {member.name, member.id})
     lists_client_urls = any(member.client_urls for member in members)
@@ -217,7 +217,7 @@ def name_members(listing: MemberListing) -> Iterator[InventoryServer]:
 
 
 def matching_nodes(names: Sequence[str], nodes: Collection[KubernetesNode]) -> list[KubernetesNode]:
-    """Return the nodes with one of these names or addresses, or else the nodes whose name adds or omits a domain."""
+    """Return the Kubernetes nodes with one of these names or addresses, or else those that differ only in domain."""
     hosts = {parse_address(name).host for name in names} - LOCAL_HOSTS
     if exact := [node for node in nodes if node.hosts & hosts]:
         return exact

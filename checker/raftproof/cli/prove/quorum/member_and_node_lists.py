@@ -59,14 +59,17 @@ class MemberListing(msgspec.Struct, forbid_unknown_fields=True):
 
     @property
     def is_hex(self) -> bool:
-        """Whether --hex was used. The JSON gateway quotes ids too, but in decimal, and it also quotes the term."""
+        """Whether the member ids are hexadecimal, as with `etcdctl --hex`.
+
+        The JSON gateway also quotes its ids, which are decimal, but it differs in quoting the term too.
+        """
         ids = (self.header.cluster_id, *(member.id for member in self.members))
         quoted = [text for text in ids if isinstance(text, str)]
         is_from_gateway = isinstance(self.header.raft_term, str) or any(len(text) > 16 for text in quoted)
         return bool(quoted) and not (is_from_gateway and all(map(str.isdigit, quoted)))
 
     def hexadecimal(self, member_id: int | str) -> str:
-        """Return an id as etcdctl's tables show it. Raises ValueError."""
+        """Return a member id in hexadecimal, as etcdctl's tables show it. Raises ValueError if the id is invalid."""
         number = member_id if isinstance(member_id, int) else int(member_id, 16 if self.is_hex else 10)
         if not 0 < number < 2**64:
             raise ValueError(f"expected a member ID of 64 bits, got {member_id}")
@@ -108,7 +111,6 @@ class KubernetesNode(msgspec.Struct):
 
     @property
     def hosts(self) -> set[str]:
-        """All names and addresses of the node."""
         addresses = (entry.get("address", "") for entry in self.status.addresses)
         hostname = self.metadata.labels.get("kubernetes.io/hostname", "")
         return {host.lower() for host in (self.metadata.name, hostname, *addresses) if host}
@@ -146,7 +148,7 @@ class ClusterDocuments:
             raise UsageError(f"{'; '.join(errors)}. {USAGE}")
 
     def _read(self, text: str) -> str:
-        """Add the documents in one file, and return what is wrong with the file, or ""."""
+        """Read the member lists and node lists in one file. Return an error message, or "" if the file is valid."""
         blocks = list(split_blocks(text))
         problems: dict[str, list[int]] = {}
         for block in blocks:
@@ -175,7 +177,7 @@ class ClusterDocuments:
 
 
 def describe_lines(line_numbers: Sequence[int]) -> str:
-    """Return a phrase such as "lines 1 and 5-9"."""
+    """Format line numbers as a phrase such as "lines 1 and 5-9"."""
     numbers = set(line_numbers)
     starts = sorted(number for number in numbers if number - 1 not in numbers)
     ends = sorted(number for number in numbers if number + 1 not in numbers)

@@ -16,7 +16,7 @@ from raftproof.proving.quorum.deployments import read_zones, zones_in
 from raftproof.proving.quorum.domain_hierarchy import Zones, read_loss
 
 ONE_ZONE = "all"
-"""The zone in which the servers are kept while the options are read, if the deployment has no zones."""
+"""The name of a placeholder zone that holds all servers while the options of a deployment without zones are parsed."""
 
 FILE_NAME = re.compile(r"-|[./~].*|.*\.(?:(?:nd)?json\w?|jsn|ya?ml|txt|log|out|csv|gz|bak)", re.IGNORECASE)
 
@@ -93,7 +93,7 @@ def read_sources(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def add_inventory(options: dict[str, Any], documents: ClusterDocuments) -> None:
-    """Update the options with what the documents say about the cluster."""
+    """Fill in `options` with the servers and zones from the member list and node list that the user passed."""
     names = options.pop("servers", {}).get(ONE_ZONE, ())
     given_zones = options.pop("zones", {})
     if names and documents.listing.members:
@@ -136,7 +136,7 @@ def add_inventory(options: dict[str, Any], documents: ClusterDocuments) -> None:
 
 
 def servers_at(name: str, zones: Zones) -> list[str]:
-    """Return the servers of a zone or a region. Any other name stands for one server."""
+    """Return the servers in the zone or region called `name`. If there is none, treat `name` as a server's name."""
     return [server for zone in zones if f"{zone}/".startswith(f"{name}/") for server in zones[zone]] or [name]
 
 

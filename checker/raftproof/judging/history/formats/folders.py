@@ -19,7 +19,7 @@ HISTORY_FILES = {
 """The files that contain a run's history, with their usual formats. The most detailed file comes first."""
 
 OTHER_RUN_FILES = ("test.jepsen", "test.fressian", "results.edn")
-"""These files identify a run whose history is missing. Such a run is reported, rather than silently skipped."""
+"""Other files that mark a folder as a test run, so that a run without a history is reported rather than skipped."""
 
 HISTORY_LIKE_NAME = re.compile(r"(.*\.(edn|jsonl)|history.*\.(json|txt|log))(\.\d+)?(\.gz)?")
 """Matches the name of a file that may contain a history, although it is not in the usual place of a run's history."""

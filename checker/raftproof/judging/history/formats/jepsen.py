@@ -77,16 +77,16 @@ PORCUPINE_LINE = re.compile(
 START_OF_ITEM = re.compile(r"[^\s,]")
 
 READS = frozenset({"read", "get", "dequeue", "drain"})
-"""Functions whose completion has its result in :value."""
+"""The operations for which the :value of the completion event is the result, rather than the argument."""
 
 WITH_VALUES = frozenset({"write", "put", "append", "cas", "add", "enqueue", "transfer"})
-"""Functions whose request has a value."""
+"""The operations whose invocation must have an argument in :value."""
 
 FIELDS = frozenset({"process", "type", "f", "key", "value", "result", "error", "time", "index", "final?"})
 """The fields of a Jepsen event that the checker uses."""
 
 ANNOTATIONS = frozenset({"node", "debug", "latency", "client", "thread"})
-"""Fields that are safe to ignore silently. Any other unknown field of an :ok event is mentioned in the report."""
+"""The event fields that are ignored silently. Any other unknown field of an :ok event is mentioned in the report."""
 
 Fields = dict[str | None, Any]
 
@@ -109,7 +109,7 @@ def quoted(text: str) -> str:
 
 
 def read_register_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events of a log of Jepsen. Raises FormatError, with the line, for an invalid event."""
+    """Yield the events of a register test from Jepsen's log file. Raises FormatError for an invalid event."""
     history.assumptions.append(
         "a failed cas means that the register held a different value. If a cas can also fail for other reasons "
         "in your system, use --format text"
@@ -402,7 +402,7 @@ def indexed(lines: Lines, items: Iterable[Located]) -> Iterator[tuple[int, Field
 
 
 def fields_of(lines: Lines, line: int, item: Any) -> Fields:
-    """Return the fields of an event by their names."""
+    """Return the fields of a Jepsen event as a dict whose keys are plain strings."""
     if not isinstance(item, dict):
         raise lines.error(f"expected a map for each event, not {text_of(to_hashable(item))[:60]!r}", line)
     is_plain = type(item) is PlainMap

@@ -128,7 +128,6 @@ def problem_of(read: JsonEvent) -> str:
 
 
 def json_value(text: str) -> Hashable:
-    """Parse a value in JSON. Raises ValueError if it is invalid."""
     try:
         value = VALUE.decode(text)
         EXACT.decode(text)

@@ -16,7 +16,7 @@ from raftproof.judging.judgement import OpenCondition
 WITHOUT_RESULT = SILENT | {"grant", "revoke"}
 
 CONDITIONAL = frozenset({"cas", "acquire"})
-"""Functions whose "ok" implies that a condition was met. A field such as `:swapped false` may say otherwise."""
+"""The operations whose "ok" means that a condition was met, unless a field such as `:swapped false` denies it."""
 
 
 class UnknownFields:

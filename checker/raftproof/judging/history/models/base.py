@@ -26,7 +26,7 @@ INVARIANTS = "invariants"
 FINAL_READS = "final-reads"
 
 MIN_LOST_WRITES = 3
-"""This many unsuccessful writes suggest that the store has no quorum. A few writes fail even in a healthy store."""
+"""The number of unsuccessful writes from which we suspect that the store has no quorum. A few failures are normal."""
 
 
 def require(is_valid: object, expected: str, value: Any) -> None:

@@ -51,14 +51,18 @@ def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
 
 
 def leaves_stuck_log(run: RunEvidence, step: ServerStep, deviation: Deviation) -> bool:
-    """Return whether a step has wrongly given a stalled server the log with which it is stuck."""
+    """Return whether a step that broke a log rule produced the log that a stalled server still has at the end."""
     if layer_of(deviation) != ProofLayer.LOGS or step.server not in run.violation.servers:
         return False
     return step.before.log != step.after.log == run.history(step.server)[-1].after.log
 
 
 def leads_to_failure(run: RunEvidence, step: ServerStep, deviation: Deviation) -> bool:
-    """Return whether a deviating step has given the failing server its entries, or the last message that it got."""
+    """Return whether a deviating step may have caused a server's panic or exit.
+
+    That is so if the step sent the last message that the server received, or if it broke a log or commit rule at that
+    server or in a message to it.
+    """
     server = run.events[run.violation.position].server
     received = [later.message for later in run.history(server, step.position) if later.message]
     is_near = step.server == server or any(message in step.sends for message in received)
@@ -117,7 +121,7 @@ def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerStep, Deviation]
 
 
 def steps_with_failed_writes(run: RunEvidence) -> Iterator[int]:
-    """Yield the positions of a server's steps just before and after each failed write, which may belong to either."""
+    """Yield the positions of a server's steps just before and after each failed disk write, which either may include."""
     for position, event in enumerate(run.events):
         if event.fault and event.fault.kind == "fail":
             own = [step.position for step in run.steps if step.input and step.server == event.server]

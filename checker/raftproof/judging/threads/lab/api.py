@@ -14,7 +14,7 @@ WITHOUT_BY_PART = {"A": ["writes", "crashes", "snapshots"], "B": ["crashes", "sn
 
 
 def faults_beyond(part: str) -> list[str]:
-    """Return what not to inject when testing the MIT lab only up to `part`, such as crashes before part C.
+    """Return the kinds of faults to omit when testing the MIT lab only up to `part`, such as crashes before part C.
 
     Raises UsageError for an unknown part.
     """

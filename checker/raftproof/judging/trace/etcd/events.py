@@ -96,11 +96,11 @@ class EtcdEvent(msgspec.Struct, frozen=True):
 
     name: str
     nid: str
-    """The id of the server."""
+    """The id of the server that recorded the event."""
     state: HardState
     role: str
     log: Number
-    """The last index of its log."""
+    """The last index of the server's log."""
     conf: tuple[tuple[str, ...], tuple[str, ...]]
     """The voters and, in joint consensus, the outgoing voters."""
     msg: EtcdMessage | None = None
@@ -156,7 +156,7 @@ KINDS: dict[str, tuple[str | None, ...]] = {
     "RequestVoteRequest": ("MsgVote",),
     "RequestVoteResponse": ("MsgVoteResp",),
 }
-"""The message types of each kind of event."""
+"""The message types that each kind of Send or Receive event may carry."""
 
 DECODER = msgspec.json.Decoder(EtcdLogLine)
 

@@ -58,15 +58,15 @@ class Configurations:
 
     def __init__(self) -> None:
         self._first_members: list[str] = []
-        """The members that the bootstrap adds, in order."""
+        """The initial members of the cluster, in the order in which etcd's bootstrap adds them."""
         self._first_count: int | None = None
-        """The number of initial members, which a bootstrap shows before it has added them all."""
+        """The number of initial members, or None if it is not known yet. It can be known before all their names are."""
         self._in_force: dict[int, TraceConfiguration] = {}
         """Maps the index of each membership change to the resulting members. Index 0 holds the initial members."""
         self.rejected: set[int] = set()
         """The indexes of the changes that the application presumably rejected, because a leader skipped them."""
         self.batch_ends: dict[TermIndex, int] = {}
-        """For each change that was appended in a batch, the batch's last index. The change may be anywhere in it."""
+        """Maps each membership change that was appended somewhere in a batch of entries to the batch's last index."""
 
     def apply(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
         """Handle an ApplyConfChange event, and return the server's possible states with the new members.
@@ -293,7 +293,7 @@ class Configurations:
 
 
 def bootstrapped_member(event: EtcdEvent, node: EtcdServer) -> str:
-    """Return the member that an event of the bootstrap adds. Raises StepViolation if the event does anything else."""
+    """Return the initial member that a bootstrap event adds. Raises StepViolation if the event does anything else."""
     old = frozenset(node.bootstrapped)
     new = frozenset(event.prop.cc.newconf)
     state = event.state

@@ -26,10 +26,10 @@ from raftproof.oracle.server_state import SpecServer, TermIndex
 T = TypeVar("T")
 
 MAX_ALTERNATIVES = 64
-"""The maximum number of possible states to track for a server. Beyond it, the verdict is inconclusive."""
+"""The maximum number of possible states to track for a server. If there are more, the verdict is inconclusive."""
 
 MAX_VERSIONS = 10_000
-"""The maximum number of possible disk contents to track for a server. Beyond it, the older half is forgotten."""
+"""The maximum number of possible disk contents to track for a server. If there are more, the older half is dropped."""
 
 MAX_COPIED_ENTRIES = 4_000_000
 """The maximum number of entries that one message may copy. The specification copies them one by one, in about 600 MB.
@@ -88,7 +88,7 @@ class Alternative(NamedTuple):
     server: SpecServer
     pending: PendingMessage | None = None
     lost: tuple[LostEvents, ...] = ()
-    """The events that each crash has undone. A vote or acknowledgement sent by such an event must never arrive."""
+    """The ranges of events that crashes have undone. A vote or acknowledgement sent by one of them must not arrive."""
 
     def has_lost(self, number: int) -> bool:
         """Return whether a crash has undone the event with this number."""
@@ -116,14 +116,14 @@ class StartPhase(Enum):
     BOOTSTRAP = auto()
     """The server is adding its initial members, one per event."""
     FROM_SNAPSHOT = auto()
-    """The server has first started from a snapshot, and has not reported its term and members yet."""
+    """The server's very first start was from a snapshot, and it has not reported its term and members yet."""
     RESTARTING = auto()
     """The server has restarted after a crash, and has not reported its term and vote yet."""
     RUNNING = auto()
 
 
 LOADING = (StartPhase.RESTARTING, StartPhase.FROM_SNAPSHOT)
-"""The phases in which the events do not show the state of the server yet."""
+"""The start-up phases in which a server is still loading its state, so that its events do not show that state."""
 
 
 class DiskContent(NamedTuple):
@@ -162,9 +162,9 @@ class EtcdServer(msgspec.Struct):
     restarts: int = 0
 
     versions: list[DiskVersion] = msgspec.field(default_factory=lambda: [DiskVersion(0, (INITIAL,))])
-    """The possible contents of its disk, the oldest first. The disk is at least as new as the first one."""
+    """The states that the server's disk may hold, oldest first. The disk is at least as new as the first of them."""
     has_forgotten: bool = False
-    """Whether old versions were dropped to save memory."""
+    """Whether the oldest possible disk contents were dropped from `versions` to save memory."""
 
     proposed: int = 0
     """How many ordinary entries have been proposed to the server, but are not appended yet."""
@@ -173,7 +173,7 @@ class EtcdServer(msgspec.Struct):
     bootstrapped: tuple[str, ...] = ()
     """The initial members that the bootstrap has added so far."""
     restored: frozenset[str] | None = None
-    """The voters after a restart, once an event has shown them."""
+    """The voters that the server has restored after a restart, or None until an event has shown them."""
     compacted: int = 0
     """The index up to which the log had been compacted when the server last restarted."""
     delivered: int = 0

@@ -65,7 +65,7 @@ GUESS_NAMES = (REJECTED_CHANGES, UNRECORDED_UPDATES)
 """The guesses that `--allow` can accept. Each describes a legal use of the library that looks exactly like a bug."""
 
 NEEDS_DISK = ("MsgAppResp", "MsgVoteResp")
-"""Messages that leave only after the state that they confirm is durable (raft.go, send)."""
+"""The types of messages that etcd sends only after the vote or entries that they confirm are on disk (see raft.go)."""
 
 EVENTS_WHILE_STARTING = {
     StartPhase.NEW: (APPLY_CHANGE, BECOME_FOLLOWER),
@@ -112,7 +112,7 @@ class EtcdTraceValidator:
         self._kinds: Counter[str] = Counter()
         self._ever_sent = self._network if network is Network.DUPLICATING else DuplicatingNetwork()
         self.unsent: dict[Hashable, int] = {}
-        """The message that was received without having been sent, if any, with the number of that line."""
+        """Maps each message that was received without having been sent to the number of the line that received it."""
         self.checked = 0
         self.deviations: dict[str, Deviation] = {}  # always empty: a deviation is a violation
 
@@ -316,7 +316,7 @@ class EtcdTraceValidator:
         return found
 
     def _become_follower(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Become a follower: at the start, at the bootstrap, after a newer term, or by stepping down."""
+        """Handle a BecomeFollower event, which etcd logs at a start or bootstrap, in a new term, or to step down."""
         if node.phase is StartPhase.RESTARTING:
             return self._restarted(event, node)
         if node.phase is StartPhase.FROM_SNAPSHOT:

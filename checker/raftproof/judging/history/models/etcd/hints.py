@@ -12,7 +12,7 @@ from raftproof.judging.history.models.etcd.record_spans import RecordSpans
 from raftproof.judging.history.models.etcd.store import EtcdExecution, EtcdStore
 
 Urgency = tuple[int, float]
-"""The priority of a write in the search: NEEDED, HARMLESS or HARMFUL, and a number that breaks ties.
+"""The order in which timed-out writes are tried: NEEDED, HARMLESS or HARMFUL, and a number that breaks ties.
 
 For a needed write, the number is the last revision at which it can happen. Lower priorities are tried first.
 """
@@ -24,7 +24,7 @@ NEEDED, HARMLESS, HARMFUL = range(3)
 NO_RECORD = EtcdRecord("")
 
 MARGIN_REVISIONS = 2
-"""A needed write becomes urgent this many free revisions before its deadline, to leave room for later writes."""
+"""How many unassigned revisions before its deadline a timed-out write is tried first, leaving room for other writes."""
 
 RECENT_EVENTS = 64
 """How far back, in events, a write of unknown outcome still counts as recent, and is therefore tried early.

@@ -33,7 +33,7 @@ FIRST_REVISION = 1
 UNROUNDED = Context(prec=MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
 
 MAX_DIGITS = 400
-"""Numbers with more digits stay in exponent notation, because expanding 1e999999999 would exhaust memory."""
+"""The maximum number of digits to which an exponent is expanded, because 1e999999999 would exhaust the memory."""
 
 
 class EtcdRecord(NamedTuple):

@@ -150,7 +150,7 @@ class OverdraftBank(Bank):
 
 
 def account_name(account: Any) -> str:
-    """Return an account as text, because JSON turns the keys of maps into text."""
+    """Normalize an account's identifier to a string, because JSON turns the keys of maps into strings."""
     return name_of(account) or str(account)
 
 

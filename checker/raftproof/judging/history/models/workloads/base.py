@@ -53,7 +53,6 @@ def invocation(call: ClientCall) -> int:
 
 
 def answered(calls: Sequence[ClientCall], *functions: str) -> list[Any]:
-    """Return the calls to any of `functions` whose result is known."""
     return [call for call in calls if call.operation.function in functions and call.completed is not None]
 
 
