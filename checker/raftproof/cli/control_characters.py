@@ -1,6 +1,6 @@
 """Keep control characters away from the terminal. Everything that a command prints passes through this module.
 
-Reports and errors quote input files, which may come from a stranger. An escape sequence or a carriage return in such a
+Reports and errors quote input files, which may be untrusted. An escape sequence or a carriage return in such a
 file could overwrite the verdict on the screen, and a bidirectional override could reorder it.
 
 A stream cannot tell a quoted newline from the end of a line. A report that quotes an input therefore joins its lines

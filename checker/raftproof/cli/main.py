@@ -203,7 +203,9 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
         if (meant := OTHER_OPTIONS.get(error.option_name)) in options:
             return UsageError(f"unknown option {error.option_name!r}: did you mean {meant!r}?")
         if parser.name == "judge adapter" and is_exploration_option(option := error.option_name):
-            return UsageError(f"{option} is for explorations: use `raftproof check --adapter COMMAND {option} ...`")
+            return UsageError(
+                f"{option} applies only to model checking: use `raftproof check --adapter COMMAND {option} ...`"
+            )
         if error.option_name == "--adapter":
             advice = "for another library, use raftproof judge adapter COMMAND"
         return unknown_name("option", error.option_name, [*options, "--help"], advice)

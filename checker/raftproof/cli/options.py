@@ -28,7 +28,6 @@ class OptionGroup(NamedTuple):
 
 
 def argument(metavar: str, text: str, default: object = ...) -> Any:
-    """Declare a positional argument, which is required unless it has a default."""
     return typer.Argument(default, metavar=metavar, help=text)
 
 
@@ -72,7 +71,6 @@ def seed_or_random(seed: int | None) -> int:
 
 
 def require_range(option: str, number: int | None, least: int, most: int | None = None) -> None:
-    """Raise UsageError if the option is given, and its number is out of range."""
     if number is None:
         return
     if most is None and number < least:

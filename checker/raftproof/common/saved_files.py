@@ -142,7 +142,9 @@ def read_saved(path: Path, kind: FileKind, content_type: type[T]) -> T:
         if (signature.format, signature.schema) != (None, None) and signature.declared_format != kind.format:
             raise FormatError(str(path), 0, f"the format is {signature.declared_format!r}, expected {kind.format!r}")
         if signature.file_kind and signature.rule is not None:
-            raise FormatError(str(path), 0, "saved before version 0.1.0, in a format that is gone: run the judge again")
+            raise FormatError(
+                str(path), 0, "saved before version 0.1.0, in a format that is no longer supported: run the judge again"
+            )
         try:
             return msgspec.json.decode(content, type=content_type)
         except JSON_ERRORS as error:

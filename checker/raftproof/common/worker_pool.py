@@ -267,7 +267,7 @@ class WorkerPool:
                 return pickle.loads(outcome)
             if self._is_closed:
                 break
-        raise WorkerLostError(f"a task failed on its workers: the process ended with status {worker.returncode}")
+        raise WorkerLostError(f"a task lost its worker: the process ended with status {worker.returncode}")
 
     def _new_worker(self, main: Callable[[], None]) -> subprocess.Popen[bytes]:
         """Start a worker, and wait until it accepts tasks. Raises WorkerStartError."""
@@ -365,7 +365,7 @@ class RayTasks(RemoteTasks):
         except (errors.RayTaskError, errors.RuntimeEnvSetupError) as error:  # a task's own exceptions arrive as values
             raise WorkerStartError.caused_by(error) from error
         except errors.RayError as error:
-            raise WorkerLostError(f"a task failed on its workers: {str(error).strip().splitlines()[-1]}") from error
+            raise WorkerLostError(f"a task lost its worker: {str(error).strip().splitlines()[-1]}") from error
 
     def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
         remote_call = self._call_in_new_process if in_new_process else self._call_in_any_process
@@ -460,6 +460,6 @@ def require_reachable(address: str) -> None:
             # The head of a cluster speaks gRPC, so it answers the preface of HTTP/2. Its dashboard does not.
             connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
             if not os.environ.get("RAY_USE_TLS") and connection.recv(1) != b"\0":  # a short frame of HTTP/2
-                raise ConnectionError("expected the port of the head, usually 6379")
+                raise ConnectionError("expected the port of Ray's head node, usually 6379")
     except (OSError, UnicodeError) as error:
         raise UsageError(f"cannot connect to --ray {address}: {error}") from error

@@ -87,7 +87,6 @@ class Deviation:
         return "\n".join(self.lines())
 
     def lines(self) -> Iterator[str]:
-        """Yield how often the deviation occurred, its first event, and the reason."""
         first = self.first
         kind = "neglected duty" if self.is_neglect else "unsafe" if self.is_unsafe else "harmless"
         allowed = ", allowed" if self.is_allowed else ""
@@ -326,7 +325,6 @@ class Judgement(BaseResult):
             yield UNSAFE_MEANS
 
     def _scope_lines(self, is_brief: bool) -> Iterator[str]:
-        """Yield what was checked, against what, and under which assumptions."""
         yield from self.details.overview() if is_brief else self.details.lines()
         yield f"Checked against {self.against}."
         if self.assumptions:

@@ -22,7 +22,6 @@ def entries_text(first: int, last: int) -> str:
 
 
 def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for each type
-    """Describe a message as a noun phrase for use in a sentence."""
     match message:
         case trace.RequestVote():
             return "a vote request"

@@ -75,7 +75,6 @@ def drawing_of(diagram: Diagram) -> str:
 
 
 def html(page: Page) -> str:
-    """Return a complete HTML file that shows one narrated run."""
     return document(to_json(page), is_live=page.options is not None)
 
 

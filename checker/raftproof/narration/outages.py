@@ -47,7 +47,6 @@ class Outage(NamedTuple):
         return pid in self.down or is_cut
 
     def describe(self, names: Sequence[str]) -> str:
-        """Return a clause such as "s0 is down and the link s1-s2 is cut"."""
         down = [names[pid] for pid in sorted(self.down)]
         links = [f"{names[one]}-{names[other]}" for one, other in sorted(self.cut)]
         clauses = []

@@ -55,7 +55,6 @@ class ShownState(Struct, frozen=True, omit_defaults=True):
         return self.offset + len(self.log)
 
     def entries(self) -> dict[int, ShownEntry]:
-        """Return the entries of the log by their indexes."""
         return dict(enumerate(self.log, self.offset + 1))
 
 
@@ -177,7 +176,7 @@ class Narration(Struct):
             step.repeats = True
         self.steps[start].heading = heading
 
-    def grounds_of(self, position: int) -> set[int]:
+    def dependencies_of(self, position: int) -> set[int]:
         """Return the positions in `steps` of the earlier steps on which the step at `position` depends directly.
 
         These are the step that sent its message, and the steps that last changed its server's term, vote, role, log or

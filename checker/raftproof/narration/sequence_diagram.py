@@ -85,7 +85,7 @@ def term_class(term: int) -> str:
 
 
 def definitions() -> str:
-    """Return the SVG definitions of the arrow heads, one per colour, because Safari cannot inherit a line's colour."""
+    """Return the SVG definitions of the arrow heads, one per colour, because in Safari they cannot inherit it."""
     markers = [
         f'<marker id="head-{name}" class="{name}" viewBox="0 0 8 8" refX="6" refY="4" markerWidth="8" markerHeight="8" '
         'orient="auto" markerUnits="userSpaceOnUse"><path d="M0 0L8 4L0 8z" fill="currentColor"/></marker>'
@@ -196,7 +196,7 @@ class Diagram:
         return f'{markup}{line} {start} x2="{self._x(head)}" y2="100%" marker-end="url(#head-{colour})"/>'
 
     def _symbol(self, step: NarratedStep, y: str = "0") -> str:
-        """Return a step's symbol: a square for a won election, a cross for a crash, a dot for a message, else a ring."""
+        """Return a step's symbol: a square for a won election, a cross for a crash, a dot for a message, or a ring."""
         colour = term_class(step.state.term) if step.state.fields is None else "t1"
         square = 'x="-10" y="-10" width="20" height="20" rx="4" fill="currentColor"'
         if step.badge is not None:

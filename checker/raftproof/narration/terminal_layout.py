@@ -38,7 +38,7 @@ def narration_lines(narration: Narration, max_steps: int, columns: int, is_brief
         return nearest / 4 if steps[position].is_key else nearest
 
     shown = set(sorted(range(len(steps)), key=distance)[:max_steps]) | set(landmarks)
-    shown.update(*(narration.grounds_of(at) for at, step in enumerate(steps) if step.notes))
+    shown.update(*(narration.dependencies_of(at) for at, step in enumerate(steps) if step.notes))
     previous = 0
     for position, step in enumerate(steps, 1):
         if position - 1 not in shown:

@@ -108,7 +108,6 @@ def has_appended(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> boo
 
 
 def receive(sequence: ActionSequence, step: TraceStep, message: Any, content: Content) -> None:
-    """Take the specification's actions that handle the message that a step receives."""
     kind = type(message)
     if type(content) is Append:
         if content.term == sequence.now.current_term:

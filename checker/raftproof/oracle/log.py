@@ -49,7 +49,6 @@ class SpecLog(msgspec.Struct, frozen=True, gc=False):
     terms: tuple[int, ...] = ()
     """The term of each run of entries that `firsts` lists."""
     changes: tuple[LoggedChange, ...] = ()
-    """The configuration changes, in order of index."""
 
     def term_at(self, index: int) -> int:
         """Return the term of the entry at `index`, or 0 if there is no such entry."""

@@ -86,7 +86,6 @@ class SpecServer(msgspec.Struct, frozen=True, gc=False):
         return frozenset([server for server, known in self.match_index if known >= index])
 
     def described(self) -> dict[str, Any]:
-        """Return the server's state in the form in which a report shows it."""
         known: dict[str, Any] = {
             "term": self.current_term,
             "vote": self.voted_for or "none",

@@ -61,7 +61,6 @@ class TraceConfiguration(msgspec.Struct, frozen=True, omit_defaults=True, forbid
         return bool(self.voters) and VoterSets(self.voters, self.outgoing).is_quorum(servers)
 
     def has_voters_of(self, other: "TraceConfiguration") -> bool:
-        """Return whether two configurations differ at most in their learners."""
         return (self.voters, self.outgoing) == (other.voters, other.outgoing)
 
     def may_lead_to(self, other: "TraceConfiguration") -> bool:
@@ -97,7 +96,6 @@ class MessageBase(
         return f"{self.content_text()} from {self.sender} to {self.to}"
 
     def content_text(self) -> str:
-        """Return the message's type and fields, without the sender and the receiver."""
         fields = {"term": self.term} | msgspec.structs.asdict(self)
         if isinstance(self, AppendEntries):
             terms = [entry.term for entry in self.entries]

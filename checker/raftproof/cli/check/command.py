@@ -50,8 +50,8 @@ from raftproof.cli.check.levels_report import (
     CheckWithProgress,
     LevelPrinter,
     levels_report,
-    narrowing_advice,
     simulate_command,
+    undecided_bounds_advice,
 )
 from raftproof.cli.check.model_report import arcs_in, model_report
 from raftproof.cli.check.options import CheckOptions
@@ -206,8 +206,8 @@ def check_suite(options: CheckOptions) -> int:
     code = exit_code(result.conclusion)
     shown = ReportOptions(options.variant, options.save, options.verbose)
     report = result_report(result, None, shown, suite_rows(suite, results, options.variant))
-    if result.verdict == "inconclusive" and (narrowed := first_narrowed(suite, results)):
-        report.add_section(*narrowing_advice(narrowed.bounds, options))
+    if result.verdict == "inconclusive" and (undecided := first_narrowed(suite, results)):
+        report.add_section(*undecided_bounds_advice(undecided.bounds, options))
     write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
     print_text(report.text, options.json)
     return code
@@ -282,7 +282,6 @@ def require_few_permutations(bounds: Bounds, options: CheckOptions) -> None:
 
 
 def watch_levels(plan: Sequence[RaftCheck], options: CheckOptions) -> list[LevelResult]:
-    """Print the bounds, then run the levels and print each as it ends."""
     # The stream is chosen now, because stdout is redirected while Ray runs.
     echo = partial(print, file=sys.stderr if options.json == STDOUT else sys.stdout, flush=True)
     with tasks_on(options.workers, options.ray) as tasks:

@@ -85,7 +85,7 @@ def levels_report(
         ],
     }
     if last.result.verdict == "inconclusive" and last.result.complete:
-        report.add_section(*narrowing_advice(last.bounds, options))
+        report.add_section(*undecided_bounds_advice(last.bounds, options))
     elif last.result.verdict == "inconclusive":
         known = f"So far, the properties hold for {level_words(largest)}." if largest else "No check was completed."
         report.add_section(Paragraph(known), *advice_lines(problem, levels, options))
@@ -116,7 +116,7 @@ def simulate_command(bounds: Bounds, options: CheckOptions) -> str:
     return f"raftproof simulate {unrestricted.as_options()} {shlex.join(variant_options(options.variant))}".rstrip()
 
 
-def narrowing_advice(bounds: Bounds, options: CheckOptions) -> list[str]:
+def undecided_bounds_advice(bounds: Bounds, options: CheckOptions) -> list[str]:
     """Return the commands to suggest when a term-by-term search could decide only smaller bounds than it announced."""
     exact = replace(options, mode_name=EXACT_MODE)
     counts = {name: getattr(bounds, name) for name in UNCOUNTED}

@@ -192,7 +192,6 @@ def prepare(options: LabOptions) -> None:
 
 
 def simulate(name: str, build: Builder, options: LabOptions) -> int:
-    """Judge a program, or replay one of its runs. Print the report, and return the exit code."""
     with f.progress_line(name) as progress:
         if options.replay is None:
             keywords = options.keywords_for(judge_program, without=options.without or (), progress=progress)

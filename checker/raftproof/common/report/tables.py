@@ -15,7 +15,6 @@ def number_column(title: str) -> Column:
 
 
 def table_text(table: Table) -> str:
-    """Return a table as text that fits the width of the terminal, without the last newline."""
     # A cell may contain a name from a file, such as [fd00::2], which is not markup.
     console = Console(width=terminal_columns(), color_system=None, markup=False, emoji=False)
     with console.capture() as captured:

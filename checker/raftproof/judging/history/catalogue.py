@@ -109,7 +109,6 @@ def require_no_trace(lines: Lines) -> None:
 
 
 def format_of(lines: Lines) -> str:
-    """Detect the format of a history from its first line."""
     line = lines.peek().strip()
     if jepsen.REGISTER_LINE.fullmatch(line):
         return "jepsen"

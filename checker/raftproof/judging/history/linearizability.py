@@ -93,7 +93,6 @@ class SearchConfiguration:
     parent: "SearchConfiguration | None" = field(repr=False)
 
     def order(self) -> tuple[ClientCall, ...]:
-        """Return the operations that have taken effect, the earliest first."""
         calls = []
         configuration = self
         while configuration.call and configuration.parent:

@@ -276,10 +276,10 @@ def require_nothing_ignored(model: Model, call: ClientCall) -> None:
     function = call.operation.function
     value = call.operation.value
     if function in model.without_value and value is not None:
-        raise ValueError(f"expected no value of {function}, not {short_text(value)}")
+        raise ValueError(f"{function} takes no value, but has {short_text(value)}")
     if call.is_stale and function not in READS and not model.is_read(call.operation, UNKNOWN):
         raise ValueError(f"only a read may be stale, not {function}")
     has_result = not isinstance(call.result, Refusal | Unknown | None)
     is_acknowledgement = call.result is True or (name_of(call.result) or "").lower() == "ok" or same(call.result, value)
     if function in model.blind and has_result and not is_acknowledgement:
-        raise ValueError(f"expected no result of {function}, not {short_text(call.result)}")
+        raise ValueError(f"{function} returns no result, but has {short_text(call.result)}")

@@ -22,7 +22,6 @@ from raftproof.judging.judgement import Details, Violation, titled
 MAX_STATES = 5
 MAX_KEYS = 5
 MAX_OPERATIONS = 20
-"""The maximum number of operations that a report lists."""
 
 NOT_MINIMAL = "the contradiction is certain, but the search for a smaller one stopped at its limit"
 

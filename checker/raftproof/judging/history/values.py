@@ -51,7 +51,6 @@ SCALARS = frozenset({int, str, float, type(None), Name})
 """The types whose values can be hashed and compared as they are. `bool` is excluded, because True equals 1."""
 
 MAX_LEVELS = 100
-"""The maximum nesting depth of a value."""
 
 
 def number_of(text: str, may_be_double: bool = True) -> float | Decimal:
@@ -152,7 +151,6 @@ def short_text(value: Any, most: int = 200) -> str:
 
 
 def text_of(value: Any) -> str:
-    """Return a value as text, in the style of EDN."""
     match value:
         case None:
             return "nil"

@@ -80,7 +80,7 @@ class Program(NamedTuple):
             reason = result.limit or (
                 lines[-1] if lines and b"\ngoroutine " not in result.output else failure_in(result)
             )
-            raise UsageError(f"the simulation does not begin: {reason}")
+            raise UsageError(f"the simulation failed to start: {reason}")
         output = result.output[-MAX_OUTPUT_BYTES:] if schedule.is_detailed else b""
         if events[-1].kind == "end":
             return SimulatedRun(schedule, events, limit=events[-1].limit, output=output)
@@ -115,7 +115,6 @@ def busy_place(output: bytes) -> str:
 
 
 def simulation_overlay() -> Overlay:
-    """Return an overlay with the deterministic runtime and our simulation package. Raises ToolchainError."""
     overlay = Overlay(find_toolchain())
     overlay.add_package(SOURCES / "simulation")
     return overlay

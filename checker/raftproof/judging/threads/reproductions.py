@@ -64,7 +64,7 @@ def read_saved_run(path: Path) -> SavedRun:
     for step in saved.schedule.steps:
         if max(step.servers, default=0) >= saved.schedule.servers:
             raise FormatError(
-                str(path), 0, f"step {step.id} names a server outside the cluster of {saved.schedule.servers}"
+                str(path), 0, f"step {step.id} names a server outside the cluster of size {saved.schedule.servers}"
             )
         if step.do in ("elect", "transfer") and len(step.servers) != 1:
             raise FormatError(str(path), 0, f"step {step.id} is {step.do!r}: expected one server")

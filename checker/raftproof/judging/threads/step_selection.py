@@ -33,9 +33,9 @@ def select_steps(
     steps = [step for step in steps if step.position <= violation.position]
     violating_steps = [step for step in steps if step.position in violation.positions and not step.input]
     if violation.symptom.kind == "stall":
-        marked = with_grounds(causes, steps)
+        marked = with_dependencies(causes, steps)
         shown = list(steps_of_stall(steps, violation, marked, is_readable))
-        marked |= with_grounds([step for step in shown if step.repeats and is_setback(step)], steps)
+        marked |= with_dependencies([step for step in shown if step.repeats and is_setback(step)], steps)
         return summarized(with_timeouts([*shown, *marked], steps), marked, steps)
     chosen = {*notable(steps, is_readable), *causes, *(last_commit(steps, violating) for violating in violating_steps)}
     chosen |= {shown_as(steps, violating) for violating in violating_steps}
@@ -47,22 +47,22 @@ def select_steps(
     # A lost write is about all disks. Without the state, the chains of messages that matter are unknown.
     if is_readable and violation.symptom.requirement != properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name:
         shown = causal_past(shown, [*violating_steps, *causes])
-    marked = with_grounds([*causes, *(shown_as(steps, violating) for violating in violating_steps)], steps)
+    marked = with_dependencies([*causes, *(shown_as(steps, violating) for violating in violating_steps)], steps)
     return summarized(with_timeouts([*shown, *marked], steps), {*violating_steps, *marked}, steps)
 
 
-def with_grounds(marked: Collection[ServerStep], steps: Sequence[ServerStep]) -> set[ServerStep]:
+def with_dependencies(marked: Collection[ServerStep], steps: Sequence[ServerStep]) -> set[ServerStep]:
     """Return the `marked` steps, plus the steps that last changed their servers' term, vote, role, log or commit index.
 
     A reader needs these to see what is wrong. For example, a second vote makes sense only next to the first.
     """
-    grounds = set(marked)
+    needed = set(marked)
     for step in marked:
         earlier = [other for other in earlier_steps(steps, step) if other is not step and other.event.time > 0]
         for name in ("term", "vote", "role", "log", "commit"):
             changes = (other for other in earlier if getattr(other.before, name) != getattr(other.after, name))
-            grounds.update(islice(changes, 1))
-    return grounds
+            needed.update(islice(changes, 1))
+    return needed
 
 
 def proposals_of(steps: Sequence[ServerStep], violating_steps: Sequence[ServerStep]) -> Iterator[ServerStep]:
@@ -89,7 +89,7 @@ def notable(steps: Sequence[ServerStep], is_readable: bool) -> Iterator[ServerSt
             is_notable = event.time > 0
         else:
             is_notable = (
-                brings_news(step, known, is_readable)
+                is_new_notable_message(step, known, is_readable)
                 or step.call in late_calls
                 or (step.call in votes and event.kind != "return")
                 or (before.role == "leader") != (after.role == "leader")
@@ -146,7 +146,7 @@ def joined(stretch: Sequence[ServerStep]) -> list[ServerStep]:
     return sorted(steps, key=lambda step: step.position)
 
 
-def brings_news(step: ServerStep, known: set[object], is_readable: bool) -> bool:
+def is_new_notable_message(step: ServerStep, known: set[object], is_readable: bool) -> bool:
     """Return whether a step's message is worth reporting even if it changed no log.
 
     An example is the arrival of a snapshot. Each such message is added to `known`, and counts only the first time.

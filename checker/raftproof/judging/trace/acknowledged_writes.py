@@ -173,7 +173,7 @@ class AcknowledgedWrites:
         elif not (writes.free or writes.taken) and len(self._by_value) >= MAX_REMEMBERED:
             writes.has_forgotten = True
         if writes.has_forgotten or len(self._waiting) >= MAX_OPEN_WRITES or len(writes.waiting) >= MAX_OPEN_WRITES:
-            raise InconclusiveError(f"the acknowledged write {value!r} is beyond those that can be remembered")
+            raise InconclusiveError(f"too many writes to track: cannot check the acknowledged write {value!r}")
         return writes
 
     def _with_wrapped_entries(self, value: str, writes: Writes) -> Writes:

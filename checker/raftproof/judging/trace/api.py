@@ -20,7 +20,6 @@ from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
 
 PROGRESS_EVERY = 1_000
-"""The number of events between two calls of the progress function."""
 
 Validator = TraceValidator | EtcdTraceValidator
 

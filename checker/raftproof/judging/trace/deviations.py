@@ -91,7 +91,7 @@ class ObservedStep(ActionSequence):
             return
         self._consequences += tuple((position, guard) for guard in CONSEQUENCES.get(violation.guard, ()))
         if not self._rests_on_reported_counts(violation):
-            super().deviate(self._narrowed(violation))
+            super().deviate(self._with_specific_name(violation))
 
     def _end_trial(self, violation: StepViolation) -> None:
         if not self._is_waived(violation):
@@ -495,7 +495,7 @@ class ObservedStep(ActionSequence):
         claimed = {server for server, index in (state.match or {}).items() if index >= state.commit}
         return now.configuration.is_quorum(now.matching(state.commit) | claimed | {self.n})
 
-    def _narrowed(self, violation: StepViolation) -> StepViolation:
+    def _with_specific_name(self, violation: StepViolation) -> StepViolation:
         """Give `violation` a more specific name if it is a known special case, and otherwise return it unchanged.
 
         An example is a log that is longer after a restart. The separate name lets users tolerate just that case

@@ -48,12 +48,14 @@ class LinearizableReads:
             # A server may relay an answer from another server's state machine.
             if answer.applied > self._most_applied:
                 raise MalformedStepError(
-                    f'an answer has the entries up to {answer.applied}, but the field "applied" has reported only '
+                    f'a read returns the entries up to {answer.applied}, but the field "applied" has reported only '
                     f"{self._most_applied} on any server"
                 )
             needed = self._needed.get((step.server, answer.read))
             if needed is None and self._has_forgotten:
-                raise InconclusiveError(f"read {answer.read} is not among the last {MAX_REMEMBERED:,}; it may be older")
+                raise InconclusiveError(
+                    f"read {answer.read} is unknown, or older than the last {MAX_REMEMBERED:,} reads"
+                )
             if needed is None:
                 raise self._unrequested_answer(step.server, answer.read)
             if answer.applied < needed.at:

@@ -145,7 +145,6 @@ NETWORKS: dict[Network, type[DuplicatingNetwork]] = {
 
 
 def network_named(name: Network | str | None) -> Network | None:
-    """Return the network called `name`, or None if `name` is None. Raises UsageError for an unknown name."""
     if name is None or isinstance(name, Network):
         return name
     return Network(known_name("network", name, [network.value for network in Network]))

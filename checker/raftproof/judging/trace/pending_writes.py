@@ -225,7 +225,7 @@ def log_after(log: SpecLog, change: msg.LogChange | None) -> SpecLog:
         return log
     if change.keep > log.last:
         kept = counted(change.keep, "entry", "entries")
-        raise MalformedStepError(f"a disk keeps {kept} of a log that ends at {log.last}")
+        raise MalformedStepError(f'the field "disk" keeps {kept} of a log that ends at {log.last}')
     return log.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
 
 

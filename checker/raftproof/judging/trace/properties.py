@@ -80,7 +80,7 @@ class SafetyProperties:
         self._commits: dict[str, TermIndex] = {}
         """Each server's highest commit index, with the term in which the server first reached it."""
         self._must_keep: dict[str, int] = {}
-        """For each server, the highest committed index, which it must keep even if a restart lowers its commit index."""
+        """For each server, the committed index up to which it must keep its log, even after a restart."""
         self._applied: dict[str, int] = {}
         """For each server, the number of entries that its state machine has applied."""
 

@@ -76,7 +76,6 @@ class SafetyValidator:
         return []
 
     def log_of(self, server: str) -> SpecLog:
-        """Return the log that a server has after its last checked step."""
         return self._servers[server].log if server in self._servers else SpecLog()
 
     def step(self, step: msg.TraceStep) -> Violation | None:
@@ -343,7 +342,6 @@ def require_known(step: msg.TraceStep, log: SpecLog) -> None:
 
 
 def without_id(message: msg.Message) -> msg.Message:
-    """Return a message without its id, which may differ between sending and receiving."""
     return message if message.id is None else replace(message, id=None)
 
 

@@ -195,7 +195,6 @@ class TraceValidator(SafetyValidator):
         return server.configuration_at(server.log.last_change(server.commit_index)) or server.configuration
 
     def line(self, lines: Lines, text: str) -> Violation | None:
-        """Judge the step in a line. Raises FormatError if it is invalid."""
         self._line = lines.number
         try:
             step = STEP.decode(text)
@@ -232,7 +231,7 @@ class TraceValidator(SafetyValidator):
             return  # a guard counts once per step, even if the message to each follower violates it
         step = self._step
         false_guard = FalseGuard(guard, violation, step, self._servers.get(step.server), self.checked + 1)
-        if unrecorded := self._unrecorded_witnesses(guard):
+        if unrecorded := self._unrecorded_servers(guard):
             self._excused.setdefault((unrecorded, guard.name), self._deviation(false_guard))
             return
         self._false_guards.append(false_guard)
@@ -244,14 +243,14 @@ class TraceValidator(SafetyValidator):
         known = self.deviations.get(deviation.guard)
         self.deviations[deviation.guard] = with_fields(known, count=known.count + 1) if known else deviation
 
-    def _unrecorded_witnesses(self, guard: JudgedGuard) -> frozenset[str]:
+    def _unrecorded_servers(self, guard: JudgedGuard) -> frozenset[str]:
         """Return the servers that the trace has not shown yet, but whose steps could justify a broken guard."""
         if not self._is_recording or guard.name in self._allowed:
             return frozenset()
-        witnesses = {self._step.message.sender} if self._step.message else set()
+        involved = {self._step.message.sender} if self._step.message else set()
         if guard.name == UNCOMMITTED_WRITE:  # they may store the entry
-            witnesses |= set(self._actions.servers)
-        return frozenset(witnesses - self._servers.keys() - {self._step.server})
+            involved |= set(self._actions.servers)
+        return frozenset(involved - self._servers.keys() - {self._step.server})
 
     def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
         """Check `step` against the specification, note its deviations, and return the server's state after it."""

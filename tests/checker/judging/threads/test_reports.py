@@ -22,7 +22,7 @@ from raftproof.judging.threads.monitor import violations_in
 from raftproof.judging.threads.program import SimulatedRun
 from raftproof.judging.threads.reproductions import detailed_run, read_saved_run, reproduction_of
 from raftproof.judging.threads.server_steps import ServerStepBuilder
-from raftproof.judging.threads.step_selection import with_grounds
+from raftproof.judging.threads.step_selection import with_dependencies
 from raftproof.judging.threads.verdict import ThreadsJudgement
 from tests.checker.judging.threads.lab.bugs import BUGS, lab_with
 from tests.conftest import ROOT
@@ -113,4 +113,4 @@ def test_a_marked_step_is_shown_with_the_steps_that_gave_its_server_its_state() 
     votes = [step for step in steps if step.input and step.before.vote != step.after.vote]
     last = votes[-1]
     earlier = [step for step in votes[:-1] if step.server == last.server]
-    assert with_grounds([last], steps) >= {last, earlier[-1]}
+    assert with_dependencies([last], steps) >= {last, earlier[-1]}

@@ -53,7 +53,7 @@ def test_every_part_occurs() -> None:
     [
         ({"do": "explode"}, "not a threads schedule"),
         ({"do": "sleep", "duration": -1}, "not a threads schedule"),
-        ({"do": "crash", "servers": [3]}, "step 1 names a server outside the cluster of 3"),
+        ({"do": "crash", "servers": [3]}, "step 1 names a server outside the cluster of size 3"),
         ({"do": "recover", "duration": 1}, "expected a live majority, and at least 30 s"),
         ({"do": "elect"}, "step 1 is 'elect': expected one server"),
     ],

@@ -52,7 +52,7 @@ def library_page(
     for mode in ("pending_writes", "ticks"):  # its model has neither disk queues nor a bound on clock drift
         if schedule and getattr(schedule.options, mode):
             title = MODES[mode].title
-            raise UsageError(f"{start} has {title}, which the explorer cannot choose: omit --adapter to see it")
+            raise UsageError(f"{start} has {title}, which the explorer cannot step through: omit --adapter to view it")
     bounds = bounds_around(schedule) if schedule else start
     assert isinstance(bounds, Bounds)
     explorer = LibraryExplorer(adapter, bounds, schedule, named)

@@ -284,7 +284,7 @@ def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]
     if "temporary" in options:
         temporary = [] if options["temporary"] == "none" else names_in(options["temporary"])
     if temporary and not start.zones:
-        raise UsageError("invalid --temporary: without zones, a plan may use one server; expected none")
+        raise UsageError("invalid --temporary: names of zones need --zones; otherwise only 'none' is allowed")
     joint = "no_joint" not in options and not start.members  # a member list comes from etcd, whose API lacks it
     plan = partial(plan_change, start, end, joint=joint, temporary=temporary)
     result = plan(options.get("survive"))
@@ -392,5 +392,5 @@ def parse_probabilities(text: str | None, names: Sequence[str]) -> dict[str, str
     items = [item.strip().rpartition("=") for item in text.split(",")]
     given = {name: probability for name, _, probability in items}
     if len(given) < len(items):
-        raise UsageError(f"invalid probabilities {text!r}: expected one for all, and others by name, such as 1%,s4=5%")
+        raise UsageError(f"invalid probabilities {text!r}: expected one default, and each name once, as in 1%,s4=5%")
     return dict.fromkeys(names, given.pop("", "0")) | given

@@ -55,7 +55,7 @@ class MemberListing(msgspec.Struct, forbid_unknown_fields=True):
         if len(ids) < len(self.members) or len(set(urls)) < len(urls):
             raise ValueError("two members have the same ID or peer URL; expected a single member list")
         if self.header.member_id and self.hexadecimal(self.header.member_id) not in ids:
-            raise ValueError("the member that has answered is not listed; expected the whole member list")
+            raise ValueError("the member that produced this list is not in it; expected the whole member list")
 
     @property
     def is_hex(self) -> bool:
@@ -177,7 +177,6 @@ class ClusterDocuments:
 
 
 def describe_lines(line_numbers: Sequence[int]) -> str:
-    """Format line numbers as a phrase such as "lines 1 and 5-9"."""
     numbers = set(line_numbers)
     starts = sorted(number for number in numbers if number - 1 not in numbers)
     ends = sorted(number for number in numbers if number + 1 not in numbers)

@@ -322,7 +322,7 @@ def events_of(process: str, line: int, recorded: GoOperation) -> Iterator[TimedE
         )
         return
     if recorded.return_ <= recorded.call:
-        raise ValueError("expected its Return after its Call")
+        raise ValueError("its Return time is not after its Call time")
     yield TimedEvents(recorded.call, False, (invocation,))
     completion = ClientEvent("ok", process, operation.function, result=result, line=line)
     yield TimedEvents(recorded.return_, True, (completion, *past))
@@ -333,11 +333,11 @@ def operation_of(request: GoInput, output: GoOutput | None) -> tuple[Operation, 
     match request:
         case GoInput(type="range", range=GoRange() as wanted):
             if output and not (output.range or output.client_error):
-                raise ValueError("expected the Range of its Output")
+                raise ValueError("the Output of a range request has no Range field")
             return range_of(wanted, output.range if output else None)
         case GoInput(type="txn", txn=GoTransaction() as wanted):
             if output and not (output.txn or output.client_error):
-                raise ValueError("expected the Txn of its Output")
+                raise ValueError("the Output of a transaction has no Txn field")
             return transaction_of(wanted, output.txn if output else None)
         case GoInput(type="leaseGrant", lease_grant=GoKey(lease_id=lease)):
             return Operation("grant", None, lease), None
@@ -348,7 +348,7 @@ def operation_of(request: GoInput, output: GoOutput | None) -> tuple[Operation, 
             return Operation("compact", None, revision), (
                 "future" if "future" in error else "compacted"
             ) if error else None
-    raise ValueError(f"expected the arguments of this {request.type}")
+    raise ValueError(f"the Input of type {request.type} is unsupported, or lacks its arguments")
 
 
 def range_of(wanted: GoRange, found: GoResult | None) -> tuple[Operation, Any]:
@@ -372,7 +372,7 @@ def is_one_record(key: str, found: GoResult) -> bool:
 
 def record_of(key: str, found: GoResult) -> dict[str, Any] | None:
     if not is_one_record(key, found):
-        raise ValueError(f"expected at most the record of {key!r}, and its Count")
+        raise ValueError(f"a read of {key!r} must return at most that key, with a matching Count")
     return found.records[0].fields() if found.records else None
 
 
@@ -390,7 +390,7 @@ def transaction_of(wanted: GoTransaction, found: GoTransactionResult | None) -> 
     if found:
         branch = failure if found.failure else success
         if len(branch) != len(found.results or ()):
-            raise ValueError(f"expected {len(branch)} Results")
+            raise ValueError(f"expected {len(branch)} Results, one for each operation that the transaction executed")
         responses = list(map(response_of, branch, found.results or ()))
     if not compare and len(success) == 1 and "lease" not in success[0] and not (found and found.failure):
         single = success[0]

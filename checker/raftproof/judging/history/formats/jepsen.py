@@ -347,7 +347,7 @@ def with_invocations(lines: Lines, completions: Sequence[ClientEvent]) -> Iterat
     for event in completions:
         lacks_value = event.value is None or name_of(event.value) in ("timed-out", "timeout")
         if event.type == "info" and lacks_value and event.function in WITH_VALUES:
-            raise lines.error(f"expected the :value of this {event.function}: there is no invocation", event.line)
+            raise lines.error(f"this {event.function} has no :value, and no invocation that shows it", event.line)
         following.setdefault(event.process, deque()).append(event)
     yield from (replace(first, type="invoke", time=start) for first, *_ in following.values() if not first.is_final)
     for event in completions:

@@ -141,5 +141,4 @@ def json_text(value: Hashable) -> str:
 
 
 def event_line(event: JsonEvent) -> bytes:
-    """Encode an event as one line of JSON, for programs that write histories."""
     return msgspec.json.encode(event) + b"\n"

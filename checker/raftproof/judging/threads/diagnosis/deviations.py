@@ -121,7 +121,7 @@ def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerStep, Deviation]
 
 
 def steps_with_failed_writes(run: RunEvidence) -> Iterator[int]:
-    """Yield the positions of a server's steps just before and after each failed disk write, which either may include."""
+    """Yield the positions of a server's steps just before and after each failed write, which may belong to either."""
     for position, event in enumerate(run.events):
         if event.fault and event.fault.kind == "fail":
             own = [step.position for step in run.steps if step.input and step.server == event.server]

@@ -180,7 +180,7 @@ def read_event(lines: Lines, text: str, names: Container[str]) -> EtcdEvent:
     kinds = KINDS.get(event.name.removeprefix("Send").removeprefix("Receive"), (None,))
     kind = event.msg.type if event.msg else None
     if kind not in kinds:
-        raise lines.error(f"{event.name} with {kind or 'no message'}")
+        raise lines.error(f"the event {event.name} cannot have {kind or 'an empty message field'}")
     if event.name == "ChangeConf" and not event.prop.cc.changes:
-        raise lines.error("ChangeConf without a change")
+        raise lines.error("the event ChangeConf lists no membership change")
     return event

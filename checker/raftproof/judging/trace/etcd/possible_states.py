@@ -91,7 +91,6 @@ class Alternative(NamedTuple):
     """The ranges of events that crashes have undone. A vote or acknowledgement sent by one of them must not arrive."""
 
     def has_lost(self, number: int) -> bool:
-        """Return whether a crash has undone the event with this number."""
         return any(lost.after < number <= lost.until for lost in self.lost)
 
 

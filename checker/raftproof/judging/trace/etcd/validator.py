@@ -117,7 +117,6 @@ class EtcdTraceValidator:
         self.deviations: dict[str, Deviation] = {}  # always empty: a deviation is a violation
 
     def log_of(self, server: str) -> SpecLog:
-        """Return the log of a server. If the trace allows several logs, return the first."""
         alternatives = self._nodes[server].alternatives if server in self._nodes else []
         return alternatives[0].server.log if alternatives else SpecLog()
 

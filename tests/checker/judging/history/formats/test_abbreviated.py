@@ -140,8 +140,8 @@ def test_a_final_read_loses_nothing(tmp_path: Path, model: str, events: list[str
 @pytest.mark.parametrize(
     ("second", "error"),
     [
-        ("1 info :f :write :error :timeout", "expected the :value of this write"),
-        ("1 info :f :write :value :timed-out", "expected the :value of this write"),
+        ("1 info :f :write :error :timeout", "this write has no :value"),
+        ("1 info :f :write :value :timed-out", "this write has no :value"),
         ("0 ok :f :write :value 2 :time 5", "the :time of this process goes back"),
     ],
 )

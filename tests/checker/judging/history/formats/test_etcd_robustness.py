@@ -113,9 +113,9 @@ def test_watches_are_evidence(events: list[Any], verdict: str, tmp_path: Path) -
     ("operation", "words"),
     [
         (({"Type": "snapshot"}, {}), "Invalid enum value 'snapshot'"),
-        (({"Type": "range"}, {}), "expected the arguments of this range"),
+        (({"Type": "range"}, {}), "lacks its arguments"),
         (({"Type": "range", "Range": {"Start": "a", "Descending": True}}, {}), "unknown field `Descending`"),
-        (({"Type": "range", "Range": {"Start": "a"}}, {"Revision": 2}), "expected the Range of its Output"),
+        (({"Type": "range", "Range": {"Start": "a"}}, {"Revision": 2}), "has no Range field"),
     ],
 )
 def test_an_invalid_report_names_its_file_and_line(operation: Recorded, words: str, tmp_path: Path) -> None:

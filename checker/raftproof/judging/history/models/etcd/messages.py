@@ -309,7 +309,6 @@ def response_of(function: str, result: Any) -> EtcdResponse:
 
 
 def request_of(operation: Operation) -> EtcdRequest:
-    """Parse an operation from the history into an `EtcdRequest`. Raises ValueError if it is invalid."""
     if operation.function != "txn":
         return EtcdRequest((), (single_of(operation.function, operation.key, operation.value),))
     transaction: Transaction = converted(operation.value, Transaction)
@@ -319,22 +318,21 @@ def request_of(operation: Operation) -> EtcdRequest:
 
 def inner_of(inner: InnerOperation) -> EtcdOperation:
     if inner.lease and inner.f != "put":
-        raise ValueError(f"expected no lease of {inner.f}")
+        raise ValueError(f"only a put may have a lease, not a {inner.f}")
     if inner.lease:
         return LeasedPut(inner.key, converted(inner.value, Document), inner.lease)
     return single_of(inner.f, inner.key, inner.value)
 
 
 def single_of(function: str, key: Hashable, value: Any) -> EtcdOperation:
-    """Parse an operation that is not a transaction. Raises ValueError if it is invalid."""
     if function in ("compact", "has_revision", "grant", "revoke"):
         if key is not None:
-            raise ValueError(f"expected no key of {function}, not {text_of(key)}")
+            raise ValueError(f"{function} takes no key, but has {text_of(key)}")
         return Maintenance(function, converted(value, int))
     if not isinstance(key, str):
         raise ValueError(f"{function} needs a string as its key, not {text_of(key)}")
     if value is not None and function in ("get", "delete", "list"):
-        raise ValueError(f"expected no value of {function}, not {text_of(value)}")
+        raise ValueError(f"{function} takes no value, but has {text_of(value)}")
     return keyed_of(function, key, value)
 
 

@@ -237,11 +237,11 @@ class Etcd(Model):
             numbers = {name: getattr(record, name) for name in self._numbers}
             lacking = [name for name, number in numbers.items() if number is UNSET]
             if lacking:
-                raise ValueError(f"every record of initial needs {', '.join(lacking)}, because the history records it")
+                raise ValueError(f"every initial record needs {', '.join(lacking)}, because the history records it")
             revisions = [number for name, number in numbers.items() if name != "version"]
             if 0 in numbers.values() or max(revisions, default=0) > store.revision:
                 raise ValueError(
-                    f"{text_of(record.key)}: expected numbers from 1, and no revision after {store.revision}"
+                    f"{text_of(record.key)}: expected versions from 1, and revisions from 1 to {store.revision}"
                 )
             records[record.key] = EtcdRecord(record.value, **numbers)
         return EtcdStore(0).after(records, store.revision if self._counts_revisions else 0)

@@ -26,7 +26,6 @@ from raftproof.judging.history.models.transactions.versions import INITIAL, READ
 from raftproof.judging.history.values import short_text
 
 MAX_CYCLES = 6
-"""The maximum number of cycles that a report shows."""
 
 MAX_CLOSING_EDGES = 100
 """How many edges are tried as starting points when looking for a short cycle to report."""

@@ -52,7 +52,7 @@ class Counter(Workload):
     def check(self, operation: Operation, result: Any) -> None:
         number = operation.value if operation.function == "add" else self._number(result)
         require(type(number) is int, "a whole number", number)
-        require(operation.function == "read" or result is None, "no result of add", result)
+        require(operation.function == "read" or result is None, "no result for an add", result)
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """Check that each read includes all additions completed before it, plus a subset of the concurrent ones."""

@@ -50,7 +50,7 @@ class GrowingSet(Workload):
         if operation.function == "read":
             require(isinstance(result, tuple | frozenset | None), "a set or a list", result)
         else:
-            require(result is None, "no result of add", result)
+            require(result is None, "no result for an add", result)
 
     def observes(self, call: Any) -> bool:
         return len(elements_in(call)) > len(self.first) if call.is_stale else super().observes(call)
