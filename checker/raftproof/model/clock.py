@@ -9,12 +9,12 @@ from raftproof.common.errors import ModelError
 
 
 def _everything(message: Any) -> bool:
-    """By default, every message is evidence."""
+    """The default for `Voting.is_evidence`, which counts every message as evidence."""
     return True
 
 
 def _nothing(state: Any) -> None:
-    """By default, no further fact is remembered."""
+    """The default for `Clock.remembered`, which extracts no facts from a state."""
 
 
 @checks_arguments

@@ -47,7 +47,7 @@ def refuse_discarded_steps(process: object) -> None:
 
 
 def step_makers(calls: dict[FunctionType, list[SourceCall]]) -> list[object]:
-    """Return Step, and the functions that use the result of one of these."""
+    """Return the callables that may return a Step: the class itself, and each function that uses the result of one."""
     makers: list[object] = [Step]
     for maker in makers:  # grows meanwhile
         makers += [

@@ -88,7 +88,7 @@ def comparison_for(kind: type) -> Comparison:
 
 
 def has_data_in_attributes(kind: type) -> bool:
-    """Return whether to compare attributes. Containers and the standard library use them for caches and layout."""
+    """Return whether a type's attributes count in comparisons. Those of containers and standard types do not."""
     if not (kind.__dictoffset__ or slots_of(kind)):
         return False
     if is_dataclass(kind) or issubclass(kind, tuple | frozenset | str | bytes):

@@ -142,7 +142,7 @@ def _assignments(tree: ast.Module) -> dict[str, list[ast.Assign | ast.AnnAssign]
 
 
 def _literal(source: str | ast.expr | None) -> tuple[Any, ...]:
-    """Return the value of a literal as the only item; no item for anything else."""
+    """Parse a Python literal, and return its value in a 1-tuple, or () if the text is not a literal."""
     try:
         return (ast.literal_eval(source or ""),)
     except (ValueError, SyntaxError, TypeError, RecursionError):
@@ -164,7 +164,7 @@ def blaming(model: ModelFile) -> Iterator[None]:
 
 
 def _located(error: BaseException, path: Path) -> FormatError:
-    """Return an exception with its last line in a file, or else in a module next to it; line 0 if it has none there."""
+    """Convert an exception to a FormatError that names its last line in the model's file, or in a module beside it."""
     text = f"{type(error).__name__}: {error}"
     places = [(Path(frame.f_code.co_filename), line) for frame, line in traceback.walk_tb(error.__traceback__)]
     own = [(path, line) for file, line in places if file == path.resolve()]

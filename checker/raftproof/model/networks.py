@@ -91,7 +91,6 @@ def in_flight(network: Network, contents: Contents) -> list[Envelope]:
 
 
 def size(network: Network, contents: Contents) -> int:
-    """Return the number of messages in flight."""
     if network is Network.DUPLICATING:
         return len(contents)
     if network is Network.UNORDERED:

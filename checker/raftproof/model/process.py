@@ -61,7 +61,7 @@ class Deferral(enum.Enum):
 
 
 DEFER: Final = Deferral.DEFER
-"""Returned by `Process.step` to leave a message in the network for a later state.
+"""The value that `Process.step` returns to leave a message in the network for later.
 
 On a FIFO network, all messages behind it wait too.
 """

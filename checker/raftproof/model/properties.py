@@ -103,16 +103,16 @@ class Property:
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not self.name.strip() or self.name == RAISED:
-            raise UsageError(f"a property cannot be named {self.name!r}: give it a name of its own")
+            raise UsageError(f"a property cannot be named {self.name!r}: expected a non-empty, unreserved string")
         for function in (self.function, *filter(None, (self.view, self.ghost_view, self.explain, self.unfair))):
             if not callable(function):
                 raise UsageError(f"property {self.name!r}: expected a function, not {function!r}")
         if self.over not in get_args(Scope):
-            raise UsageError(f"property {self.name!r}: over={self.over!r} is none of {', '.join(get_args(Scope))}")
+            raise UsageError(f"property {self.name!r}: over={self.over!r} is not one of {', '.join(get_args(Scope))}")
         if self.over == "step" and self.kind.needs_all_states:
-            raise UsageError(f'property {self.name!r}: a goal is a set of states, over="step" is not possible')
+            raise UsageError(f'property {self.name!r}: over="step" is invalid, as a liveness goal is about states')
         if self.over == "step" and (self.view or self.ghost_view):
-            raise UsageError(f"property {self.name!r}: a predicate over steps has no views")
+            raise UsageError(f'property {self.name!r}: view and ghost_view cannot be used with over="step"')
 
     @property
     def goal_scope(self) -> str | None:

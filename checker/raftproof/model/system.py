@@ -66,7 +66,7 @@ class Prohibition(enum.Enum):
 
 
 FORBID: Final = Prohibition.FORBID
-"""A constraint returns this value, instead of the next value of its history variable, to forbid a step."""
+"""The value that a constraint returns, instead of the next value of its history variable, to forbid a step."""
 
 
 class ActionConstraint(Protocol):
@@ -170,7 +170,7 @@ class UnknownStep(Step):
     """
 
     def _refuse(self, *_: Any) -> NoReturn:
-        raise LookupError("the process raised, so there is no step")
+        raise LookupError("the process raised an exception, so there is no step")
 
     state = property(_refuse)
     sends = property(_refuse)
@@ -305,7 +305,7 @@ class System:
         if self.constraint is not None:
             require_method("the constraint", self.constraint, "observe", ("ghost", "pid", "before", "input", "step"))
             if self.constraint.initial is None:
-                raise ModelError("a constraint's ghost cannot be None; begin with () instead")
+                raise ModelError("a constraint's initial ghost cannot be None: use () instead")
         for field in fields(System)[1:]:  # the processes are checked above
             require_type(field.name, getattr(self, field.name), field.type)
         require_usable_clock(self)

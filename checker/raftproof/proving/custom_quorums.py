@@ -8,7 +8,7 @@ from raftimpl.core.types import ServerState
 from raftproof.common.errors import UsageError, unknown_name
 
 QuorumTest = Callable[[frozenset[int], frozenset[int]], bool]
-"""Takes a subset of the voters and the set of all voters, and returns whether the subset is a quorum."""
+"""A function that takes a subset of the voters and all voters, and returns whether the subset is a quorum."""
 
 
 @cache
@@ -40,12 +40,11 @@ def names_servers(rule: str | None) -> bool:
 
 
 def require_rules(*rules: object, servers: int) -> None:
-    """Raise UsageError for an invalid rule."""
     for rule in rules:
         if isinstance(rule, str):
             quorum_test(rule, servers)
         elif rule is not None:
-            raise UsageError(f"invalid rule {rule!r}: expected a text")
+            raise UsageError(f"invalid rule {rule!r}: expected a string")
 
 
 def with_quorums(variant: type[Raft], election_rule: str | None, commit_rule: str | None, servers: int) -> type[Raft]:

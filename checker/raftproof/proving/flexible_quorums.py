@@ -19,7 +19,6 @@ from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
 from raftspec.quorum import majority
 
 COMMIT_RULES = ("index_held_by_quorum", "leader_commit_index", "is_read_confirmed")
-"""The methods that count commit quorums."""
 
 
 def least_commit_size(

@@ -50,7 +50,7 @@ QUORUM_PROPERTIES = {
 """The statement of each property that consists of several theorems about quorums, and the names of those theorems."""
 
 FIRST_ARGUMENT_THEOREM = "The liveness invariants hold"
-"""From this one on, the liveness theorems follow from the step lemmas, without reading the code."""
+"""The first of the liveness theorems that follow from the step lemmas alone, without reading the code."""
 
 INTERMEDIATE_STEP = "An intermediate step."
 

@@ -8,7 +8,7 @@ from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict
 from raftproof.common.wording import counted, listed_briefly
 
 MAX_NAMES = 12
-"""Larger sets of servers are abbreviated in messages."""
+"""The maximum number of servers that a message lists. Larger sets are abbreviated."""
 
 
 @dataclass(frozen=True)

@@ -40,7 +40,7 @@ CLAIMS = {
     "code": code.CLAIM,
     "liveness": liveness.CLAIM,
 }
-"""What a stage has shown if all its theorems are proved."""
+"""For each subject, the claim that its stage establishes if all its theorems are proved."""
 
 
 class Status(Protocol):
@@ -51,7 +51,7 @@ class Status(Protocol):
 
 
 OpenStatus = Callable[[str], AbstractContextManager[Status]]
-"""Shows a status line with the given title while a block runs."""
+"""A function that takes a title, and returns a context manager that shows it as a status line."""
 
 
 @dataclass
@@ -176,7 +176,7 @@ class RulesStage(ProofStage):
         self._prove_theorem = partial(PROVERS_OF_RULES[subject], rules, options)
         self._results: list[code.CodeOutcome] = []
         self.suspects: Sequence[str] = ()
-        """The names of the theorems to begin with."""
+        """The names of the theorems that are most likely to fail, which are attempted first."""
 
     @property
     def unfinished(self) -> list[str]:

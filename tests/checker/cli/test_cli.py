@@ -243,7 +243,7 @@ def test_a_counterexample_file_that_is_none(
             ["check", "--mode", "quick"],
             "unknown mode 'quick': expected one of abstraction, bfs, reference",
         ),
-        (["check", "--mode", "abstraction", "--network", "fifo"], "abstraction mode needs a network"),
+        (["check", "--mode", "abstraction", "--network", "fifo"], "abstraction mode needs a duplicating network"),
         (["check", "--network", "tcp"], "unknown network 'tcp': expected one of duplicating, unordered, fifo"),
         (["check", "--max-memory", "lots"], "expected a size such as 500M or 2G"),
         (["check", "--max-memory", "9" * 400 + "G"], "expected a size such as 500M or 2G"),

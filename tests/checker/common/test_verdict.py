@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, get_args
 import pytest
 
 from raftproof.checking.engine import Result, Simulation, simulate
-from raftproof.checking.engine.result import Narrowing, Obstacle, blank_result
+from raftproof.checking.engine.result import GiveUpReason, ReducedBounds, blank_result
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.fault_tolerance import FailureTable, explore_failures
 from raftproof.checking.raft.liveness.forecast import FaultScenario
@@ -109,7 +109,7 @@ def directory(last_index: int, last_term: int) -> DirectoryReport:
 EXAMPLES: dict[type, Example] = {
     Result: Example(
         lambda: blank_result("bfs", complete=True),
-        {"narrowings": (Narrowing(Obstacle("an alarm"), "any number of crashes", "at most 1 crash"),)},
+        {"narrowings": (ReducedBounds(GiveUpReason("an alarm"), "any number of crashes", "at most 1 crash"),)},
         lambda result: result_document(result, RaftLabels()),
     ),
     Simulation: Example(

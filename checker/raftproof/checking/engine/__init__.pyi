@@ -3,8 +3,8 @@ from .modes import MODES as MODES, Mode as Mode
 from .result import (
     Counterexample as Counterexample,
     Event as Event,
+    GiveUpReason as GiveUpReason,
     GlobalState as GlobalState,
-    Obstacle as Obstacle,
     PropertyResult as PropertyResult,
     Result as Result,
     Unused as Unused,

@@ -27,10 +27,10 @@ from raftproof.common.wording import counted_states
 from raftproof.common.worker_pool import Tasks, WorkerLostError
 
 Case = tuple[int, ...]
-"""A case, given by the choices that it fixes. The model defines what the numbers mean."""
+"""An independent part of a check, identified by the choices that it fixes. The model defines what the numbers mean."""
 
 WHOLE: Case = ()
-"""The undivided system."""
+"""The case that fixes no choice, and therefore covers the whole system."""
 
 Results = dict[Case, Result | None]
 """The result of each case of a check. The result is None if the case has not run yet, or if its workers died."""
@@ -331,7 +331,7 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
         by_epochs=all(result.by_epochs for result in results),
         clock_failure=next((result.clock_failure for result in results if result.clock_failure), None),
         sampled_runs=sum(result.sampled_runs for result in results),
-        narrowings=tuple(narrowing for result in results for narrowing in result.narrowings),
+        narrowings=tuple(reduction for result in results for reduction in result.narrowings),
         counts=dict(sum((Counter(result.counts) for result in results), Counter[str]())),
         all_states=None,
         stuck=None,

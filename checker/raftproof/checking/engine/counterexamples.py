@@ -49,7 +49,7 @@ def first_violation(
 
 
 def _evaluate(monitor: Monitor, semantics: Semantics, executed: Sequence[Successor]) -> FirstViolation | None:
-    """Show a behaviour to a monitor, up to the first violation."""
+    """Evaluate a monitor's properties along an executed behaviour, and return the first violation, if any."""
     before = semantics.initial()
     broken = monitor.broken_by_start(semantics.first_steps) or monitor.broken_by_state(before, 0)
     if broken is not None:

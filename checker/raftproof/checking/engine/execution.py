@@ -13,7 +13,7 @@ from raftproof.model.networks import NETWORKS
 from raftproof.model.process import as_named
 
 MAX_CACHED = 20_000
-"""A long behaviour clears its caches when they contain more than this many results."""
+"""The number of cached results above which the execution of a long behaviour clears its caches."""
 
 MAX_CACHED_INPUT_GROUPS = 200
 """The cache limit of `InputKinds`. It is low because each entry holds all inputs of a process state."""

@@ -14,7 +14,7 @@ N = TypeVar("N", bound=Hashable)
 Label = TypeVar("Label")
 
 Action = Hashable
-"""Identifies a set of steps to which one fairness condition applies, like the A in WF(A)."""
+"""The key of a set of steps to which one fairness condition applies, like the A in WF(A)."""
 
 UNSETTLED: Action = object()
 """A pseudo-action that stays in `LoopNode.remaining` until the loop visits a state in which the goal is false."""
@@ -181,7 +181,7 @@ class FairSearch(Generic[Label]):
                     yield label, LoopNode(to, remaining)
 
         def is_progress(node: LoopNode) -> bool:
-            """Return whether fewer actions remain than now; or, if none remains, whether the loop is closed."""
+            """Return whether `node` leaves fewer fairness conditions open, or closes the loop once none is left."""
             return node.remaining < current.remaining if current.remaining else node.state == entry
 
         loop: list[Label] = []

@@ -117,7 +117,7 @@ class GraphSearch:
         return number
 
     def _find_normalizers(self, vector: GlobalState) -> list[Permutation]:
-        """Return the permutations that turn a vector (a state without messages) into the first one of its orbit.
+        """Return the permutations that map a vector (a state without messages) to the representative of its orbit.
 
         They turn all states of an orbit into the same few states, which therefore identify the orbit.
         """

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import Counterexample, Obstacle
+from raftproof.checking.engine.result import Counterexample, GiveUpReason
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.resource_limits import Budget, Limit, SearchLimits, SearchProgress
 from raftproof.model import System, Value
@@ -20,10 +20,10 @@ class SearchOptions:
     """How to search. An engine ignores options that do not apply to it; none of them changes a verdict."""
 
     limits: SearchLimits = field(default_factory=SearchLimits)
-    """When to stop with the verdict "inconclusive"."""
+    """The limits, such as time and memory, at which the search stops with the verdict "inconclusive"."""
 
     progress: Callable[[SearchProgress], None] | None = None
-    """Called a few times per second."""
+    """A callback that receives the search's progress a few times per second."""
 
     symmetry: bool = True
     """Whether states that differ only in process names count as one. It needs `System.permute`."""
@@ -32,16 +32,16 @@ class SearchOptions:
     """The number of threads; None is one per core."""
 
     max_events: int | None = None
-    """A search in plain Python gives up after this many events, so that the next search can take over.
+    """The number of events after which a search in plain Python gives up, so that the next search can take over.
 
     Reference mode then also gives up at a limit of states or depth.
     """
 
     merges_only_networks: bool = False
-    """Makes abstraction mode keep different process states apart, even if they have the same abstraction key."""
+    """Whether abstraction mode keeps different process states apart, even if they have the same abstraction key."""
 
     max_networks_per_vector: int | None = None
-    """The subsumption search gives up if it explores more networks for the same process states, on average."""
+    """The average number of networks per vector above which the subsumption search gives up."""
 
     confirming_systems: tuple[System, ...] = ()
     """The exact systems in which to confirm an alarm from a relaxed search. They are tried in order."""
@@ -64,20 +64,18 @@ class Engine(Protocol):
 
     semantics: Semantics
     monitor: Monitor
-    """The properties, and the witnesses found."""
+    """The monitor that evaluates the properties and records the witnesses of `sometimes` properties."""
 
     budget: Budget
 
     visited_all: bool
-    """Whether the search has visited every reachable state."""
 
     limit: Limit | None
-    """The limit that ended the search."""
 
     counterexample: Counterexample | None
 
-    obstacle: Obstacle | None
-    """Why the search has no verdict although it reached no limit. `check` then makes its next search."""
+    give_up_reason: GiveUpReason | None
+    """Why the search gave up without a verdict, although it reached no limit. `check` then tries the next search."""
 
     def run(self) -> None:
         """Explore until every state is visited, a property is violated, or a limit is reached.

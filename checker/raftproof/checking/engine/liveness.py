@@ -30,7 +30,7 @@ from raftproof.model.process import as_named
 from raftproof.model.properties import truth_value
 
 Edge = tuple[Event, int]
-"""An event, and the number of the state after it."""
+"""An edge of the state graph: an event, and the number of the state that it leads to."""
 
 NEVER_TRUE = "the goal is false in every reachable state: is it misspelt?"
 NEVER_REACHED = "the goal is never reached"
@@ -54,7 +54,7 @@ class Behaviours(ABC, Generic[Label]):
 
     semantics: Semantics
     starts: range
-    """The initial vertices."""
+    """The vertices of the initial states."""
 
     @abstractmethod
     def edges(self, state: int) -> list[tuple[Label, int]]:
@@ -62,7 +62,7 @@ class Behaviours(ABC, Generic[Label]):
 
     @abstractmethod
     def _global_states(self) -> Sequence[GlobalState]:
-        """Return the state of each vertex."""
+        """Return the global state of each vertex of the graph."""
 
     @abstractmethod
     def _is_stuck(self, start: int) -> bool:

@@ -37,14 +37,14 @@ Mode = Literal["abstraction", "bfs", "reference", "variables"]
 MODES: tuple[Mode, ...] = get_args(Mode)
 
 MAX_REFERENCE_EVENTS = 50_000
-"""Reference mode gives up after this many events, unless the user has chosen that mode.
+"""The number of events after which reference mode gives up, unless the user has chosen that mode.
 
 These events take about as long as loading the machine code of bfs mode. The limit does not count states, because on a
 duplicating network a single state may have thousands of deliveries.
 """
 
 MAX_MERGED_EVENTS = 500_000
-"""The search that merges only networks gives up after this many transitions, unless the user has chosen its mode.
+"""The number of transitions after which the search that merges only networks gives up, unless the user chose it.
 
 Merging may gain nothing, and then bfs mode is much faster. Merging may even make a finite model infinite: a counter can
 run away in a merged network, whose messages never occur together in reality. The subsumption search has the
@@ -52,7 +52,7 @@ same limit, which it extends while it subsumes most states.
 """
 
 MAX_NETWORKS_PER_VECTOR = 3
-"""While the same process states have at most this many maximal networks on average, subsumption comes before merging.
+"""The average number of maximal networks per vector up to which the subsumption search is preferred to merging.
 
 Merging would then save little, and its false alarm may come late: Paxos with four ballots takes longer to raise the
 alarm than to be decided exactly.
@@ -123,9 +123,7 @@ def may_merge_states(system: System, properties: Sequence[Property]) -> bool:
 def require_mergeable_states(system: System, properties: Sequence[Property]) -> None:
     """Raise UsageError unless abstraction mode can check these properties of this system."""
     if system.network is not Network.DUPLICATING:
-        raise UsageError(
-            f'abstraction mode needs a network whose messages never go away, not {system.network.value}; use mode="bfs"'
-        )
+        raise UsageError(f'abstraction mode needs a duplicating network, not {system.network.value}; use mode="bfs"')
     for checked in properties:
         if checked.kind.needs_all_states:
             raise UsageError(f'abstraction mode cannot decide {checked.name!r} ({checked.kind.value}); use mode="bfs"')

@@ -24,7 +24,7 @@ ARGUMENTS: dict[Scope, Callable[[GlobalState], Iterable[Arguments]]] = {
     "pair": lambda state: permutations(state.processes, 2),
     "cluster": lambda state: [(state.processes, state.ghost)],
 }
-"""The arguments with which a predicate is called in a state."""
+"""For each scope of a property, a function that lists the argument tuples of its predicate in a global state."""
 
 
 class StateEvaluator:

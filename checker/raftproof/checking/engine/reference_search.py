@@ -12,7 +12,7 @@ from raftproof.checking.engine.audit.network_growth import GrowthDetector
 from raftproof.checking.engine.counterexamples import counterexample
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import Counterexample, Event, GlobalState, Obstacle
+from raftproof.checking.engine.result import Counterexample, Event, GiveUpReason, GlobalState
 from raftproof.checking.engine.semantics import Semantics, Successor
 from raftproof.common.resource_limits import Budget, Limit, LimitKind
 from raftproof.model import Property, System, Value
@@ -39,7 +39,7 @@ class ReferenceSearch:
         self.limit: Limit | None = None
         self.visited_all = False
         self.counterexample: Counterexample | None = None
-        self.obstacle: Obstacle | None = None
+        self.give_up_reason: GiveUpReason | None = None
         self.uses_symmetry = False
         self._max_events = options.max_events
         self._events = 0
@@ -50,7 +50,7 @@ class ReferenceSearch:
         self.visited_all = not self._has_ended()
         # As a first attempt, give up instead of reporting the limit: other modes may finish within the same limits.
         if self._max_events and self.limit and self.limit.kind in (LimitKind.STATES, LimitKind.DEPTH):
-            self.obstacle = Obstacle(f"reference mode has reached {self.limit}")
+            self.give_up_reason = GiveUpReason(f"reference mode has reached {self.limit}")
             self.limit = None
 
     @property
@@ -156,7 +156,7 @@ class ReferenceSearch:
             self._events += 1
             yield successor
         if self._max_events and self._events > self._max_events:
-            self.obstacle = Obstacle("the system is too large for reference mode")
+            self.give_up_reason = GiveUpReason("the system is too large for reference mode")
 
     def _broken_by_step(self, state: GlobalState, successor: Successor, depth: int) -> str | None:
         if successor.error is not None:
@@ -167,7 +167,7 @@ class ReferenceSearch:
         return self.monitor.broken_by_step(pid, state.processes[pid], input, successor.step, depth)
 
     def _has_ended(self) -> bool:
-        return any((self.limit, self.counterexample, self.obstacle))
+        return any((self.limit, self.counterexample, self.give_up_reason))
 
     def _path_to_fullest(self, states: list[GlobalState]) -> list[Event]:
         fullest = max(states, key=lambda state: size(self.semantics.system.network, state.network))

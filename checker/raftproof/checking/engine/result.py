@@ -99,14 +99,14 @@ class PropertyResult(HasVerdict):
     name: str
     kind: PropertyKind
     verdict: Literal["holds", "violated", "missing", "inconclusive", "deviates"]
-    """A `sometimes` property holds if it has a witness, and is "missing" if a complete search has found none."""
+    """The property's verdict. A `sometimes` property is "missing" if a complete search has found no witness for it."""
 
     source: str = ""
     witness_depth: int | None = None
     """For a `sometimes` property that holds, the depth at which the search found a witness."""
 
     goal_scope: str | None = None
-    """For a goal that one process or pair can reach alone: "some process" or "some pair"."""
+    """For a goal that a single process or pair can reach alone, the words "some process" or "some pair"."""
 
     @property
     def headline(self) -> str:
@@ -127,7 +127,7 @@ ONLY_AUDITS_REMAIN = "the exploration had ended without a violation, and only it
 
 
 @dataclass(frozen=True)
-class Obstacle:
+class GiveUpReason:
     """Why a search gives up, although it has reached no limit.
 
     Attributes:
@@ -145,25 +145,25 @@ class Obstacle:
         return self.text
 
 
-TOO_LARGE = Obstacle("the system has too many states for plain Python", is_too_large=True)
+TOO_LARGE = GiveUpReason("the system has too many states for plain Python", is_too_large=True)
 
 
-def may_be_violated(name: str) -> Obstacle:
-    return Obstacle(f"{name!r} may be violated", alarm=name)
+def may_be_violated(name: str) -> GiveUpReason:
+    return GiveUpReason(f"{name!r} may be violated", alarm=name)
 
 
 @dataclass(frozen=True)
-class Narrowing:
+class ReducedBounds:
     """A search could not decide the requested bounds, and the search that replaced it covered only smaller bounds."""
 
-    reason: Obstacle
+    reason: GiveUpReason
     """Why the first search gave up, as in `Result.clock_failure`."""
 
     requested: str
-    """What only the requested bounds contain, such as "any number of crashes"."""
+    """A phrase for what the requested bounds allow but was not checked, such as "any number of crashes"."""
 
     checked: str
-    """What the smaller bounds contain instead, such as "at most 1 crash"."""
+    """A phrase for what the reduced bounds allow instead, such as "at most 1 crash"."""
 
     def __str__(self) -> str:
         return f"with {self.requested}, {self.reason}; only behaviours with {self.checked} were checked"
@@ -325,7 +325,7 @@ class Result(BaseResult):
     by_epochs: bool = False
     """Whether the search explored one term or ballot at a time. See `Clock` for this optimization."""
 
-    clock_failure: Obstacle | None = None
+    clock_failure: GiveUpReason | None = None
     """Why the checker could not use your `System.clock`, or None if there was no such problem.
 
     `System.clock` tells the checker which term or ballot a process is in, which speeds up the search.
@@ -342,7 +342,7 @@ class Result(BaseResult):
     """The number of random runs that the result includes. Their steps count as `states`, but nothing in them is
     exhaustive."""
 
-    narrowings: tuple[Narrowing, ...] = ()
+    narrowings: tuple[ReducedBounds, ...] = ()
     """The parts of the check that were completed only within smaller bounds. They make the verdict "inconclusive"."""
 
     @property
@@ -353,12 +353,12 @@ class Result(BaseResult):
             return Conclusion(claim, "violated")
         # An alarm about a step that the specification forbids says nothing new if such a step is already reported.
         known_alarm = self.deviation and self.deviation.violated
-        narrowings = [narrowing for narrowing in self.narrowings if narrowing.reason.alarm != known_alarm]
-        conclusion = Conclusion(claim, self._outcome, tuple(dict.fromkeys(map(str, narrowings))))
+        reductions = [reduction for reduction in self.narrowings if reduction.reason.alarm != known_alarm]
+        conclusion = Conclusion(claim, self._outcome, tuple(dict.fromkeys(map(str, reductions))))
         if not self.complete:
             return conclusion.with_open(f"the search stopped early ({self.limit or self.clock_failure})")
-        if narrowings and self._outcome == "holds":
-            smaller = "; ".join(dict.fromkeys(narrowing.checked for narrowing in narrowings))
+        if reductions and self._outcome == "holds":
+            smaller = "; ".join(dict.fromkeys(reduction.checked for reduction in reductions))
             return replace(conclusion, partial_claim=f"all properties are true with {smaller}")
         return conclusion
 

@@ -181,14 +181,14 @@ def _decide(
     attempt, *fallbacks = attempts
     engine = new_engine(attempt)
     _run(engine, first_variables)
-    clock_failure = engine.obstacle if attempt.uses_clock else None
+    clock_failure = engine.give_up_reason if attempt.uses_clock else None
     has_proved_invariants = clock_failure is not None and clock_failure.lacks_only_witness
-    while fallbacks and engine.obstacle and not engine.limit:
-        if engine.obstacle.is_too_large:  # a subsumption search would be too large as well
+    while fallbacks and engine.give_up_reason and not engine.limit:
+        if engine.give_up_reason.is_too_large:  # a subsumption search would be too large as well
             fallbacks = [fallback for fallback in fallbacks if fallback.mode != "subsumption"]
         attempt = fallbacks.pop(0)
         spent = engine.budget
-        spent.note(f"{engine.obstacle}: exploring again {attempt}")
+        spent.note(f"{engine.give_up_reason}: exploring again {attempt}")
         # Free the earlier search. Collection was off while it ran, so its tables are all in the youngest generation.
         del engine
         gc.collect(0)
@@ -253,7 +253,7 @@ def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) 
         _check_start(engine)
         if engine.counterexample is None:
             engine.run()
-        if not engine.obstacle:
+        if not engine.give_up_reason:
             _check_liveness(engine)
     except (LimitError, MemoryError):
         raise

@@ -48,10 +48,8 @@ class LocalMove(NamedTuple):
     """The step, or None if the process raised `error` or the event is the loss of a message."""
 
     ghost: Value = None
-    """The ghost after the step."""
 
     envelopes: tuple[Envelope, ...] = ()
-    """The messages that the step sends."""
 
     error: Exception | None = None
 
@@ -376,5 +374,5 @@ def location_of(error: Exception) -> str | None:
 
 
 def describe(error: BaseException) -> str:
-    """Return an exception as its type and text."""
+    """Return an exception as text, in the form "ValueError: message"."""
     return f"{type(error).__name__}: {error}"

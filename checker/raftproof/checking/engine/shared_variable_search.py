@@ -15,7 +15,7 @@ from raftproof.checking.engine.fair_cycles import FairSearch, shortest_path
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.liveness import Behaviours
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import Counterexample, Event, GlobalState, Obstacle
+from raftproof.checking.engine.result import Counterexample, Event, GiveUpReason, GlobalState
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.errors import ModelError, UsageError
 from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind
@@ -28,7 +28,7 @@ from raftproof.model.properties import RAISED, truth_value
 STATES_PER_BUDGET_CHECK = 256
 
 MAX_CACHED_VALUES = 10_000
-"""Each state is evaluated once, so the monitor's caches would only fill the memory."""
+"""The size limit of the property monitor's caches. Each state is evaluated only once, so larger ones would not help."""
 
 NO_NETWORK: frozenset[Value] = frozenset()
 
@@ -46,11 +46,11 @@ def is_plain_variables(system: System) -> bool:
 class VariablesSearch(Behaviours[int]):
     """The `Engine` of mode "variables". Edges are identified by their positions in `_actions` and `_targets`."""
 
-    obstacle: Obstacle | None = None
+    give_up_reason: GiveUpReason | None = None
     warning = None
     uses_symmetry = False
     evaluated_steps = ()
-    """Empty, because this search calls the actions instead of `Process.step`: see `answers`."""
+    """The evaluated calls of `Process.step`. There are none, because this search calls the actions directly."""
 
     def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
         process = variables_of(system)

@@ -46,11 +46,11 @@ class NumberedEvent(NamedTuple):
     """An event of a behaviour that is being shrunk."""
 
     number: int
-    """Its position in the original behaviour, which identifies it while other events are removed."""
+    """The event's position in the original behaviour, which identifies it while other events are removed."""
 
     event: Event
     origin: SendPosition | None = None
-    """For a delivery or loss: who sent the message last."""
+    """For a delivery or a loss, the event that most recently sent the message."""
 
 
 class SequenceShrinker:
@@ -100,7 +100,7 @@ class SequenceShrinker:
         return self.violating([item._replace(origin=None) for item in items])
 
     def _take_first(self, execution: Execution, events: Iterator[Event]) -> TakenEvent | None:
-        """Take the first possible event. One that raises counts only if an exception is the violation to keep."""
+        """Execute the first possible one of `events`. Skip events that raise, unless the violation is an exception."""
         for event in events:
             taken = execution.take(event)
             if taken is not None and (taken.move.error is None or self._name == RAISED):

@@ -20,17 +20,17 @@ from raftproof.model import Deliver, Envelope, Network, Send, Step, System, Valu
 from raftproof.model.networks import NETWORKS, Contents, after_send
 
 Permutation = tuple[int, ...]
-"""The process with pid i gets the pid permutation[i]."""
+"""A renaming of the processes, in which the process with pid i gets the pid `permutation[i]`."""
 
 REMEDY = (
     "but permute declares the processes interchangeable: remove permute from the system, or explore with symmetry=False"
 )
 
 MAX_PERMUTATIONS = 1 << 16
-"""The tables store the number of a permutation in 16 bits."""
+"""The maximum number of permutations of the processes. The tables store a permutation's number in 16 bits."""
 
 MAX_TESTED_PERMUTATIONS = 23
-"""Steps are repeated under all permutations if there are at most this many besides the identity (four processes)."""
+"""The most permutations, besides the identity, for which every step is tested under all of them (four processes)."""
 
 
 class AsymmetryError(ModelError):
@@ -38,13 +38,12 @@ class AsymmetryError(ModelError):
 
 
 def compose(second: Permutation, first: Permutation) -> Permutation:
-    """Return the permutation that does `first`, then `second`."""
+    """Return the permutation that applies `first`, then `second`."""
     return tuple(second[pid] for pid in first)
 
 
 @cache
 def inverse(permutation: Permutation) -> Permutation:
-    """Return the permutation that undoes this one."""
     return tuple(permutation.index(pid) for pid in range(len(permutation)))
 
 

@@ -24,10 +24,10 @@ class Tour(NamedTuple):
     """A behaviour to follow, on a duplicating network."""
 
     events: Callable[[Semantics], Sequence[Event]]
-    """Returns the events of the tour. Each event must be possible after the earlier ones."""
+    """A function that returns the events of the tour. Each event must be possible after the earlier ones."""
 
     is_choice: Callable[[Value], bool] = lambda _: False
-    """Whether an input only prepares the next step of its process. A detour then includes that step."""
+    """Returns whether an input only sets a condition for its process's next step. A detour then includes that step."""
 
 
 class TourSearch(ReferenceSearch):

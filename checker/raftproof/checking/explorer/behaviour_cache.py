@@ -82,7 +82,7 @@ class Excerpt:
         steps = whole.steps[skipped:]
         numbers = sorted({*also, *(step.message for step in steps if step.message is not None)})
         self.positions = {number: position for position, number in enumerate(numbers)}
-        """The position of each message in the excerpt, by its number in the whole narration."""
+        """Maps each message's number in the whole narration to its position in the excerpt."""
         messages = [whole.messages[number] for number in numbers]
         self.narration = replace(
             whole,

@@ -40,7 +40,7 @@ LEADER_GOALS = (
 )
 
 MESSAGES_PER_SERVER = 15
-"""A duplicating network keeps this many recent messages for each server of the cluster."""
+"""The number of recent messages per server that the explorer keeps on a duplicating network."""
 
 InputKind = Literal["timeout", "write", "heartbeat", "crash", "other"]
 
@@ -56,10 +56,10 @@ PLAY_WEIGHTS = {
     "needless timeout": 0.01,
     "duplicate": 0.01,
 }
-"""How likely Play is to choose a step. As in a real cluster, messages are faster than timers, and faults are rare."""
+"""The weight of each kind of step in the page's random Play mode. Messages outpace timers, and faults are rare."""
 
 FAULTS = ("crash", "loss", "duplicate")
-"""Play stops if only these steps are left."""
+"""The kinds of step that are faults. The page's random Play mode stops if only these are left."""
 
 
 class ClusterSemantics(SteppingSemantics, ABC):
@@ -137,7 +137,6 @@ class ClusterExplorer(Explorer, ABC):
         return {id: PLAY_WEIGHTS[kind] / max(1, variants[steps[id].lane, kind]) for id, kind in kinds.items()}
 
     def _play_kind(self, cursor: Cursor, option: ExecutedEvent, step: NarratedStep) -> str:
-        """Return the key of a step in PLAY_WEIGHTS."""
         if option.event.lost:
             return "loss"
         if step.message is not None:

@@ -34,10 +34,10 @@ from raftproof.model.networks import in_flight
 from raftproof.model.system import is_hashable, labelled
 
 QUICK_STATES = 50_000
-"""The limit of the first BFS."""
+"""The state limit of the first, quick breadth-first search for a goal."""
 
 MAX_SHORTEST_STATES = 2_000_000
-"""The limit of the BFS that shortens a path of abstraction mode."""
+"""The state limit of the breadth-first search for a shorter path, after abstraction mode has reached the goal."""
 
 MAX_STATES = 10_000_000
 MAX_MEMORY_BYTES = 4 * 2**30
@@ -56,7 +56,7 @@ OPERATORS = {
 COMPARISON = re.compile(rf"(\w+\.\w+) ?({'|'.join(OPERATORS)}) ?([^=<>]+)")
 
 Views = tuple[tuple[tuple[str, Any], ...], ...]
-"""The named values of each process."""
+"""For each process, the (name, value) pairs that a goal's comparisons read."""
 
 
 class GoalResult(NamedTuple):
@@ -79,7 +79,7 @@ def find(
     text: str,
     progress: Callable[[SearchProgress], None] | None = None,
 ) -> GoalResult:
-    """Search from the end of a behaviour. Raises UsageError for an invalid condition.
+    """Search for a path from the end of a behaviour to a state that meets a condition. Raises UsageError.
 
     A path to the condition is a counterexample to the invariant that it is never true, so this is an ordinary check.
     """
@@ -120,7 +120,7 @@ def find(
 
 
 def search(system: System, never: Property, progress: Callable[[SearchProgress], None] | None) -> Result:
-    """Use bfs mode for a shortest path, and abstraction mode to find out fast whether there is any."""
+    """Search for a violation of `never`: in bfs mode for a shortest path, and in abstraction mode if that is slow."""
     run = partial(check, system, [never], max_memory=MAX_MEMORY_BYTES, progress=progress)
     if system.network is not Network.DUPLICATING:
         return run(mode="bfs", max_states=MAX_STATES)

@@ -22,7 +22,7 @@ from raftproof.narration.html_page import Page
 from raftproof.narration.records import NarratedStep, Narration
 
 PLAY_WEIGHTS = {"receive": 12.0, "input": 1.0, "loss": 0.3}
-"""How likely Play is to choose a step of each kind. With equal weights, timeouts and losses would prevent progress."""
+"""The weight of each kind of step in the page's random Play mode. Equal weights would prevent progress."""
 
 
 class Explorer:
@@ -192,7 +192,7 @@ def first_steps_of(system: System) -> Sequence[tuple[int, Step]]:
 
 
 def order_of_option(step: NarratedStep) -> tuple[int, bool, int]:
-    """Sort by process. Within a process, messages come first, from the oldest, and then the other inputs."""
+    """Return the sort key of a step on offer: by process, then messages from the oldest, then the other inputs."""
     return step.lane, step.message is None, step.message or 0
 
 

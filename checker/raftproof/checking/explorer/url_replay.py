@@ -31,7 +31,7 @@ class SteppingSemantics(Semantics):
     """The semantics of a system that the user steps through. A subclass adapts it to behaviours without an end."""
 
     max_messages: int | None = None
-    """If set, a duplicating network keeps only this many recent messages, and loses the older ones."""
+    """The number of recent messages that a duplicating network keeps, losing older ones; None for no limit."""
 
     def __init__(self, system: System) -> None:
         super().__init__(system, MAX_CACHED)
@@ -50,7 +50,7 @@ class Cursor:
         self.behaviour = Behaviour(semantics.initial(), semantics.first_steps)
         self.ids: list[str] = []
         self.outages = [Outage()]
-        """The outage at the start, and after each step."""
+        """The processes that are down and the links that are cut, at the start and after each step."""
 
     @property
     def address(self) -> str:
@@ -112,7 +112,7 @@ class Cursor:
             self.behaviour.give_up_all_but(self.semantics.max_messages)
 
     def _recent_state(self) -> GlobalState:
-        """Return the last state without the lost messages. Otherwise, each message would stay an option forever."""
+        """Return the last state without the lost messages, which the page would otherwise keep offering to deliver."""
         state = self.behaviour.state
         if not self.semantics.max_messages:
             return state

@@ -59,21 +59,21 @@ RUNS = {
     4: Bounds(servers=4, terms=1, writes=1),
     5: Bounds(servers=5, terms=1, writes=0),
 }
-"""Bounds of the run before the failure, by cluster size."""
+"""The bounds within which the cluster is explored before any server fails, by cluster size."""
 
 
 MAJORITY_RULE = "any majority can commit a new write"
-"""The claim of a table in which the members change."""
+"""The claim that the fault-tolerance table makes if its runs include membership changes."""
 
 FIXED_MEMBERS_RULE = "2k+1 servers survive k failures, and 2k servers survive k-1"
 
 NO_EFFECT = "the changed rules had no effect on any step, so this answer says nothing about them"
 
 MAX_CONFIRMING_STATES = 2_000_000
-"""The limit of the search for a real behaviour that leads to a wrong answer."""
+"""The state limit of the search for a real behaviour that confirms an unexpected cell of the table."""
 
 MIN_PARALLEL_VECTORS = 200
-"""Smaller rows are computed in this process, because workers take time to start."""
+"""The number of vectors from which a row is computed by workers. Below it, starting them would take too long."""
 
 
 def runs_with_changes(changes: int) -> dict[int, Bounds]:
@@ -110,7 +110,7 @@ class Cell:
     possible: int
     """The number of situations from which the survivors can commit a new write."""
     different: int
-    """The number of situations that differ in the states of the survivors."""
+    """The number of situations that remain distinct when the states of the failed servers are ignored."""
     longest: int
     """The length of the longest behaviour found, or 0 if none was found."""
     # The first example of each kind, None if there is none.
@@ -131,15 +131,15 @@ class FailureRow:
 
     bounds: Bounds
     states: int
-    """The abstract states of the run before the failures."""
+    """The number of abstract states explored before the failures."""
     vectors: int
-    """The vectors of local states that may be reachable. If the rules are symmetric, permutations count only once."""
+    """The number of vectors that may be reachable before the failures, up to symmetry if the rules are symmetric."""
     hopeless: int
     """The number of states after the failures from which the search found no way to commit a new write."""
     seconds: float
     cells: tuple[Cell, ...]
     violated: str | None = None
-    """A safety property that the run before the failures violates. A write that such rules commit is worth nothing."""
+    """The safety property, if any, that is already violated before the failures, which makes the row meaningless."""
     is_vacuous: bool = False
     """Whether the rules are changed, but took the same steps as the standard rules."""
 
@@ -382,7 +382,7 @@ class RowBuilder:
         try:
             for task, result in tasks.completed(search_situations, pending, in_new_process=False):
                 if result is None:
-                    raise UnfinishedError("a worker was lost, perhaps for lack of memory")
+                    raise UnfinishedError("a worker process died, perhaps for lack of memory")
                 results[task.failed] = result
         except UnfinishedError:
             require_time(self.budget)  # names the user's time limit, whereas the task knows only the time that was left
@@ -398,7 +398,6 @@ class RowBuilder:
         return replace(system, audit=needs_full_audit(self._changed_rules))
 
     def _run(self, bounds: Bounds, symmetry: bool) -> AbstractionSearch:
-        """Explore the run before the failures."""
         options = SearchOptions(self.budget.remaining_limits(), self._progress, symmetry, merges_only_networks=True)
         run = AbstractionSearch(self._system(bounds), (), options)
         with suppress(LimitError):
@@ -407,7 +406,7 @@ class RowBuilder:
         if run.counterexample is not None:
             raise UnfinishedError(f"a server raised {run.counterexample.error}")
         if not run.visited_all:
-            raise UnfinishedError(str(run.obstacle or run.limit))
+            raise UnfinishedError(str(run.give_up_reason or run.limit))
         return run
 
     def _confirm(self, row: FailureRow, cell: Cell, symmetry: bool) -> Cell:
@@ -436,7 +435,6 @@ class RowBuilder:
         return replace(cell, impossible_example=example) if should_survive else replace(cell, possible_example=example)
 
     def _cell_tasks(self, bounds: Bounds, reached: Iterable[Reached], verifies_symmetry: bool) -> Iterator[CellTask]:
-        """Yield a task for each set of failed servers."""
         for failures in range(bounds.all_servers + 1):
             by_failed: dict[tuple[int, ...], Counter[Situation]] = defaultdict(Counter)
             for servers in reached:

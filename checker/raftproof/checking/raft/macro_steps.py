@@ -31,7 +31,7 @@ MAX_DELIVERIES = 200
 """The most messages that one macro step delivers, because wrong rules may answer each other without end."""
 
 MAX_TIMEOUTS = 10
-"""Election timeouts that a server may let pass before it campaigns, as with leader priorities."""
+"""The most election timeouts that a server may let pass before it campaigns, as with leader priorities."""
 
 VOTING = core.VoteRequest | core.VoteResponse | core.TimeoutNow
 
@@ -47,7 +47,7 @@ class MacroStepRun:
         self.execution = Execution(semantics)
         self.events: list[Event] = []
         self.sent: dict[Envelope, None] = {}
-        """All messages so far, in the order of their first sending."""
+        """All messages sent so far, in the order in which each was first sent."""
 
     def server(self, pid: int) -> core.ServerState:
         node: Any = self.execution.processes[pid]
@@ -90,7 +90,7 @@ class MacroStepRun:
         return bool(first)
 
     def _lose_earlier(self, envelope: Envelope) -> None:
-        """On a FIFO network, the messages that were left behind would block the link."""
+        """On a FIFO network, lose the messages queued ahead of `envelope`, which would block its delivery."""
         network = self.execution.network
         if isinstance(network, QueuesNetwork):
             for message in takewhile(lambda queued: queued != envelope.message, network.get(envelope.link, ())):
@@ -140,7 +140,6 @@ class RandomRun(MacroStepRun):
     def __init__(self, semantics: Semantics, bounds: Bounds, monitor: Monitor, rng: Rng) -> None:
         super().__init__(semantics, bounds)
         self.violated: str | None = None
-        """The name of the violated property."""
         self._monitor = monitor
         self._rng = rng
         self._servers = range(bounds.all_servers)
@@ -176,7 +175,7 @@ class RandomRun(MacroStepRun):
         return [input for input in inputs if kind_of_input(input) is kind]
 
     def _group(self, pid: int) -> list[int]:
-        """Return a server's side of a partition. Half of them are a bare majority of the first voters."""
+        """Draw the servers on the same side of a partition as `pid`. Half of the time, they are a bare majority."""
         rng = self._rng
         others = [other for other in self._servers if other != pid]
         if leads(self.server(pid)) and rng.chance(0.7):  # the others would only depose it

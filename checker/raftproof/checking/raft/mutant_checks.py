@@ -14,7 +14,7 @@ from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.mutants.catalogue import Mutant, mutant_named
 from raftproof.checking.raft.properties import raft_properties
-from raftproof.checking.raft.properties.refinement import NAME, violated_action
+from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, violated_action
 from raftproof.checking.raft.rules_loader import code_of, split_name, variant_named
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.common.resource_limits import INTERRUPTED
@@ -30,7 +30,7 @@ class CheckedMutant(NamedTuple):
     result: Result
     """The result for the property that the mutant should violate, or for all properties if the mutant is harmless."""
     refined: Result
-    """The result for the refinement of the specification; the same as `result` if it is harmless."""
+    """The result of checking that the mutant refines the specification. For a harmless mutant, it equals `result`."""
 
     @property
     def bounds(self) -> Bounds:
@@ -117,7 +117,7 @@ def check_mutants(
 
 def tasks_of(mutant: Mutant) -> list[MutantTask]:
     """Return the explorations of a mutant: one for its property, and one for refinement if that needs its own."""
-    properties = [mutant.violates, NAME] if mutant.violates else [None]
+    properties = [mutant.violates, REFINEMENT_NAME] if mutant.violates else [None]
     return [MutantTask(mutant.name, only) for only in dict.fromkeys(properties)]
 
 
@@ -150,4 +150,4 @@ def violates_expected_action(mutant: Mutant, refined: Result) -> bool:
     found = refined.counterexample
     if mutant.action is None:
         return refined.verdict == "holds" or (found is not None and found.error is not None)
-    return found is not None and found.violated == NAME and violated_action(found) == mutant.action
+    return found is not None and found.violated == REFINEMENT_NAME and violated_action(found) == mutant.action

@@ -37,12 +37,12 @@ CHANGE_TEXTS = {
 }
 
 PER_SERVER_FIELDS = {"next_index", "match_index", "flow"}
-"""Tuples with one item for each server. Without the servers' names, they would look like logs."""
+"""The state fields that have one item per server. They are printed with names, so they do not look like logs."""
 
 SERVER_FIELDS = ("voted_for", "leader_id")
 
 BOOKKEEPING = ("votes_granted", "next_index", "match_index", "flow", "acked_round")
-"""Fields that are reset with the role; shown only if they are not empty."""
+"""The state fields that are reset whenever the role changes. Reports show them only if they are not empty."""
 
 
 def is_worth_showing(value: frozenset[int] | tuple[int, ...]) -> bool:
@@ -58,7 +58,6 @@ def changed_fields(before: core.ServerState, after: core.ServerState) -> Iterato
 
 
 def command_text(command: bytes | None) -> str:
-    """Return a command as shown in a log."""
     return "no-op" if command is None else command.decode(errors="backslashreplace")
 
 
@@ -117,7 +116,7 @@ class RaftLabels:
         return " and ".join(texts) or "change nothing"
 
     def _stands_for(self, snapshot: core.Snapshot) -> str:
-        """Return the entries in a snapshot, with its last index and term if they disagree."""
+        """Format the entries that a snapshot replaces, adding its last index and term if they do not match."""
         entries = entries_in(snapshot.content)
         text = " ".join(map(self.value, entries))
         last_term = entries[-1].term if entries else 0

@@ -30,7 +30,7 @@ class ModelNode(core.Value, frozen=True):
     server: core.ServerState
     disk: core.DurableState
     crash_after: int | None = None
-    """If set, the server crashes in its next step, after this many outputs. See `CrashWithin`."""
+    """The number of outputs after which the server crashes in its next step, or None. See `CrashWithin`."""
     applied: core.Entries = ()
     hears_leader: bool = False
     """Whether the server has recently heard from a leader when it takes its next step. See `HearsLeader`."""
@@ -101,7 +101,7 @@ KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membersh
 OUTPUTS = get_args(core.Output)  # a tuple is much faster to hash than the union
 
 MAX_REFUSED = 8
-"""At most this many distinct writes, and reads, are offered to a server without a leader. Simulations have hundreds."""
+"""The maximum number of distinct writes, and of reads, to offer to a server that knows no leader and refuses them."""
 
 MAX_LOST = 16
 """The maximum number of entries that one crash may lose. Only simulations have longer logs."""
@@ -141,14 +141,14 @@ class RaftProcess:
                     yield ExtraRequest(request)
 
     def _choices(self, node: ModelNode) -> Iterator[ModelInput]:
-        """Yield the events that happen to a server without being an input of the core."""
+        """Yield the inputs that the model handles instead of the core: crashes, and `HearsLeader`."""
         if self.bounds.crashes:
             yield from self._crashes(node)
         if self.bounds.pre_vote and not node.hears_leader:
             yield HearsLeader()
 
     def _wrong_answers(self, server: core.ServerState, request: Request) -> tuple[WrongAnswer, ...]:
-        """Execute an extra request, and return the mistakes in its answer."""
+        """Give the core an `ExtraRequest`, and return the ways in which its answer is wrong."""
         try:
             answer = self.raft.step(server, request)
             return tuple(map(WrongAnswer, answer_faults(server, request, answer, self.bounds)))
@@ -549,7 +549,7 @@ def core_input(node: ModelNode, input: core.Input | Deliver) -> core.Input:
 
 
 def command(number: int) -> bytes:
-    """Return the command of the client's write with this number, from 1."""
+    """Return the command of the client's write with this number. Writes are numbered from 1."""
     return b"w%d" % number
 
 

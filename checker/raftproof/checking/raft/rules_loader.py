@@ -32,7 +32,7 @@ Variant = str | type[Raft] | None
 """A set of rules, given by name or as a class. Workers need a name. None stands for the standard rules."""
 
 DIGESTS: dict[ModuleType, str] = {}
-"""The hashes of modules as they were at their import."""
+"""For each imported module of custom rules, the hash of its source files at the time of the import."""
 
 AUDITED_CORE = "e742d2ae49d2f6fcc587808dda6709cd3446dc91c75cda6e1ae6f9152f448d4e"
 """The `core_digest` of the core whose symmetry `make soak` has verified under all permutations.
@@ -89,7 +89,7 @@ def split_name(name: str | None) -> tuple[str | None, str | None]:
 
 
 def variant_options(name: str | None) -> list[str]:
-    """Return the options that choose a variant."""
+    """Return the command-line options, --mutant and --rules, that select a variant."""
     mutant, rules = split_name(name)
     options = ["--mutant", mutant] if mutant else []
     return [*options, "--rules", rules] if rules else options
@@ -101,7 +101,6 @@ def variant_text(name: Variant) -> str:
 
 
 def describe_variant(name: str | type[Raft]) -> str:
-    """Return a variant in words, such as "mutant forget-log"."""
     if isinstance(name, type):
         return f"rules {name.__name__}"
     mutant, rules = split_name(name)

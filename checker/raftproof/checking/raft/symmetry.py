@@ -47,7 +47,6 @@ def permute_disk(disk: core.DurableState, permutation: Permutation) -> core.Dura
 
 
 def permute_log(log: core.Log, permutation: Permutation) -> core.Log:
-    """Rename the servers in all configurations of a log."""
     if log.snapshot.configuration is None and not any(entry.configuration for entry in whole(log)):
         return log
     return replace(
@@ -84,7 +83,6 @@ def permute_configuration(
 
 @lru_cache(100_000)
 def permute_message(message: Any, permutation: Permutation) -> Any:
-    """Rename the servers in a message or an input."""
     match message:
         case core.AppendEntries(entries=entries) if any(entry.configuration for entry in entries):
             return replace(message, entries=permute_entries(entries, permutation))
@@ -136,5 +134,5 @@ def _renamed_set(servers: frozenset[int], permutation: Permutation) -> frozenset
 
 
 def _reordered(values: tuple[Any, ...], permutation: Permutation) -> tuple[Any, ...]:
-    """Move each server's item to the position of its new id. The tuple is empty unless its owner is a leader."""
+    """Reorder a leader's per-server tuple, such as match_index, to match the renamed servers."""
     return tuple(values[permutation.index(new)] for new in range(len(values)))

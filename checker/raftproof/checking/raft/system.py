@@ -171,7 +171,7 @@ class HistoryVariables(Counts, frozen=True):
     """The history so far: facts that the properties need, but no server keeps. This is the system's ghost."""
 
     elected: tuple[Election, ...] = ()
-    """Every election won, in order of terms."""
+    """Every election won so far, as (term, winner), in order of terms."""
     committed: tuple[Committed, ...] = ()
     """The entry at each index that was ever applied anywhere, as it was first applied."""
     reads: tuple[ModelRead, ...] = ()
@@ -208,7 +208,7 @@ class ActionLabel(Counts, frozen=True):
 NOTHING = ActionLabel()
 
 UNLIMITED = core.LogMessage | core.VoteRequest | core.VoteResponse
-"""Messages whose deliveries no bound counts."""
+"""The types of message whose deliveries do not count towards any bound."""
 
 
 class BoundsConstraint(LabelledConstraint):

@@ -17,7 +17,7 @@ from typing import Any
 from msgspec import structs
 
 from raftimpl.core import types as core
-from raftproof.checking.engine.result import Narrowing, Obstacle
+from raftproof.checking.engine.result import GiveUpReason, ReducedBounds
 from raftproof.checking.engine.symmetry import Permutation
 from raftproof.checking.raft.bounds import DECLARATIONS, MAX_COUNT, Bounds
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
@@ -32,8 +32,7 @@ from raftspec import properties
 from raftspec.quorum import majority
 
 CONTRADICTION = core.Entry(-1, b"contradiction")
-"""Stands for an index at which different entries were applied, or which was skipped. No log contains this entry, so
-every property that compares a log with the committed entries fails."""
+"""A placeholder entry for an index at which different entries were applied, or which was skipped."""
 
 
 UNDERSTAND_TERM_HISTORY = {
@@ -71,7 +70,7 @@ def without_counts(bounds: Bounds) -> Bounds:
     return replace(bounds, **unlimited)
 
 
-def narrowing_to(fallback: Bounds, reason: Obstacle) -> Narrowing:
+def reduction_to(fallback: Bounds, reason: GiveUpReason) -> ReducedBounds:
     """Describe how a search within the `fallback` bounds covers less than the term-by-term search would have."""
     requested = []
     checked = []
@@ -85,7 +84,7 @@ def narrowing_to(fallback: Bounds, reason: Obstacle) -> Narrowing:
     if fallback.cut:
         requested.append("all links")
         checked.append("cut links")
-    return Narrowing(reason, listed(requested), listed(checked))
+    return ReducedBounds(reason, listed(requested), listed(checked))
 
 
 def by_terms(system: System, bounds: Bounds, case: Sequence[int] = ()) -> System:

@@ -10,7 +10,7 @@ from raftproof.checking.engine import SimulatedProperty, Simulation, simulate
 from raftproof.checking.engine.simulation.walks import joined, refuse_unless_valid
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.properties import raft_properties
-from raftproof.checking.raft.properties.refinement import NAME
+from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
 from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.checking.raft.stages.deviations import follow_deviation, has_deviation_to_follow
@@ -63,7 +63,7 @@ class RaftWalks:
         names = [checked.name for checked in self.properties() if checked.kind is PropertyKind.ALWAYS]
 
         def walk_again(seconds: float | None) -> Simulation:
-            others = replace(self, only=[name for name in names if name != NAME], max_seconds=seconds)
+            others = replace(self, only=[name for name in names if name != REFINEMENT_NAME], max_seconds=seconds)
             return others._run_walks(seed, walks, tasks, progress, None)
 
         return follow_deviation(first, variant_named(self.variant), names, budget, walk_again, SimulatedProperty)

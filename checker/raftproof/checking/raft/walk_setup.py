@@ -33,7 +33,7 @@ RATES: Mapping[Value, float] = {
     CrashWithin: 0.01,
     HearsLeader: 0.05,
 }
-"""Relative rate of each kind of input; leaders get some time before the next election."""
+"""The relative rate of each kind of input in random walks. Timeouts are rare, so that leaders have time to work."""
 
 SHARES = {
     "terms": 20,
@@ -45,7 +45,7 @@ SHARES = {
     "transfers": 40,
     "quorum_timeouts": 80,
 }
-"""For each bound, a walk may take one event per this many steps. That is about twice what an average walk needs."""
+"""For each bound, the number of walk steps per allowed event. This allows about twice what an average walk needs."""
 
 LEAST_BUDGET = 5
 GREATEST_BUDGET = 300

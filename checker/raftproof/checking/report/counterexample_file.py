@@ -70,7 +70,6 @@ class Replayed(msgspec.Struct, frozen=True):
 
 
 def narrated(found: Counterexample, bounds: Bounds, mutant: str | None) -> Narration:
-    """Narrate a counterexample of the Raft model."""
     return RaftNarrator(bounds, mutant).counterexample(found)
 
 

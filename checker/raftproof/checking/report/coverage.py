@@ -11,12 +11,15 @@ from raftproof.common.wording import counted, listed
 MAX_HOLES = 4
 
 
-def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -> list[Block]:
-    """Return a row that says how much of the core ran."""
+def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount], omits_features: bool) -> list[Block]:
+    """Return a row that says how much of the core ran. `omits_features` is whether the bounds turn off any feature."""
     branches = sum(not gap.is_whole_rule for gap in coverage.gaps)
     text = f"{coverage.rules_run} of {coverage.rules} Raft rules ran"
     untaken = counted(branches, "branch was", "branches were")
-    text += f"; within them, {untaken} never taken" if branches else ", and all their branches were taken"
+    if omits_features and coverage.rules_run < coverage.rules:
+        text += ", because these bounds leave features out"
+    else:
+        text += f"; within them, {untaken} never taken" if branches else ", and all their branches were taken"
     if holes := sum(len(count.holes) for count in situations):
         text += f"; {counted(holes, 'situation')} on the coverage checklist never occurred"
     return [ReportRow("coverage", text)]

@@ -125,4 +125,4 @@ EVIDENCE: dict[str, Callable[[FaultContext], Evidence | None]] = {
     properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name: entry_on_too_few_disks,
     properties.LINEARIZABLE_READS.name: stale_read,
 }
-"""By the name of the property. The others explain themselves, or are quoted."""
+"""For some properties, by name, the function that picks out the entries or servers that show a violation."""

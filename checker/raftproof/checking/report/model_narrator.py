@@ -14,7 +14,7 @@ from raftproof.model.properties import RAISED
 from raftproof.narration.records import NarratedStep, Narration, Note, ShownMessage, ShownState
 
 Draw = Callable[[Any], str | Mapping[str, Any]]
-"""Returns the state of a process as a text, or as named values."""
+"""A function that renders the state of a process for display, as text or as named values."""
 
 Arguments = tuple[Any, ...]
 """The arguments of one call of a property's predicate."""

@@ -28,7 +28,7 @@ from raftproof.checking.raft.process import (
     RaftProcess,
     core_input,
 )
-from raftproof.checking.raft.properties.refinement import NAME, refinement
+from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, refinement
 from raftproof.checking.raft.rules_loader import Variant, variant_named, variant_text
 from raftproof.checking.raft.system import BoundsConstraint, HistoryVariables
 from raftproof.checking.report.behaviour import Behaviour, ExecutedEvent, SentEnvelope
@@ -86,12 +86,12 @@ class RaftNarrator(Narrator):
             narration = Narrator(labels=LABELS).counterexample(found, source, first_steps)
         if found.violated in CONTINUING_PROPERTIES and found.explanation:
             self._add_stuck_run(narration, found.violated, found.explanation, Behaviour.of(found).transitions)
-        elif found.violated == NAME and found.events:
+        elif found.violated == REFINEMENT_NAME and found.events:
             self._name_changed_rules(narration, Behaviour.of(found).transitions)
         return narration
 
     def _name_changed_rules(self, narration: Narration, transitions: Sequence[ExecutedEvent]) -> None:
-        """Add to the explanation of a forbidden step the changed rules that acted in it, or else last before it."""
+        """Add to a forbidden step's explanation the changed rules that acted in that step, or last before it."""
         changed = ChangedRules(self._bounds.raft(self._rules), self._bounds.raft())
         for number, transition in reversed(list(enumerate(transitions, 1))):
             effect = transition.step and changed.effect_on(partial(self._take_step, transition))
@@ -127,7 +127,7 @@ class RaftNarrator(Narrator):
             narration.remarks.append(lifting)
 
     def _earlier_changes(self, transitions: Sequence[ExecutedEvent], explanation: str) -> list[str]:
-        """Describe the changed rules that act before the stuck run. The property sees only the state they leave."""
+        """Describe the changed rules that acted before the stuck run, which the property's explanation omits."""
         changed = ChangedRules(self._bounds.raft(self._rules), self._bounds.raft())
         by_rule = {}
         for number, transition in enumerate(transitions, 1):
@@ -170,7 +170,7 @@ class RaftNarrator(Narrator):
         input: Any = transition.event.input
         step: Any = transition.step
         told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
-        forbidden = next((note for note in told.notes if note.property == NAME), None)
+        forbidden = next((note for note in told.notes if note.property == REFINEMENT_NAME), None)
         if forbidden and (violation := self._refinement.violation(node, input, step)):
             forbidden.text = deviation_text(violation)
         # Every new leader initializes these fields in the same way, so they matter only if Raft forbids the step.
@@ -194,7 +194,7 @@ class RaftNarrator(Narrator):
                 told.text += f"; it answers read {output.request_id}"
 
     def add_evidence(self, note: Note, state: GlobalState, earlier: Sequence[NarratedStep]) -> None:
-        if note.property == NAME:
+        if note.property == REFINEMENT_NAME:
             note.title = "Raft forbids this"
             note.text += "."
         elif note.property in CONTINUING_PROPERTIES:
@@ -212,9 +212,9 @@ class RaftNarrator(Narrator):
     def add_verdict(self, narration: Narration, number: int) -> None:
         """Name the cause too: the first step that the specification does not allow."""
         super().add_verdict(narration, number)
-        is_only_forbidden = narration.steps[number - 1].notes[0].property == NAME
+        is_only_forbidden = narration.steps[number - 1].notes[0].property == REFINEMENT_NAME
         for first, step in enumerate(narration.steps, 1):
-            note = next((note for note in step.notes if note.property == NAME), None)
+            note = next((note for note in step.notes if note.property == REFINEMENT_NAME), None)
             if note is None:
                 continue
             if is_only_forbidden:
@@ -267,6 +267,6 @@ def narrator_without_bounds(servers: int, ghost: bool = False) -> RaftNarrator:
     """
     judges = [refinement(servers - spares, spares) for spares in range(servers)]
     refines = always_step(
-        NAME, lambda *step: any(judge.holds(*step) for judge in judges), explain=judges[0].explanation
+        REFINEMENT_NAME, lambda *step: any(judge.holds(*step) for judge in judges), explain=judges[0].explanation
     )
     return RaftNarrator(Bounds(servers=servers), properties=[refines], ghost=ghost)

@@ -16,15 +16,15 @@ Checked = TypeVar("Checked", PropertyResult, SimulatedProperty)
 
 
 MAX_LISTED_PROPERTIES = 6
-"""A short report gives each property a line only up to this number."""
+"""The most properties that a short report lists on separate lines."""
 
 MAX_FAIRNESS_LENGTH = 160
-"""A short report gives the fairness conditions only if they take at most this many characters."""
+"""The maximum length, in characters, of the fairness conditions that a short report shows."""
 
 MAX_UNUSED_LINES = 10
 
 MAX_UNDECIDED_LINES = 3
-"""If a stopped search leaves more properties undecided, the report only counts them."""
+"""The most undecided properties that the report of a stopped search lists. If there are more, it only counts them."""
 
 MARKS = {
     # of explorations
@@ -38,7 +38,7 @@ MARKS = {
     "met": "✓",
     "never met": "✗",
 }
-"""The marks of properties, by their verdicts."""
+"""The symbol that a report prints before a property, for each verdict."""
 
 
 def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = ()) -> str:

@@ -224,7 +224,7 @@ SPEC, LOCAL, INPUT = map(z3.DeclareSort, ("SpecState", "ServerState", "Input"))
 IS_REACHABLE = z3.Function("is_reachable", SPEC, BOOL)
 IS_RELATED = z3.Function("is_related", SPEC, INT, LOCAL, BOOL)
 IS_JUSTIFIED = z3.Function("is_justified", SPEC, INPUT, BOOL)
-"""An input is justified if it is a message related to the specification state, or comes from a correct driver."""
+"""The predicate that an input is valid: a message related to the specification state, or a correct driver's input."""
 
 
 def keeps(n: Term, before: Term, after: Term) -> Term:

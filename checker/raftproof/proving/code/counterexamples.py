@@ -63,10 +63,10 @@ SIZES = (
     Size(3, 1),
     Size(2, 1, is_far=True, effort=4),
 )
-"""The sizes to try, in order. The last three are for paths on which the solver reaches its limit with the others."""
+"""The size limits for the counterexample search, in order. The last three help where the solver gives up on others."""
 MAX_READS = 2
 MAX_LINES = 1_000_000
-"""A replay is stopped after it has executed this many lines."""
+"""The maximum number of source lines that the replay of a counterexample may execute."""
 
 
 class RuleCall(NamedTuple):
@@ -247,7 +247,7 @@ def search_for(seen: SymbolicStep, size: Size) -> ExampleSearch:
 
 
 def entries_of(size: Size) -> list[Term]:
-    """Return the entries that the server and the message can have."""
+    """Return the terms for the entries of the server's log and of the received message, within `size`."""
     spec = SpecState()
     return [entry for i in size.indexes for entry in (spec.log(SERVER, i), spec.append_entry(RECEIVED, i))]
 

@@ -22,7 +22,7 @@ MESSAGES: tuple[type, ...] = get_args(core.Message)
 EXTENSIBLE = (core.ServerState, *MESSAGES)
 
 TRIAL_STEPS = 3_000
-"""The length of one random run on CPython."""
+"""The number of steps in one random run on CPython, which discovers the custom classes that the rules use."""
 
 CustomClasses = Mapping[core.Role | type, tuple[type, ...]]
 """The possible classes of a state in each role, and of each kind of message."""

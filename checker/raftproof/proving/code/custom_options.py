@@ -54,7 +54,9 @@ class Construction(Interpreter):
             for name, value in self._positional.items():
                 # A custom option in this position would get only the limit's values, perhaps not even its default.
                 if value is given and value is not limit and name not in self._standard:
-                    raise UnsupportedError(f"the option {name} has the position of one of Raft's: make it keyword-only")
+                    raise UnsupportedError(
+                        f"the option {name} takes the position of a parameter of Raft: make it keyword-only"
+                    )
         for goal in list(path.goals):
             # No server runs with a value that its constructor refuses.
             if self._is_refusal(goal) and self.options and path.depends_on([goal.formula], path.names_since(first)):

@@ -121,7 +121,7 @@ INVARIANTS = (
 )
 
 NO_ROUND_YET = Proposition("no round yet", rounds[now] == 0, "A new leader's term has had no heartbeat round.")
-"""A lemma that holds whenever the action BecomeLeader is enabled."""
+"""The lemma that a new leader's term has had no heartbeat round. It holds whenever BecomeLeader is enabled."""
 
 
 def with_history(action: Action, *assignments: Assignment) -> Action:
@@ -259,7 +259,7 @@ FOR_EXAMPLES = {
         when=[carried, carried_earlier],
     ),
 }
-"""A lemma that no proof needs. It only makes counterexamples realistic."""
+"""A lemma that no proof needs, and that only makes counterexamples realistic."""
 
 HYPOTHESES = {
     *(invariant.name for invariant in INVARIANTS),

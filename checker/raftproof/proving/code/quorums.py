@@ -122,7 +122,9 @@ def with_quorum_rules(
         4
     """
     for rule in overrides(base, ("quorum", "is_quorum", "index_held_by_quorum")):
-        raise UsageError(f"conflicting quorums: {base.__name__} overrides {rule}; expected no quorum rule with it")
+        raise UsageError(
+            f"conflicting quorums: {base.__name__} overrides {rule}, so you cannot also give a quorum rule"
+        )
     # RuleText accepts only arithmetic, so it is safe to execute the text.
     rules = (RuleText("n // 2 + 1" if rule is None else rule) for rule in (election_rule, commit_rule))
     election, commit = (ast.unparse(rule.tree) for rule in rules)

@@ -26,7 +26,7 @@ COMMAND_SIZE = z3.Function("command_size", ENTRY, INT)
 COMMAND = z3.Function("command", ENTRY, INT)
 
 IS_STATE_AT = z3.Function("is_state_at", INT, INT, INT, BOOL)
-"""Whether bytes (size, content) encode the state machine at a committed index, as the driver promises in Compact."""
+"""The predicate that bytes (size, content) encode the state machine at a committed index, as Compact promises."""
 
 APPENDS = (core.AppendEntries, core.InstallSnapshot)
 """The message classes that the specification models as AppendEntries."""

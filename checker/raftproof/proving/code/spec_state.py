@@ -55,7 +55,7 @@ CONFIGURATION = LOGIC.sort(raft.CONFIGURATION)
 MESSAGE = LOGIC.sort(raft.MESSAGE)
 
 SERVER = z3.Int("n")
-"""The server that takes the step."""
+"""The Z3 constant for the server whose step is being proved."""
 
 READ_OF = z3.Function("read_of", INT, INT, LOGIC.sort(raft.READ))
 """Maps a server and a request id to the specification's Read."""
@@ -93,7 +93,7 @@ class Quorums(NamedTuple):
 MAJORITIES = Quorums()
 
 QUORUMS = ContextVar("quorums", default=MAJORITIES)
-"""The quorums that the current theorem uses."""
+"""A context variable that holds the `Quorums` of the theorem being proved."""
 
 
 def configuration(g: Term) -> RecordValue:

@@ -169,7 +169,7 @@ def simple_members(members: Value, *_: Value) -> Value:
 
 
 SUMMARIES: dict[object, Summary] = {count_within: any_number, Raft.configuration: simple_members}
-"""The only functions whose results are replaced. Each is still executed, and a result that fails its check is kept."""
+"""The functions whose results the interpreter replaces by simpler terms, after running them and checking the result."""
 
 
 def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
@@ -406,7 +406,7 @@ def require_durable(
     for position, part in enumerate(outputs.parts):
         for write in of_class([part], core.Persist):
             if not write.is_single:
-                raise UnsupportedError("a Persist that is made in a loop")
+                raise UnsupportedError("a Persist output that is created in a loop")
             if path.fork(write.keep):
                 path.require("Persist is the first output", negation(truth(Items(outputs.parts[:position]))))
                 path.require("Persist writes a change", negation(equal(disk, durable(after))))
@@ -429,7 +429,7 @@ def require_applied(spec: SpecState, applied: Term, after: RecordValue, outputs:
     for part in outputs.parts:
         restores, applies, answers = (of_class([part], cls) for cls in (core.Restore, core.Apply, core.ReadReady))
         if not part.is_single and (restores or (applies and answers)):
-            raise UnsupportedError("a loop that makes Restore, or both Apply and ReadReady")
+            raise UnsupportedError("a loop that outputs Restore, or both Apply and ReadReady")
         for _ in each_item(answers):
             path.require("ReadReady comes after all Apply outputs", applied == commit)
         for restore in restores:

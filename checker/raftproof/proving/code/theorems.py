@@ -32,7 +32,7 @@ from raftproof.proving.smtlib import map_proofs, recording
 CLAIM = "every step of the code follows the specification"
 
 MAX_OPEN_PATHS = 4
-"""The proof of a theorem is abandoned after this many paths that have neither a proof nor a counterexample."""
+"""The number of paths with neither a proof nor a counterexample after which a theorem is abandoned."""
 
 RECURSION_LIMIT = 10_000
 """Python's recursion limit during a proof. The interpreter needs a few dozen frames for each interpreted call."""
@@ -300,7 +300,6 @@ def results_in_turn(
 
 
 def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:
-    """Prove one of THEOREMS."""
     return attempt_theorem(THEOREMS[name], rules, options)
 
 

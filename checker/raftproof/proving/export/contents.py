@@ -58,15 +58,14 @@ GROUPS = {
 
 
 def paragraphs(docstring: str | None) -> list[str]:
-    """Return the paragraphs of a docstring, each as one line."""
     return [" ".join(paragraph.split()) for paragraph in (docstring or "").strip().split("\n\n") if paragraph]
 
 
 INTRODUCTION = paragraphs(raftspec.raft.__doc__)
-"""The scope of the model."""
+"""The paragraphs that introduce an exported specification and state the scope of its model."""
 
 ARGUMENT = paragraphs(raftspec.proof.__doc__)
-"""The argument for its safety."""
+"""The paragraphs that outline the safety proof in an exported specification."""
 
 
 def groups(specification: Specification) -> list[Group]:
@@ -134,7 +133,7 @@ def variables_in(expression: Expression) -> Iterator[Variable]:
 
 
 def argument_names(known: Sequence[Variable], function: Function) -> tuple[Variable, ...]:
-    """Return known variables for a function's arguments, preferably those named in its meaning.
+    """Return variables to name a function's arguments, preferring those that the function's description mentions.
 
     The mentioned variables come last, in the order of the text; others fill the places before them.
     """
@@ -151,7 +150,6 @@ def argument_names(known: Sequence[Variable], function: Function) -> tuple[Varia
 
 
 def names_of_sorts(specification: Specification) -> dict[Sort, list[str]]:
-    """Return the variable names used for each sort."""
     found: dict[Sort, list[str]] = {}
     for variable in variables(specification):
         found.setdefault(variable.sort, []).append(variable.name)

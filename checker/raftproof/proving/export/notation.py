@@ -27,10 +27,10 @@ class Level(IntEnum):
     """Operator precedence. An expression that binds too loosely for its place gets parentheses."""
 
     WIDEST = 0
-    """Quantifiers and conditionals, which extend as far to the right as possible."""
+    """The lowest precedence, that of quantifiers and conditionals, which extend as far to the right as possible."""
     IMPLICATION = 1
     JUNCTION = 2
-    """Conjunction and disjunction."""
+    """The precedence of conjunction and disjunction."""
     NEGATION = 3
     COMPARISON = 4
     SUM = 5
@@ -198,7 +198,7 @@ class Notation:
         return [line]
 
     def _lines_within(self, expression: Expression, least: Level, width: int) -> list[str]:
-        """Return one side of an implication in lines; only one line if it needs parentheses."""
+        """Format one side of an implication as lines, or as a single line if it needs parentheses."""
         is_free = self.printed(expression).level >= least
         return self.lines(expression, width) if is_free else [self.within(expression, least)]
 
@@ -227,14 +227,14 @@ def prime(apply: Application) -> str:
 
 
 def least_levels(infix: Operator) -> tuple[Level, Level]:
-    """Return the loosest levels that the two operands may have without parentheses."""
+    """Return the lowest precedence that each of the two operands may have without parentheses."""
     if infix.sign == "implies":
         return Level.JUNCTION, (Level.WIDEST if isinstance(infix.operands[1], ForAll) else Level.JUNCTION)
     return Level.SUM, (Level.ATOM if infix.sign == "+" else Level.SUM)
 
 
 def links_of(expression: Expression) -> tuple[Operator, ...]:
-    """Return the comparisons that may be a part of a chain."""
+    """Return the comparisons in an expression that can be written as a chain, such as a < b <= c."""
     if isinstance(expression, Chain):
         return expression.links
     return (expression,) if isinstance(expression, Operator) and expression.sign in ("<=", "<") else ()
@@ -269,7 +269,7 @@ TEXT = Notation(
         step="  ",
     )
 )
-"""Mathematical symbols."""
+"""The notation that prints formulas with mathematical symbols, such as ∧ and ∀."""
 
 
 def formula_text(expression: Expression) -> str:

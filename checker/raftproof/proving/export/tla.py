@@ -20,16 +20,16 @@ DOMAINS: Mapping[str, str] = {
     "Configuration": "[voters : Voters, outgoing : Voters \\cup {{}}]",
     "Entry": "[term : Term, value : Value, configuration : Configuration, changed_at : Index]",
 }
-"""Definitions of the sets that are neither constants nor numeric."""
+"""The TLA+ definitions of the sorts that are records, rather than constants or ranges of numbers."""
 
 PARTS: Mapping[str, tuple[str, ...]] = {"Configuration": ("Voters",), "Entry": ("Value",)}
-"""The constants used in the definitions of these sets."""
+"""For each sort in DOMAINS, the TLA+ constants that its definition uses."""
 
 FIRST: Mapping[str, str] = {
     "Entry": "[term |-> 0, value |-> CHOOSE value \\in Value : TRUE, configuration |-> FirstConfiguration, "
     "changed_at |-> 0]"
 }
-"""The initial element of a set, where CHOOSE from the whole set would be ambiguous."""
+"""The TLA+ expression for the default element of a sort, where CHOOSE from the whole set would be ambiguous."""
 
 ANY_ELEMENT = "CHOOSE element \\in %s : TRUE"
 
@@ -47,11 +47,11 @@ MayFollow(g, h) ==
     ELSE Cardinality((g.voters \\ h.voters) \\cup (h.voters \\ g.voters)) <= 1""",
     "first_configuration": "FirstConfiguration == [voters |-> Server, outgoing |-> {}]",
 }
-"""Definitions needed to represent constant functions."""
+"""The TLA+ operator definitions that implement the specification's constant functions, by function name."""
 
 
 HINTS = ("pre_vote_request", "pre_vote", "told")
-"""Messages that the small model leaves out: a server may or may not send them in almost every state."""
+"""The optional messages that the small TLC model excludes, because a server may send them in almost every state."""
 
 
 @dataclass(frozen=True)
@@ -392,7 +392,7 @@ def comment(text: str, indent: str = "") -> list[str]:
 
 
 def enclosed(start: str, names: Sequence[str], end: str) -> list[str]:
-    """Return names in brackets, wrapped."""
+    """Return a comma-separated list of names between `start` and `end`, wrapped into lines."""
     return wrap(", ".join(names) + end, WIDTH, initial_indent=start, subsequent_indent=" " * len(start))
 
 

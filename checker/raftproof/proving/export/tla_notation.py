@@ -45,7 +45,7 @@ WIDTH = 108
 
 
 FIELDS = {"term_of": "term", "configuration_of": "configuration", "changed_at": "changed_at"}
-"""The constant functions that are fields of an entry."""
+"""The constant functions that become record fields of an entry in TLA+, each with the name of its field."""
 
 
 class TlaNotation(Notation):
@@ -128,7 +128,6 @@ class TlaNotation(Notation):
         raise NotImplementedError(f"{action.name} assigns {name} in a form that has no translation to TLA+")
 
     def _enclosed(self, opening: str, value: Expression, close: str) -> list[str]:
-        """Return a value in brackets, wrapped if it is long."""
         line = f"{opening}{self.one_line(value)}{close}"
         if len(line) <= WIDTH:
             return [line]

@@ -135,7 +135,7 @@ def looked_up(table: RecordValue, key: Value, otherwise: Callable[[], Value]) ->
 
 
 def extreme(sign: int, /, *values: Value, default: Value = MISSING, key: Callback | None = None) -> Value:
-    """Return the maximum for sign 1, the minimum for -1."""
+    """Model the built-in `max` if `sign` is 1, or `min` if it is -1."""
     path.raises_unless(len(values) == 1 or (len(values) > 1 and default is MISSING), "TypeError")
     items = Items(parts_of(values[0] if len(values) == 1 else explicit(values)))
     is_found: Term = False

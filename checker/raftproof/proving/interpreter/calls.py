@@ -30,7 +30,7 @@ from raftproof.proving.interpreter.values import RecordValue, Union, Value, expl
 MAX_CALL_DEPTH = 30
 
 Summary = Callable[..., Value]
-"""Replaces a function's result. It gets the result and the arguments, and returns an equal or a more general value."""
+"""A function that maps a call's result and arguments to an equal or more general value, which replaces the result."""
 
 
 @dataclass(eq=False)

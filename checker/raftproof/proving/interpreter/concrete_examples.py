@@ -31,7 +31,7 @@ PREFERENCE_RLIMIT = 500_000
 MAX_ITEMS = 200
 MAX_BYTES = 1 << 22
 MAX_CONCESSIONS = 40
-"""How many preferences may be dropped because they contradict the facts."""
+"""The maximum number of readability preferences that the search for an example may drop as contradictory."""
 SMALL_ITEMS = 4
 
 IS_MEMBER = z3.Function("is_member", FINITE_SET, INT, BOOL)

@@ -183,7 +183,7 @@ class ExpressionEvaluator:
         for assignment in inside(test, ast.NamedExpr):
             if bindings(definition_of(self.function)).count(assignment.target.id) > 1:
                 raise UnsupportedError(
-                    f"`:=` within an expression, to a name with another value ({assignment.target.id})"
+                    f"`:=` within an expression, to a name also bound elsewhere ({assignment.target.id})"
                 )
         return self.condition(test, variables)
 
@@ -372,7 +372,7 @@ def can_unpack(items: Items, targets: Sequence[ast.AST]) -> Term:
 
 
 def unpacked(items: Items, targets: Sequence[ast.AST]) -> Iterator[Value]:
-    """Yield a value for each target of an assignment or a pattern."""
+    """Yield the item of a sequence that each target of an unpacking assignment or a sequence pattern receives."""
     index = 0
     for position, target in enumerate(targets):
         if is_star(target):

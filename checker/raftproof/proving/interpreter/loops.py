@@ -96,7 +96,7 @@ def size_reads(loop: ast.For) -> list[ast.Name]:
 
 
 def any_sizes(loop: ast.For, collected: list[str]) -> ItemRange:
-    """Return placeholder lists for the `size_reads` of the variables in `collected`.
+    """Return placeholder lists for the `collected` variables, for use wherever a loop reads their size.
 
     In every iteration, each size test gets its own list of arbitrary length, which it measures instead of the real
     list.
@@ -224,7 +224,7 @@ class RunningNumber:
 
     def __init__(self, part: ItemRange, start: Term) -> None:
         if not Items([part]).is_dense:
-            raise UnsupportedError("a running number in a loop over a set or a filtered sequence")
+            raise UnsupportedError("a counter or running total in a loop over a set or a filtered sequence")
         self._start = start
         self._step = part.order
         self._first = part.low if part.order == ASCENDING else part.high - 1
@@ -254,7 +254,7 @@ def assigned_value(name: str, value: Value) -> Value:
 
     def checked(alternative: Value) -> Value:
         if alternative is UNASSIGNED:
-            raise UnsupportedError(f"a variable that may have no value, or that of an earlier iteration ({name})")
+            raise UnsupportedError(f"a variable that may have no value, or a value from an earlier iteration ({name})")
         return alternative
 
     return split(value, checked) if any(case.value is UNASSIGNED for case in cases(value)) else value
@@ -285,7 +285,6 @@ def names_read_outside(function: Function, loop: ast.For) -> frozenset[str]:
 
 
 def comprehension_variables(node: ast.GeneratorExp | ast.ListComp | ast.SetComp) -> list[ast.Name]:
-    """Return the uses of a comprehension's own variables."""
     targets = {name.id for name in inside(node.generators[0].target, ast.Name)}
     return [name for name in inside(node, ast.Name) if name.id in targets]
 

@@ -54,7 +54,6 @@ MAX_BITS = 4096
 
 
 def equal(a: Value, b: Value) -> Term:
-    """Return `a == b`."""
     if is_same(a, b):
         return True
     if isinstance(a, Union) or isinstance(b, Union):
@@ -134,7 +133,7 @@ def ascends(items: Items) -> Term:
 
 
 def identical(a: Value, b: Value) -> Term:
-    """Return `a is b`."""
+    """Return the symbolic value of `a is b`."""
     pairs = [(all_of(c, d), one, other) for c, one in cases(a) for d, other in cases(b)]
     for _, *values in pairs:
         if not any(value is None or isinstance(value, Enum | type) or kind(value) is bool for value in values):
@@ -149,7 +148,6 @@ HASHING_CLASSES: tuple[type, ...] = (set, frozenset, dict, type({}.items()))
 
 
 def contains(container: Value, item: Value) -> Term:
-    """Return `item in container`."""
     if isinstance(container, Union) or isinstance(item, Union):
         return split(container, lambda whole: split(item, lambda wanted: contains(whole, wanted)))
     is_hashed = isinstance(container, Set | RecordValue | Items) and container.cls in HASHING_CLASSES

@@ -37,7 +37,7 @@ QUESTION_RLIMIT = 25_000
 """The resource limit for an optional query, whose answer only simplifies a term or prunes an impossible path."""
 
 GOAL_RLIMIT = 250_000
-"""The limit for the first attempt at a goal."""
+"""The Z3 resource limit for the first attempt to prove a goal."""
 
 ATTEMPTS: tuple[dict[str, Any], ...] = (
     {"rlimit": 800_000},
@@ -50,11 +50,11 @@ ATTEMPTS: tuple[dict[str, Any], ...] = (
 """The solver options for each retry of a goal, in a new solver. The work for one goal varies tenfold by chance."""
 
 MIN_ATTEMPTS = 4
-"""After this many ATTEMPTS, retries stop once Z3 gives up before its resource limit, as it does on most false goals."""
+"""The number of ATTEMPTS that always run. Later ones are skipped once Z3 gives up early, as on most false goals."""
 
 MAX_PATHS = 1_000
 MAX_STATEMENTS = 50_000
-"""The limits on the number of paths in one exploration, and on the number of statements that one path executes."""
+"""The maximum number of statements that one path may execute. MAX_PATHS limits the paths of one exploration."""
 
 
 class Effort(enum.IntEnum):
@@ -191,7 +191,7 @@ class Path:
             self._begin(self._waiting.pop())
             self.attempt(True, run)
             if len(self._forks) < len(self._planned_forks):
-                raise RuntimeError("the execution is not repeatable")
+                raise RuntimeError("executing a path again gave a different result: this is a bug in the prover")
             yield
             if not self._waiting:
                 record_simplifications()
@@ -207,11 +207,11 @@ class Path:
         side = self.settled(condition)
         if not isinstance(side, bool):
             if not self.may_fork:
-                raise RuntimeError("a fork within a merged branch")
+                raise RuntimeError("a path forks within a merged branch: this is a bug in the prover")
             if len(self._forks) < len(self._planned_forks):
                 planned, side = self._planned_forks[len(self._forks)]
                 if not is_same(planned, condition):
-                    raise RuntimeError("the execution is not repeatable")
+                    raise RuntimeError("executing a path again gave a different result: this is a bug in the prover")
             else:
                 side = True
                 self._waiting.append([*self._forks, (condition, False)])
@@ -316,7 +316,7 @@ class Path:
 
     def assume(self, *facts: Term) -> None:
         if self.binders:
-            raise RuntimeError("an assumption within a loop")
+            raise RuntimeError("an assumption is made within a loop: this is a bug in the prover")
         self.facts += [as_z3(implies(all_of(*self.guards), fact)) for fact in facts if fact is not True]
 
     # Goals
@@ -464,7 +464,6 @@ path = Path()
 
 
 def for_all(claim: Callable[[Term], Term]) -> Term:
-    """Return the formula that a claim is true of all integers."""
     with path.bound() as x:
         body = claim(x)
     return body if isinstance(body, bool) else z3.ForAll([x], body)

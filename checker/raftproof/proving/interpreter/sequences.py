@@ -50,18 +50,18 @@ from raftproof.proving.interpreter.values import (
 )
 
 MAX_SUMMED_ITEMS = 8
-"""In examples, a sum has its exact value only if its range has at most this many items."""
+"""The maximum number of items for which a sum is given its exact value in a concrete example."""
 
 MEMBERS_BELOW = z3.Function("members_below", FINITE_SET, INT, INT)
 MEMBER_AT = z3.Function("member_at", FINITE_SET, INT, INT)
-"""MEMBERS_BELOW(s, x) counts the members of s below x. Its inverse MEMBER_AT(s, k) is the k-th member of s, from 0."""
+"""MEMBER_AT(s, k) is the k-th member of set s, from 0. Its inverse MEMBERS_BELOW(s, x) counts the members below x."""
 
 MEMBER_COUNT = z3.Function("member_count", FINITE_SET, INT)
 """The size of a set, like CARDINALITY, but without triggering the costly axiom that compares all pairs of sets."""
 
 
 def truth(value: Value) -> Term:
-    """Return `bool(value)`."""
+    """Return the symbolic value of `bool(value)`."""
     if kind(value) is bool:
         return value
     match value:
@@ -77,7 +77,7 @@ def truth(value: Value) -> Term:
             return bool(value.fields) or not issubclass(value.cls, tuple | dict)
         case None | str() | Enum():
             return bool(value)
-    raise UnsupportedError(f"the truth of {kind_name(value)}")
+    raise UnsupportedError(f"the truth value of {kind_name(value)}")
 
 
 def lesser(a: Term, b: Term) -> Term:
@@ -96,7 +96,7 @@ def greater(a: Term, b: Term) -> Term:
 
 
 def choose_in(part: ItemRange, direction: Term = 0) -> Choice:
-    """Choose an item of a part, and return its x. Pass x as `direction` for the greatest x, or -x for the least.
+    """Choose an item of a sequence part, and return its index x. A `direction` of x picks the greatest, -x the least.
 
     A loop over `range(n)` may read another sequence at x + d. The solver cannot instantiate an axiom about f(x + d), so
     in that case this function chooses the value of x + d, and subtracts d afterwards.
@@ -123,7 +123,7 @@ def best(part: ItemRange, key: Term) -> Choice:
 
 
 def first_position(part: ItemRange) -> Choice:
-    """Choose the x of a part's first item. For a set, any x may be chosen, so that a proof covers every order."""
+    """Choose the index x of a part's first item. For a set, any x may be chosen, so that a proof covers every order."""
     if part.order == UNORDERED:
         return choose(part.x, part.has(part.x), is_new=True)
     return choose_in(part, -part.x if part.order == ASCENDING else part.x)
@@ -157,7 +157,7 @@ def before(part: ItemRange, stop: Choice) -> ItemRange:
 
 
 def offset(part: ItemRange) -> Term | None:
-    """Return d if the item at each x is x + d, where d does not depend on x. Otherwise return None."""
+    """Return the constant d if the item at each index x of a sequence part is x + d, and otherwise None."""
     if part.is_single or isinstance(part.item, Union) or kind(part.item) is not int:
         return None
     difference = simplified(part.item - part.x)
@@ -201,7 +201,6 @@ def count(part: ItemRange) -> Term:
 
 
 def length(value: Value) -> Term:
-    """Return `len(value)`."""
     match value:
         case Union():
             return split(value, length)
@@ -219,7 +218,7 @@ def length(value: Value) -> Term:
 
 
 def total(part: ItemRange) -> Term:
-    """Return the sum of a part's items.
+    """Return the symbolic sum of the items of a sequence part.
 
     Proofs treat the sum of a range as an arbitrary number, unless its items are bools or all equal one constant.
     """
@@ -331,7 +330,6 @@ def as_sequence(value: Value) -> Items:
 
 
 def item_at(items: Items, index: Term) -> Value:
-    """Return `items[index]`."""
     index = simplified(index)
     if not (items.is_dense or items.sorted_order):
         if not (is_same(index, 0) or is_same(index, -1)):
@@ -379,7 +377,6 @@ def ranked(part: ItemRange, rank: Term) -> Term:
 
 
 def sliced(items: Items, start: Term | None, stop: Term | None) -> Items:
-    """Return `items[start:stop]`."""
     if not items.parts:
         return items
     if items.is_explicit and not z3.is_expr(start) and not z3.is_expr(stop):

@@ -33,7 +33,7 @@ HARMLESS_SPECIAL_NAMES = {
     *("__repr__", "__str__", "__getnewargs__", "__replace__"),
     *("__msgspec_cached_hash__", "__msgspec_cache__", "__struct_fields__", "__struct_encode_fields__"),
 }
-"""No supported operation depends on these attributes of a class, except `__slots__` and `__match_args__`."""
+"""The special attributes that a user's class may define without being refused by the interpreter."""
 
 REFUSED_STATEMENTS = {
     ast.Global: "global",

@@ -15,7 +15,7 @@ BOOL = z3.BoolSort()
 CONTEXT = INT.ctx
 
 HOLE = z3.Int("hole")
-"""Replaces a bound variable, so that its name does not matter when terms are compared."""
+"""A placeholder that replaces a bound variable, so that the variable's name does not matter when terms are compared."""
 
 FINITE_SET = z3.DeclareSort("FiniteSet")
 HAS = z3.Function("has", FINITE_SET, INT, BOOL)
@@ -77,7 +77,6 @@ def if_else(condition: Term, then: Term, otherwise: Term) -> Term:
 
 
 def substitute(term: Term, variable: Term, value: Term) -> Term:
-    """Return `term` with every occurrence of `variable` replaced by `value`."""
     if not isinstance(term, z3.ExprRef):
         return term
     value = as_z3(value)

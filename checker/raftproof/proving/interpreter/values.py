@@ -187,7 +187,7 @@ class ConstantKind(NamedTuple):
 
     value: Hashable
     cls: type
-    """Distinguishes a member of an enum from the text that it equals."""
+    """The constant's class, which distinguishes a member of an enum from the string that it equals."""
 
 
 def kind(value: Value) -> Any:

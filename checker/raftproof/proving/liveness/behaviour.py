@@ -13,7 +13,7 @@ from raftproof.proving.interpreter.terms import BOOL, INT, Term, all_of, as_z3
 from raftproof.proving.liveness.views import ClusterView, MessageView, ServerView, StepView, classes_of
 
 Step = Annotated[Any, "step"]
-"""The number of a step."""
+"""The index of a step in a run."""
 State = Annotated[Any, "state"]
 """The number of a state: state k precedes step k. A proof that names a step also names the states around it."""
 Start = Annotated[Any, "start"]

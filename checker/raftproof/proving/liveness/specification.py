@@ -129,17 +129,17 @@ def steps_to_a_commit() -> tuple[Proposition, ...]:
     leader that appended that change had already committed an entry of its own term.
     """
     term, end = append_term[m], append_last[m]
-    is_stranger = all_of(writes(m, k), ~is_listed(n, configuration_of[append_entry[m, end]]))
+    is_unlisted = all_of(writes(m, k), ~is_listed(n, configuration_of[append_entry[m, end]]))
     change = change_before(term, leader_last[term])
     changer = term_of[leader_log[term, change]]
     return (
-        step("a later change", is_stranger, then=all_of(end < change, change <= leader_last[term])),
+        step("a later change", is_unlisted, then=all_of(end < change, change <= leader_last[term])),
         step(
             "of a later leader",
-            is_stranger,
+            is_unlisted,
             then=all_of(is_own_change(changer, change), term_of[append_entry[m, end]] <= changer),
         ),
-        step("that had committed", is_stranger, then=committed[changer, change_settled[changer, change]]),
+        step("that had committed", is_unlisted, then=committed[changer, change_settled[changer, change]]),
     )
 
 
@@ -157,7 +157,7 @@ OF_MESSAGE = {
         server_has(n, append_prev_term[m], append_prev[m]),
     )
 }
-"""`step_proofs` uses OF_SERVER for a server n and OF_MESSAGE for a sent message m, as in `code.lemmas`."""
+"""Lemmas about a sent message m, which `step_proofs` assumes together with the lemmas OF_SERVER about a server n."""
 
 # Choices within one state. They exist because a state has finitely many commits and finitely many live servers.
 
@@ -217,7 +217,7 @@ WITH_CORE_ACTIONS = replace(
     actions=tuple(action for action in RAFT.actions if action.name in (*STEP_ACTIONS, *OUTPUT_ACTIONS)),
     invariants=(*RAFT.invariants, ACKNOWLEDGED_ENTRIES_STAY),
 )
-"""The safety proof alone shows that the core refines this specification, so step lemmas may rely on its invariants."""
+"""The specification with only the actions that the core takes. The safety proof shows that the core refines it."""
 
 RESTRICTED = replace(
     WITH_CORE_ACTIONS,

@@ -260,7 +260,7 @@ TO_THE_CANDIDATE: tuple[Lemma, ...] = (
 
 
 def steps_to_an_informed_voter() -> tuple[Proposition, ...]:
-    """Return steps to: a live voter of the candidate has voted for the leader of a term after the last commit.
+    """Return proof steps which show that a live voter of the candidate voted for each leader since the last commit.
 
     That leader had all committed entries, so it was elected in the committed configuration or in the pending one.
     """
@@ -317,7 +317,7 @@ NO_LATER_LEADER = Derivation(
     measure=(u,),
     steps=steps_if(now < u, steps_to_a_common_server(end_of_leader(u, "the later leader"))),
 )
-"""As in the proof of reads. It is about a leader n, and its live voters q."""
+"""The derivation that no later term has had a leader while a quorum of leader n's voters is still in n's term."""
 
 TO_FIXED_MEMBERS = steps_if(
     HAS_FIXED_MEMBERS,
@@ -387,7 +387,7 @@ STEPS_TO: dict[Callable[..., Term], Sequence[Lemma]] = {
 
 
 def statement_queries(statement: Callable[..., Term]) -> Iterator[tuple[str, EncodedObligation]]:
-    """Yield the steps to a statement about any servers n and p, and then the statement."""
+    """Yield the Z3 queries that prove a statement about any servers n and p: first its lemmas, then the statement."""
     encoding = Encoding(RESTRICTED, IntegerServers())
     definitions = {**DEFINITIONS, "q": q == live_voters[configuration(n)]}
     guards = tuple(Guard(f"{name} is defined", formula, name) for name, formula in definitions.items())
@@ -416,7 +416,7 @@ def queries(statement: Callable[..., Term] | None) -> Iterator[tuple[str, Encode
 
 
 CERTIFICATE = Path(__file__).with_name("certificate.json")
-"""For each query, some hypotheses that suffice. It only saves time."""
+"""The file that lists sufficient hypotheses for each query. It only saves time, since Z3 still checks each query."""
 
 
 def proof_parts(statement: Callable[..., Term] | None) -> Iterator[ProofPart]:

@@ -76,7 +76,6 @@ from raftspec.properties import MAX_MESSAGE_NUMBER
 
 
 def some_server(test: Callable[[Term], Term]) -> Term:
-    """Return a server that passes a test, if there is one."""
     passing = set_of(test)
     return choose(passing.x, passing.body).value
 
@@ -279,7 +278,7 @@ def fields_of(message: RecordValue) -> dict[str, Term]:
 
 
 def one_of(sends: Iterable[Choice]) -> CodeMessage:
-    """Return the view of the last message that the searches in `sends` have found.
+    """Return the view of the last message in `sends` whose condition holds, or of no message if none holds.
 
     If no search has found a message, the view's field `exists` is false.
     """

@@ -98,7 +98,7 @@ CONCLUSIONS: dict[str, tuple[str, tuple[Lemma, ...]]] = {
         (tolerance.failures_are_tolerated, tolerance.one_more_failure_stops_commits),
     ),
 }
-"""For each theorem of the argument, its meaning and its last lemmas."""
+"""For each liveness theorem, its statement in words and the lemmas that conclude its proof."""
 
 
 def new_facts(name: str) -> list[RunFact]:
@@ -212,13 +212,12 @@ def prove_liveness(
 
 
 def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:
-    """Prove one of THEOREMS."""
     theorem = THEOREMS[name]
     return attempt_theorem(theorem._replace(parts=partial(with_majorities, theorem)), rules, options)
 
 
 def with_majorities(theorem: CodeTheorem, seen: SymbolicStep) -> Iterable[ProofPart]:
-    """Return the parts of a theorem. Raises UnsupportedError if `prove_code` gives the quorums another meaning."""
+    """Return the proof parts of a theorem. Raises UnsupportedError unless the quorums are majorities."""
     if QUORUMS.get() is not MAJORITIES:
         raise UnsupportedError("flexible quorums: the proof of liveness counts majorities")
     return theorem.parts(seen)

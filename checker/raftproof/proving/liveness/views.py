@@ -37,7 +37,7 @@ FOLLOWER, PRE_CANDIDATE, CANDIDATE, LEADER = range(len(core.Role))
 PROBE, PROBE_SENT, REPLICATE, SNAPSHOT = range(len(core.Flow))
 
 MAX_COUNTER = MAX_MESSAGE_NUMBER - 1_000
-"""Terms, indexes and read rounds are assumed to stay below this limit. One step may add a little to them."""
+"""The assumed upper limit on terms, indexes and read rounds. One step may add a little to them."""
 
 
 def live_servers() -> Term:

@@ -44,10 +44,10 @@ JOINT = "joint consensus"
 TEMPORARY = "with temporary servers"
 
 NO_STEP = "without any change"
-"""The only stage of a plan that fails because the first or the last deployment has a flaw."""
+"""The title of a plan's only stage, if the initial or the target deployment is itself unsafe."""
 
 MAX_STAGES = 10_000
-"""The limit of a search for an order."""
+"""The maximum number of intermediate deployments that the search for a safe order of changes may visit."""
 
 TOO_MANY_ORDERS = "there are too many possible orders to search"
 NO_RULE_BETWEEN = "no single formula in n fits the old and the new quorums, so the quorums in between are unknown"
@@ -309,7 +309,7 @@ class Planner:
         self._rules = common_rules(start, end)
         self._temporary = temporary
         self._spares: dict[str, str] = {}
-        """The zone of each temporary server that the stages have."""
+        """Maps each temporary server that the plan may add to its zone."""
 
     def require(self, losses: Sequence[Loss] | None) -> None:
         if losses is None:
@@ -349,7 +349,7 @@ class Planner:
             yield from self._with_temporary_servers()
 
     def _one_step(self, allows_several: bool) -> Iterator[ChangePlan]:
-        """Yield the plan that switches at once, if the new quorum rules name servers or no formula fits both ends."""
+        """Yield a plan that makes the whole change at once, if the new rules name servers or no formula fits both."""
         is_single = len(self._added) + len(self._removed) <= 1
         is_asked = self._rules is None or (bool(self._end.names_in_rules) and not is_single)
         if is_asked and (is_single or allows_several):
@@ -393,7 +393,7 @@ class Planner:
             yield self._checked(TEMPORARY, self._stages([renamed.get(server, server) for server in order]))
 
     def _with_voters(self, voters: set[str], quorums: Any = None) -> Deployment:
-        """Return the servers of both deployments, with these voters; by default under their common rules."""
+        """Return an intermediate deployment with these voters. Its quorum rules default to those both ends share."""
         start = self._start
         end = self._end
         zones = {
@@ -412,7 +412,7 @@ class Planner:
         return replace(start, zones=zones, weights=weights, witnesses=witnesses, learners=learners, **rules)
 
     def _stage(self, changed: Sequence[str]) -> Stage | None:
-        """Return the stage after the last of some single changes; None if it has no voter that can lead."""
+        """Return the stage after adding or removing the `changed` servers in order, or None if no voter can lead."""
         voters = set(self._start.voters)
         for server in changed:
             voters ^= {server}

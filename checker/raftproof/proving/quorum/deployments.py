@@ -31,13 +31,13 @@ DOMAIN = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}"
 PATH = rf"{DOMAIN}(?:/{DOMAIN})*"
 
 NAME = r"(?:https?://)?[A-Za-z0-9\[:][A-Za-z0-9_.:\[\]-]{0,252}"
-"""The name of a server, which may be a host name, an address, a URL or a hexadecimal id."""
+"""The pattern of a server's name, which may be a host name, an address, a URL or a hexadecimal id."""
 
 MISTYPED_COUNT = r"[0-9]{1,7}(?:[.:x][0-9]{1,3}){0,2}|[0-9](?:-[0-9])+"
-"""Text such as 1000 or 2-2-1, which is much more likely to be meant as a number of servers than as a name."""
+"""The pattern of a text such as 1000 or 2-2-1, which is far more likely a mistyped count than a server's name."""
 
 Rule = QuorumRule | QuorumSystem
-"""A formula or a function of n, the weight of all voters; or a system, perhaps as an expression."""
+"""A quorum rule: a formula or function of n (the total weight of the voters), a `QuorumSystem`, or its expression."""
 
 
 class EtcdMember(NamedTuple):

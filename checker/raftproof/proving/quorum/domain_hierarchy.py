@@ -13,14 +13,14 @@ from raftproof.common.wording import listed
 Servers = tuple[str, ...]
 
 Zones = Mapping[str, Sequence[str]]
-"""The servers of each innermost domain."""
+"""Maps the name of each innermost failure domain, such as "eu/a", to its servers."""
 
 Level = Literal["region", "zone", "rack", "server"]
 
 LEVELS: tuple[Level, ...] = ("region", "zone", "rack", "server")
 
 LEVELS_BY_DEPTH: dict[int, tuple[Level, ...]] = {1: ("zone",), 2: ("region", "zone"), 3: ("region", "zone", "rack")}
-"""The levels of the parts of a name, by their number."""
+"""What the parts of a failure domain's name, such as "eu/a/rack1", stand for, keyed by the number of parts."""
 
 
 class Domain(NamedTuple):
@@ -50,7 +50,7 @@ def nested(zones: Zones, depth: int = 0) -> tuple[Domain, ...]:
 
 
 def with_parts(domains: Iterable[Domain]) -> Iterator[Domain]:
-    """Yield these domains, and all within them."""
+    """Yield these failure domains, and all domains nested within them."""
     for domain in domains:
         yield domain
         yield from with_parts(domain.parts)

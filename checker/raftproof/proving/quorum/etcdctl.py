@@ -125,13 +125,13 @@ def etcdctl_script(requests: Sequence[MemberRequest], start: Deployment, end: De
 
 
 def membership_checks(deployment: Deployment, ids: Mapping[str, str]) -> Iterator[str]:
-    """Yield the checks. Unlike names, the `ids` also detect another cluster, or a member that was replaced since."""
+    """Yield the script's checks of the members. Unlike names, `ids` also detect another cluster or a new member."""
     for role, servers in (("voters", deployment.voters), ("learners", deployment.learners)):
         yield shlex.join(["check_members", role, *(ids.get(server, server) for server in servers)])
 
 
 def request_lines(requests: Sequence[MemberRequest], start: Deployment) -> Iterator[str]:
-    """Yield the commands. They go to the running voter that stays longest, which is never the one being removed."""
+    """Yield the etcdctl commands. They go to the running voter that stays longest, never to the one being removed."""
     endpoint = None
     urls = [url for member in start.members.values() for url in member.peer_urls]
     scheme = urls[0].partition(":")[0] if urls else "https"

@@ -31,7 +31,7 @@ QuorumKind = Literal["election", "commit", "read", "write"]
 WITHOUT_ELECTIONS = (
     "there are no elections: writes are ordered by ballots or by a single writer, so write quorums may be disjoint"
 )
-"""The assumption of a store with write quorums."""
+"""The text of the assumption that reports state for a store with write quorums instead of elections."""
 
 
 class Overlap(NamedTuple):

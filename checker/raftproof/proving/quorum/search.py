@@ -15,7 +15,7 @@ from raftproof.proving.quorum.domain_hierarchy import LEVELS, Domain, Failure, L
 from raftproof.proving.quorum.systems import ALWAYS, NEVER, QuorumSystem
 
 MAX_STEPS = 100_000_000
-"""The limit of a search, in visits of a server in an expression: about twenty seconds."""
+"""The work limit of a quorum search, counted in visits of a server in an expression. It takes about twenty seconds."""
 
 
 class SearchLimitError(Exception):
@@ -123,7 +123,7 @@ class QuorumSearch:
 
 
 def is_too_light(loss: Loss, domains: Sequence[Domain], fatal: QuorumSystem) -> bool:
-    """Return whether a loss cannot be fatal even if the heaviest domains fail, so that no search is needed."""
+    """Return whether even the heaviest failure domains weigh too little for a loss to be fatal, without a search."""
     weights = fatal.weights
     if weights is None:
         return False

@@ -21,13 +21,13 @@ from raftproof.proving.z3_queries import Query, ask
 from raftspec.quorum import majority
 
 CHECKED_UP_TO = 1_000
-"""The largest cluster for which a rule is executed."""
+"""The largest cluster size for which a rule is checked by calling it, rather than by the solver."""
 
 COMPARED_SIZES = (*range(1, 21), 100, 101, 999, CHECKED_UP_TO)
-"""The clusters for which the formula is compared with the function."""
+"""The cluster sizes at which a rule's Z3 formula is cross-checked against calling the rule."""
 
 COMPARED_FUNCTION_SIZES = (*range(1, CHECKED_UP_TO + 1), 9_999, 10_000, FLOATS_EXACT_UP_TO - 1, FLOATS_EXACT_UP_TO)
-"""The same for a user's Python function, which could tell a traced number from an int, for example with `type(n)`."""
+"""The cluster sizes at which a user's Python function is cross-checked, as it might treat a symbolic n differently."""
 
 QuorumRule = str | Callable[[Any], Any]
 
@@ -99,7 +99,7 @@ def function_of(rule: QuorumRule | None, is_maximum: bool = False) -> tuple[Call
         read = RuleText(rule, is_maximum)
         return read, read.text
     if not callable(rule):
-        raise UsageError(f"invalid rule {rule!r}: expected a text or a function of n")
+        raise UsageError(f"invalid rule {rule!r}: expected a string or a function of n")
     name = getattr(rule, "__name__", "rule")
     return rule, f"{name if name.isidentifier() else 'rule'}(n)"
 

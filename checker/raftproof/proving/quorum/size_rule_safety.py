@@ -274,7 +274,7 @@ def check_quorum_rule(
         ('refuted', '{s0} and {s1}')
     """
     if fast_rule is not None and (byzantine is not None or write_rule is not None):
-        raise UsageError("conflicting rules: expected fast quorums with elections, and without Byzantine servers")
+        raise UsageError("conflicting rules: fast quorums require elections, and exclude Byzantine servers")
     given = rules_by_kind(rule, election_rule, commit_rule, read_rule, write_rule)
     sizes = {kind: sizes_of(given_rule) for kind, given_rule in given.items()}
     fast = None if fast_rule is None else sizes_of(fast_rule)

@@ -30,7 +30,7 @@ EXPECTED = (
 )
 
 Meaning = Callable[[str], Sequence[Weighted]]
-"""Returns the servers that a name stands for, with their weights."""
+"""A function that returns the servers that a name in a rule stands for, with their weights."""
 
 
 def is_expression(text: str) -> bool:
@@ -63,7 +63,7 @@ def read_system(text: str, meaning: Meaning = lambda name: [(1, name)]) -> Quoru
             return system
         case [server]:
             return any_of(server)
-    raise UsageError(f"invalid rule {shown(text)}: it does not say how many of these servers; {EXPECTED}")
+    raise UsageError(f"invalid rule {shown(text)}: it does not say how many servers form a quorum; {EXPECTED}")
 
 
 class Reader(NamedTuple):
@@ -87,6 +87,8 @@ class Reader(NamedTuple):
                 return [(1, (all_of if isinstance(op, ast.And) else any_of)(*self.parts(values, depth)))]
             case ast.Call(func=ast.Name(id=name), args=[_, *_] as arguments, keywords=[]) if name in FUNCTIONS:
                 return [(1, FUNCTIONS[name](*self.parts(arguments, depth)))]
+            case ast.Call(func=ast.Name(id="no_votes"), args=[], keywords=[]):
+                return [(1, any_of())]
             case ast.Call(func=ast.Name(id="at_least"), args=[size, *arguments], keywords=[]) if arguments:
                 parts = self.parts(arguments, depth)
                 compute = number(without_fractions(size, self.text), self.text)

@@ -16,7 +16,7 @@ import msgspec
 from raftspec import quorum
 
 Part: TypeAlias = "str | QuorumSystem"
-"""The name of a server, or a nested system."""
+"""A member of a quorum system: the name of a server, or a nested system."""
 
 Weighted: TypeAlias = "tuple[int, Part]"
 
@@ -123,6 +123,8 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
 
     def __str__(self) -> str:
         """Return an expression that can be given as a rule."""
+        if not self.parts and self.threshold > 0:  # `at_least` drops the parts of weight 0
+            return "no_votes()"
         parts = [f"{weight}*{text_of(part)}" if weight != 1 else text_of(part) for weight, part in self.parts]
         functions = {1: "any", self.total: "all"}
         if self.total > 2:

@@ -190,7 +190,7 @@ def even_clusters() -> Iterator[Query]:
 
 
 def exactly(size: str, servers: Any, most: str, failures: Any, bound: Any) -> Iterator[Query]:
-    """Prove that a majority survives exactly these failures, and that `fault_tolerance` agrees."""
+    """Prove that a majority of `servers` survives exactly `failures` failures, and that `fault_tolerance` agrees."""
     yield Query(
         f"{size} servers survive f failures if and only if f <= {most}",
         (servers - f >= majority(servers)) == (f <= failures),
@@ -222,7 +222,7 @@ def one_server_changes() -> Iterator[Query]:
 
 
 def changed_by(servers: int, title: str, *cases: z3.BoolRef) -> Iterator[Query]:
-    """Prove for the given cases that quorums of n servers, and of these and some more, intersect."""
+    """Prove for the given cases that a majority of n servers meets every majority after `servers` more are added."""
     both = Regions(3, lambda in_a, in_b, is_new: not (in_a and is_new))
     old = both.size(lambda in_a, in_b, is_new: not is_new)
     new = both.size(lambda in_a, in_b, is_new: is_new)
@@ -391,7 +391,7 @@ class OpaqueIndex:
     "Raft paper, Figure 2, Rules for Servers: Leaders",
 )
 def greatest_index() -> QueryResult:
-    """Only the order of the indexes matters. With as many different indexes as servers, all orders occur."""
+    """Prove `greatest_index_held_by` by running it on every ordering of the indexes, since only their order matters."""
     for size in range(1, MAX_EXECUTED_SERVERS + 1):
         for ranks in product(range(size), repeat=size):
             for needed in range(1, size + 1):

@@ -27,7 +27,7 @@ from raftproof.proving.results import (
 from raftproof.proving.smtlib import record, recording
 
 Ability = Literal["elect", "commit", "read", "write", "durability"]
-"""The guarantees that a failure may end. "durability": the other servers have every acknowledged write."""
+"""Something that a cluster may lose in a failure. "durability" means that survivors have all acknowledged writes."""
 
 ABILITY_OF: dict[QuorumKind, Ability] = {"election": "elect", "commit": "commit", "read": "read", "write": "write"}
 
@@ -42,7 +42,7 @@ NO_SERVER_DOWN = "every server is running before the loss"
 QUORUMS_TOO_COMPLEX = "the search reached its limit, because these quorums are too complex"
 
 Probability = Fraction | float | str
-"""A number from 0 to 1; as text also a percentage. A float stands for its shortest decimal digits."""
+"""A probability from 0 to 1, or a text such as "1%". A float stands for its shortest decimal representation."""
 
 Failures = dict[Ability, Failure | None]
 """For each ability, the smallest failure that ends it; None if it survives."""
@@ -170,7 +170,6 @@ def assumptions_of(deployment: Deployment) -> Iterator[str]:
 
 
 def down_text(deployment: Deployment) -> str:
-    """Return a clause such as "s0 is down"."""
     if not deployment.down:
         return "all servers are running"
     return f"{listed(list(deployment.down))} {'is' if len(deployment.down) == 1 else 'are'} down"
@@ -379,7 +378,7 @@ def probabilities(kind: str, names: Sequence[str], given: Mapping[str, Probabili
 
 
 def read_probability(value: Probability) -> Fraction:
-    """Parse a probability. Raises UsageError.
+    """Parse a probability such as 0.001 or "0.1%". Raises UsageError.
 
     The number of digits is limited, because an exact product grows by that many digits for each server.
     """

@@ -38,7 +38,7 @@ NOT_COVERED = {
     "liveness": "the server around the core, which is only tested; broken links and the timer code, which raftproof "
     "check explores as the property Recovery; and flow control",
 }
-"""The limits of a run, by the subject of its last stage."""
+"""What a proof run does not cover, in words, keyed by the subject of its last stage."""
 
 
 def assumptions_of(premise: str, subjects: Collection[str]) -> dict[str, list[str]]:

@@ -47,7 +47,7 @@ class QuorumSetup(NamedTuple):
         return Demonstration(options, LEADER_COMPLETENESS.name)
 
     def _with_helpers(self, group: Sequence[int], others: Sequence[int], changes: int) -> list[int]:
-        """Add the others that the first leader needs: for its election, and for the commit before a change.
+        """Extend a group with as many of `others` as the first leader needs to win, and to commit before a change.
 
         The next candidate is always among them, because it must learn the term.
         """
@@ -62,7 +62,7 @@ class QuorumSetup(NamedTuple):
     def _options(
         self, stars: Collection[Sequence[int]], terms: int, changes: int = 0, candidates: str = ""
     ) -> dict[str, object]:
-        """Return options that cut every link, except between the first server of each star and its other servers."""
+        """Return `raftproof check` options that cut all links but those from each group's first server to the rest."""
         links = {frozenset((star[0], other)) for star in stars for other in star}
         pairs = combinations(range(self.servers + self.spares), 2)
         optional = {
@@ -104,7 +104,7 @@ def with_fixed_members(cluster: QuorumSetup) -> Iterator[Demonstration]:
 
 
 def with_a_change(large: QuorumSetup) -> Iterator[Demonstration]:
-    """The last server is removed or added. The servers that miss the change elect under the old rule.
+    """Yield demonstrations in which the last server is removed or added, and those that miss this elect a leader.
 
     Election quorums need no such case: if they overlap in both clusters, they also do across the change.
     """

@@ -14,7 +14,7 @@ SYMBOLS = {"proved": "✓", "refuted": "✗", "deviates": "≠", "inconclusive":
 def proof_document(
     subject: str, conclusion: Conclusion, outcomes: Iterable[TheoremResult], **more: Any
 ) -> dict[str, Any]:
-    """Return the fields that all reports of proofs have, and `more`."""
+    """Return the JSON fields that all proof reports share, plus those in `more`."""
     theorems = [outcome.to_dict() for outcome in outcomes]
     return {
         "solver": f"Z3 {z3.get_version_string()}",

@@ -16,7 +16,7 @@ from raftproof.proving.results import describe_missing_proofs
 from raftproof.proving.stages import ProofRun, ProofStage
 
 FRAME_LINES = 9
-"""The lines that a screen needs besides the statement, the lemmas and the scope, such as the verdict and the prompt."""
+"""The number of screen lines reserved for the fixed parts of the report, such as the verdict and the shell prompt."""
 
 BEYOND_QUORUM_SIZES = (
     "To survive means that the remaining servers are a quorum. To prove that they also elect a leader and answer "
@@ -57,7 +57,7 @@ class PropertyReporter(Reporter):
 
     @property
     def _lemma_verdict(self) -> Verdict:
-        """The lemmas are proved together, by induction, so either all of them count as proved or none does."""
+        """The verdict shared by all lemmas. They are proved together by induction, so all are proved or none is."""
         return "proved" if all(stage.verdict == "proved" for stage in self._own_stages) else "inconclusive"
 
     def opening_lines(self) -> list[str]:

@@ -59,7 +59,7 @@ from raftspec.properties import ELECTION_SAFETY
 MAX_REPEATED_CELL = 10
 
 MAX_LISTED_SERVERS = 1_000
-"""Larger quorums are null in JSON documents."""
+"""The largest quorum whose servers a JSON report lists. A larger quorum is null."""
 
 SECONDS_BY_UNIT = {"days": 86_400, "hours": 3_600, "minutes": 60, "seconds": 1}
 SECONDS_PER_YEAR = 365 * 86_400
@@ -75,10 +75,10 @@ NOT_COVERED = {
     ONLY_EQUAL_VOTERS: "weighted votes, witnesses",
     STEP_BY_STEP: "concurrent membership changes, voters that join without catching up",
 }
-"""What each routine assumption excludes. The short report prints this instead of the assumption."""
+"""For each routine assumption, the phrase that the short report prints under "Not covered" instead of it."""
 
 EVIDENT_ASSUMPTIONS = {ALL_RUNNING, NEW_SERVERS_MAY_FAIL, NO_SERVER_DOWN}
-"""The short report omits these assumptions, because its verdict, its servers and its rejected orders show them."""
+"""The assumptions that the short report omits, because its verdict, servers and rejected orders already show them."""
 
 TRY_SIMPLER_FORMULA = "Try a simpler formula, for example one that does not multiply or divide by n."
 
@@ -218,7 +218,7 @@ def disjoint_quorums_document(pair: DisjointQuorums | None) -> dict[str, Any] | 
 
 
 def fraction_text(number: Fraction) -> str:
-    """Like `str`, which refuses integers of more than 4,300 digits."""
+    """Return a fraction as text. Unlike `str`, this also works for integers of more than 4,300 digits."""
     return f"{Decimal(number.numerator)}/{Decimal(number.denominator)}".removesuffix("/1")
 
 
@@ -251,6 +251,8 @@ def deployment_report(result: DeploymentResult, verbose: bool) -> Report:
     report.add_section(*deployment_blocks(result.deployment, verbose))
     if result.failures:
         report.add_section(*survival_blocks(result))
+    if has_lost_quorum(result.deployment) and result.verdict != "vacuous":
+        report.add_section(Paragraph("To regain a quorum, bring servers back, or see `raftproof docs server/recover`."))
     if breaks_raft:
         voters = result.deployment.voters
         are_renamed = shown and voters != tuple(f"s{number}" for number in range(len(voters)))
@@ -258,6 +260,11 @@ def deployment_report(result: DeploymentResult, verbose: bool) -> Report:
         report.add_section(*demonstration_blocks(shown), Paragraph(legend))
     report.add_section(*assumption_blocks(result.assumptions, verbose))
     return report
+
+
+def has_lost_quorum(deployment: Deployment) -> bool:
+    running = {*deployment.voters} - {*deployment.down}
+    return bool(deployment.down) and not all(system.is_quorum(running) for system in deployment.usable_quorums.values())
 
 
 def deployment_blocks(deployment: Deployment, verbose: bool) -> Iterator[Block]:
@@ -309,7 +316,7 @@ def survival_blocks(result: DeploymentResult) -> Iterator[Block]:
 
 
 def answers(failures: Sequence[Failure | None]) -> Iterator[str]:
-    """Yield the cells of a row. Long names are not repeated, so that the table fits."""
+    """Yield "yes" or "no" for each ability in a row of the survival table, with the failure that causes a "no"."""
     for position, failure in enumerate(failures):
         if failure is None:
             yield "yes"
@@ -319,7 +326,7 @@ def answers(failures: Sequence[Failure | None]) -> Iterator[str]:
 
 
 def percentage(probability: Fraction) -> str:
-    """Round down, to three digits after the nines: a reader must not take it for certain."""
+    """Format a probability as a percentage, rounded down so that a value close to 1 never reads as 100%."""
     if probability in (0, 1):
         return f"{100 * probability}%"
     digits = 1
@@ -396,8 +403,7 @@ def etcdctl_commands(result: PlanResult) -> list[str] | None:
 
 def advice(result: PlanResult, has_plan: bool) -> Iterator[str]:
     start, end = result.start, result.end
-    running = {*start.voters} - {*start.down}
-    if start.down and not all(system.is_quorum(running) for system in start.usable_quorums.values()):
+    if has_lost_quorum(start):
         yield "No change can be committed without a quorum. Bring servers back, or see `raftproof docs server/recover`."
     elif kept := [server for server in end.voters if server in start.down]:
         yield f"{kept[0]} is down, but stays in the cluster. Consider --replace {kept[0]} first."
@@ -429,7 +435,6 @@ def plans_document(result: PlanResult) -> dict[str, Any]:
 
 
 def plans_blocks(result: PlanResult, verbose: bool) -> Iterator[Block]:
-    """Yield the plans in the order in which they were tried."""
     later = [plan for plan in result.plans if plan.name in (JOINT, TEMPORARY)]
     for plan in result.plans[: len(result.plans) - len(later)]:
         yield from plan_blocks(plan, result, verbose)

@@ -23,13 +23,13 @@ SHORT_CLAIMS = {
     "raft": "safe for any number of servers, terms and entries",
     "code": "every step of {rules} follows the specification",
 }
-"""The words that follow the title of a proved stage, where they differ from the stage's claim."""
+"""Shorter wordings of some stages' claims, by subject, which the report prints after the title of a proved stage."""
 
 HIGHLIGHTS = {
     "quorum": (TWO_QUORUMS_SHARE_A_SERVER, "2k+1 servers survive k failures", "2k servers survive k-1 failures"),
     "raft": ("Election Safety", "Log Matching", "Leader Completeness", "State Machine Safety", "Linearizable Reads"),
 }
-"""The theorems that a run of all subjects has room to name."""
+"""The theorems that the report names for each subject when all subjects are proved in one run."""
 
 MAIN_THEOREMS = {
     "raft": [proposition.name for proposition in (*RAFT.safety, *RAFT.steps)],
@@ -43,7 +43,7 @@ MAIN_THEOREMS = {
         "Progress despite failures",
     ],
 }
-"""The theorems that a run of one subject names. The other theorems are steps of the proof."""
+"""The theorems that the report names when a single subject is proved. The others are only steps of the proof."""
 
 
 def theorems_report(subject: Subject, outcomes: Sequence[TheoremResult], verbose: bool = False) -> Report:
@@ -172,7 +172,7 @@ class Reporter:
                 yield advice_blocks(subject, proof.refutation, self.check_options())
 
     def _code_facts(self) -> dict[str, Any]:
-        """Return what the interpreter has seen. The proofs of code and liveness follow the same source."""
+        """Return the JSON fields on the proof of the code: its extensions, and the numbers of paths and examples."""
         proof = next(iter(self.run.code_proofs.values()), CodeProof((), 0))
         return {
             "extensions": proof.extensions,

@@ -71,7 +71,6 @@ def counterexample_sections(outcomes: Iterable[TheoremResult]) -> Iterator[list[
 
 
 def verdict_sentence(conclusion: Conclusion, outcomes: Sequence[TheoremResult], refutation: Refutation | None) -> str:
-    """Return the verdict on a list of theorems, in one line."""
     if conclusion.verdict == "proved":
         seconds = sum(outcome.seconds for outcome in outcomes)
         return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."

@@ -20,7 +20,7 @@ LINE_HEIGHT = 20
 SERVER_HEIGHT = 34
 MIN_SERVER_WIDTH = 64
 CHARACTER_WIDTH = 8
-"""An upper estimate: SVG cannot wrap text, and the reader's font is not known."""
+"""An upper estimate of a character's width in pixels, for wrapping text, which SVG cannot do by itself."""
 TEXT_WIDTH = 320
 MAX_ZONES_WIDTH = 640
 

@@ -19,7 +19,7 @@ FORMATS: Mapping[Sort, Callable[[Any], str]] = {
     READ: lambda read: f"r{read}",
     BOOLEAN: lambda truth: str(truth).lower(),
 }
-"""Formats of values; numbers are unchanged."""
+"""The function that formats the values of each sort. Sorts without one, such as numbers, use `str`."""
 
 
 def entry_text(entry: Entry) -> str:

@@ -66,10 +66,10 @@ class UniverseSize:
 
 SMALL = (UniverseSize(1, 2), UniverseSize(2, 2), UniverseSize(2, 3), UniverseSize(3, 3))
 LARGE = (UniverseSize(4, 3), UniverseSize(3, 4), UniverseSize(5, 3))
-"""Universes in search order, so that counterexamples are small."""
+"""The larger universes in which to look for a counterexample if the SMALL ones have none, in search order."""
 
 RLIMIT = 20_000_000
-"""The limit per universe in Z3 resource units; a counterexample takes 0.2 million."""
+"""The Z3 resource limit for searching one universe. A typical counterexample takes 0.2 million units."""
 
 
 @dataclass(frozen=True)
@@ -99,13 +99,13 @@ def find_counterexample(
 
 
 KNOWN = (raft.is_voter, raft.is_quorum, raft.is_commit_quorum, raft.may_follow, raft.first_configuration)
-"""Constant functions whose values the universe determines."""
+"""The constant functions, such as `is_quorum`, whose values are fixed by the finite universe and not by the solver."""
 
 OF_ENTRIES = (raft.term_of, raft.configuration_of, raft.changed_at)
-"""Constant functions that the search chooses: the contents of the entries."""
+"""The constant functions that describe an entry. Their values are unknowns, which the solver chooses."""
 
 WIDTH = 6
-"""The number of bits of a value, enough for every sort."""
+"""The width of the bit vectors that encode values. It is enough for every sort."""
 
 
 class Finite(Symbolic):
@@ -140,13 +140,13 @@ class Finite(Symbolic):
         return {**{function.name: self._table(function) for function in functions}, **fixed}
 
     def _table(self, function: Function) -> Callable[..., Any]:
-        """Return a function as a table: of known values, or with one unknown value per argument tuple."""
+        """Encode a specification function as a table with a known value or a Z3 unknown for each argument tuple."""
         value_at = self._known_value if function in KNOWN else self._unknown_value
         values = {arguments: value_at(function, arguments) for arguments in self.arguments(function)}
 
         @cache
         def value(*given: Any, known: tuple[int, ...] = ()) -> Any:
-            """Look up the arguments after the `known` ones. An unknown argument gives one case for each element."""
+            """Look up the table entry for `given`. A symbolic argument becomes an if-then-else over its values."""
             if len(known) == len(given):
                 return values[known]
             argument = given[len(known)]
@@ -189,7 +189,7 @@ class Finite(Symbolic):
         body: Expression,
         scope: SymbolicScope,
     ) -> Any:
-        """Expand one variable after the other; skip branches with a false premise."""
+        """Expand a universal quantifier into a conjunction, skipping the instances whose premise is false."""
         premise = conjunction(self.value(formula, scope) for formula in stages[0])
         if is_plainly(False, premise):
             return True
@@ -237,7 +237,7 @@ class FiniteSearch:
         return self._confirmed(obligations, solver.model(), posed[0])
 
     def _broken_at_first(self, obligations: Sequence[Obligation]) -> InductionCounterexample | None:
-        """Return the initial state if it breaks the invariant."""
+        """Return the initial state as a counterexample if it violates the invariant, and otherwise None."""
         evaluator = FormulaEvaluator(self._specification, self._size.universe())
         state = evaluator.initial()
         broken = evaluator.broken(self._specification.invariants, state)
@@ -284,7 +284,7 @@ class FiniteSearch:
         )
 
     def _elements(self, model: Any) -> Mapping[Sort, Sequence[Value]]:
-        """Return the values that the numbers represent: quorums and entries."""
+        """Return, for quorums, entries and configurations, the list of values that the model's numbers stand for."""
         configurations = self._finite.universe.domains[raft.CONFIGURATION]
         entries = []
         for number in range(self._finite.count(raft.ENTRY)):
@@ -330,7 +330,7 @@ def broken_by(
 
 
 def shrunk(state: State, is_wanted: Callable[[State], bool]) -> State:
-    """Remove values from a state as long as `is_wanted` stays true."""
+    """Minimize a state by removing its values one at a time, as long as `is_wanted` stays true."""
     for name in state:
         for point in list(state[name]):
             values = {at: value for at, value in state[name].items() if at != point}

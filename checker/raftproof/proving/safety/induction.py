@@ -34,7 +34,7 @@ from raftspec.logic.well_formed import faults
 from raftspec.proof import RAFT
 
 ProgressCallback = Callable[[int, int, str], None]
-"""Called with the number of finished obligations, the total number, and the key of the next obligation."""
+"""A callback that receives the number of finished obligations, their total, and the key of the next one."""
 
 HOLDS_INITIALLY = "The invariant holds initially"
 NOT_VACUOUS = "Every action happens"
@@ -57,7 +57,6 @@ class SafetyTheorem:
 
 
 def preservation_name(action: str) -> str:
-    """Return the name of the theorem about an action."""
     return f"{action} preserves the invariant"
 
 

@@ -53,22 +53,22 @@ STRATEGIES = {
         Strategy("own patterns, models", patterns=False, simple=True, models=True),
     )
 }
-"""Strategies in the order in which they are tried."""
+"""The solver configurations by name, in the order in which they are tried."""
 
 SHORT_RLIMIT = 1_000_000
 MEDIUM_RLIMIT = 4_000_000
 LONG_RLIMIT = 20_000_000
-"""Limits per strategy in Z3's resource units: the first pass, the second pass, and the last resort.
+"""The Z3 resource limit per strategy in the last attempt. SHORT_RLIMIT and MEDIUM_RLIMIT apply to the earlier ones.
 
 Measured with Z3 5.5: a new proof takes at most 0.7 million, a stored one 0.1 million.
 """
 
 NEARBY_RLIMIT = 100_000
-"""The limit of the first attempt, with few hypotheses."""
+"""The Z3 resource limit for the first attempt at an obligation, which uses only closely related hypotheses."""
 
 SEEDS = (0, 1, 2)
 SETTLED_RLIMIT = 500_000
-"""A proof is stored only if it succeeds within this limit for each seed."""
+"""The Z3 resource limit within which a proof must succeed, for every seed, to be stored in the certificate."""
 
 
 class Proof(NamedTuple):
@@ -152,10 +152,10 @@ def is_proved(posed: EncodedObligation, support: Iterable[str], strategy: Strate
 CERTIFICATE_SCHEMA = FileKind.CERTIFICATE.format
 
 BUILT_IN_CERTIFICATE = Path(__file__).with_name("certificate.json")
-"""The certificate of the unchanged specification."""
+"""The path of the stored certificate for the unchanged specification."""
 
 Certificate = Mapping[str, Proof]
-"""Known proofs by obligation key."""
+"""The stored proof of each obligation, by the obligation's key."""
 
 
 class CertificateDocument(msgspec.Struct):

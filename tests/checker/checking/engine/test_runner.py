@@ -225,9 +225,9 @@ def test_a_system_that_makes_no_sense_is_refused() -> None:
         System([])
     with pytest.raises(UsageError, match="invalid network 'tcp': expected one of"):
         System([Counter(1)], "tcp")  # type: ignore[arg-type]
-    with pytest.raises(UsageError, match="none of process, pair, cluster, step"):
+    with pytest.raises(UsageError, match="not one of process, pair, cluster, step"):
         always("A", bool, over="system")  # type: ignore[arg-type]
-    with pytest.raises(UsageError, match="a goal is a set of states"):
+    with pytest.raises(UsageError, match="a liveness goal is about states"):
         eventually("A", bool, over="step")
 
 

@@ -33,7 +33,13 @@ from raftproof import Network, System, check
 from raftproof.checking.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety
 from raftproof.checking.raft.mutant_checks import explore_mutant, violates_expected_action
 from raftproof.checking.raft.process import Crash, CrashWithin, ModelNode, RaftProcess, whole
-from raftproof.checking.raft.properties.refinement import NAME, Refinement, refinement, refines, violated_action
+from raftproof.checking.raft.properties.refinement import (
+    REFINEMENT_NAME,
+    Refinement,
+    refinement,
+    refines,
+    violated_action,
+)
 from raftproof.checking.raft.system import BoundsConstraint, permute_raft
 from raftproof.common.errors import ModelError
 from raftproof.model import DEFER, Deliver, Property, Send, Step
@@ -159,7 +165,7 @@ def test_a_message_sent_before_its_disk_write_violates_refinement(name: str) -> 
     ids=lambda mutant: mutant.name,
 )
 def test_a_mutant_violates_the_action_that_it_names(mutant: Mutant) -> None:
-    refined = explore_mutant(mutant, NAME)
+    refined = explore_mutant(mutant, REFINEMENT_NAME)
     raises = mutant.name == "every-rejection-backs-up"  # at an index below 0
     assert refined.verdict == ("violated" if mutant.action or raises else "holds")
     assert violates_expected_action(mutant, refined)
@@ -394,7 +400,7 @@ def test_crash_points_are_among_them() -> None:
         return refinement(3).holds(before, input, step)
 
     bounds = Bounds(terms=1, writes=0, crashes=1, crash_points=True, network=Network.FIFO, lossy=False)
-    checked = Property(NAME, safety()[-1].kind, "step", judged)
+    checked = Property(REFINEMENT_NAME, safety()[-1].kind, "step", judged)
     assert check(raft_system(bounds), [checked], mode="bfs", max_states=20_000).counterexample is None
     assert sum(bool(step.sends) for step in crashed) > 5
 
@@ -487,8 +493,8 @@ def test_the_actions_without_ghosts_do_all_that_is_real() -> None:
 
 
 def test_the_specification_is_a_property_of_every_check() -> None:
-    assert NAME in {checked.name for checked in SAFETY}
-    assert NAME in {checked.name for checked in raft_properties(Bounds(servers=5))}
+    assert REFINEMENT_NAME in {checked.name for checked in SAFETY}
+    assert REFINEMENT_NAME in {checked.name for checked in raft_properties(Bounds(servers=5))}
 
 
 def test_a_property_of_a_cluster_of_another_size_is_an_error() -> None:

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from raftproof.checking.engine import Counterexample
-from raftproof.checking.engine.result import Narrowing, blank_result, may_be_violated
+from raftproof.checking.engine.result import ReducedBounds, blank_result, may_be_violated
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.suite import Exploration
 from tests.checker.cli.test_cli import run
@@ -98,5 +98,5 @@ def test_the_hints_of_a_fallback_make_the_suite_inconclusive(
 )
 def test_only_an_alarm_that_repeats_a_reported_deviation_is_closed(is_reported: bool, alarm: str, verdict: str) -> None:
     deviation = Counterexample("Refinement", (), (), ()) if is_reported else None
-    narrowing = Narrowing(may_be_violated(alarm), "any number of crashes", "at most 1 crash")
-    assert replace(blank_result("", complete=True), deviation=deviation, narrowings=(narrowing,)).verdict == verdict
+    reduction = ReducedBounds(may_be_violated(alarm), "any number of crashes", "at most 1 crash")
+    assert replace(blank_result("", complete=True), deviation=deviation, narrowings=(reduction,)).verdict == verdict

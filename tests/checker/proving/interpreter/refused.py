@@ -280,7 +280,7 @@ def item_of_an_earlier_iteration(a):
 
 
 def walrus_that_leaves_its_comprehension(a):
-    "a name with another value"
+    "a name also bound elsewhere"
     [1 for x in (1, 2) if (a := x)]
     return a
 

@@ -233,7 +233,7 @@ def with_fallback(rule: Callable[[int], int]) -> Callable[[int], int]:
         (lambda n: int((n + 2**53 * (n > 5_000)) / 2), "rounding errors of floats"),
         (lambda n: n if len(str(n)) != 5 else 0, "needs the value of n"),
         (lambda n: n if n < 5_000 else n / 2, "expected an int, not a float"),
-        (counts_up, "expected no loop up to n"),
+        (counts_up, "no loop that depends on n"),
         (hides_a_division_by_zero, "divides by zero for n = 5000"),
         (hides_a_refusal, "needs the value of n"),
         (with_fallback(lambda n: {5_000: 1}[n]), "needs the value of n"),

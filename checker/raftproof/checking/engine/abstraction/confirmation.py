@@ -28,19 +28,19 @@ MAX_WALK_STEPS = 40
 MAX_PATH_STEPS = 400
 
 MAX_COUNTEREXAMPLES = 8
-"""Shrinking removes events, but keeps a walk's detours. So the shortest of several counterexamples is reported."""
+"""How many counterexamples to collect and compare. The shortest is reported, because shrinking keeps some detours."""
 
 WALKS_PER_DISTANCE = 4
-"""After this many walks have continued a path, the path ranks as if it ended one step further from the goal."""
+"""The number of walks from one path after which that path ranks as if it ended one step further from the goal."""
 
 NEW_MESSAGE_DISTANCE = 10
-"""A path that only brings a new message to a known waypoint counts as this much further from the goal."""
+"""The distance penalty, in steps, for a path that reaches a known waypoint and adds only a new message."""
 
 DETOUR_CHANCES = (0, 0, 0.02, 0.3)
-"""How often a walk accepts a step away from the goal: the shortest way on the map may not exist in reality."""
+"""Probabilities of accepting a step away from the goal, since the abstract route may be unreal. Each walk draws one."""
 
 DELIVERY_WEIGHTS = (1, 10, 100)
-"""How much a walk prefers deliveries to inputs. Timeouts and crashes usually destroy its progress."""
+"""Weights of deliveries relative to inputs, which usually undo a walk's progress. Each walk draws one weight."""
 
 
 class Waypoint(NamedTuple):
@@ -72,10 +72,10 @@ class WalkedPath(NamedTuple):
 
     events: tuple[Event, ...]
     state: GlobalState
-    """The state as the properties see it, without the network."""
+    """The state at the end of the path as the properties see it, without the network."""
 
     deliveries: tuple[Event, ...]
-    """The network, in the order of sending, so that walks do not depend on hashes."""
+    """The delivery events of the sent messages, in the order of sending, so that walks do not depend on hashes."""
 
     abstract_ghost: Value
     keys: tuple[int, ...]
@@ -137,7 +137,7 @@ class GuidedSearch:
         self._violation: tuple[str, list[Event]] | None = None
         """The name of a violated property, and the events that violate it."""
         self.witnesses: dict[str, tuple[Event, ...]] = {}
-        """The events that meet each `sometimes` property, by its name."""
+        """For each `sometimes` property, by name, a sequence of events that satisfies it."""
 
     def find_violation(self, distances: dict[Waypoint, int], max_events: int) -> Counterexample | None:
         """Return a shrunk and replayed counterexample, or None if the walks find none. Raises LimitError."""

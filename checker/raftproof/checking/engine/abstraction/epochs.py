@@ -28,11 +28,11 @@ class EpochSteps:
         self.sent = 0
         """The mask of all messages that were sent in this epoch. `EpochStates.expand` adds to it."""
         self.ghost_updates: dict[tuple[int, int], int | None] = {}
-        """The next ghost for each (ghost, label) pair that has occurred in this epoch; None if it is forbidden."""
+        """Maps each (ghost, label) pair seen in this epoch to the next ghost, or to None if the step is forbidden."""
         self.departures: defaultdict[int, defaultdict[int, set[int]]] = (
             earlier.departures if earlier else defaultdict(lambda: defaultdict(set))
         )
-        """For each later epoch and each local state, the effects that enter that epoch without a message sent in it."""
+        """The steps postponed to later epochs: maps an epoch and a local state to the effects that enter that epoch."""
 
         self._arrivals: dict[int, set[int]] = self.departures.pop(number, {})
         # Every local state receives one stale message of each type at once. `deliver_stale` delivers the others later,
@@ -46,7 +46,7 @@ class EpochSteps:
 
         self._signature = signature
         self.examples: dict[int, int] = {}
-        """The example of each dormant local state's class."""
+        """Maps each dormant local state to the one that represents its equivalence class."""
         self._classes: defaultdict[int, list[int]] = defaultdict(list)
 
         # Each of these is a cached form of the method `_compute_...` of the same name.
@@ -154,7 +154,7 @@ class EpochSteps:
         return [steps.permuted_effect(effect, permutation) for effect in effects]
 
     def _compute_waking_effects(self, example: int, event: int) -> list[int]:
-        """Deliver a message to each dormant local state of a class, and return the effects that enter this epoch."""
+        """Deliver a message to the dormant local states equivalent to `example`; return the effects in this epoch."""
         effects = set()
         for local_state in self._classes[example]:
             effect = self.steps.delivery_effect(local_state, event, "newer")
@@ -176,7 +176,7 @@ class EpochSteps:
         return False
 
     def _add_departure(self, departures: defaultdict[int, set[int]], local_state: int, effect: int) -> None:
-        """Save an effect and all its images for a later epoch. That epoch needs the images if it renames processes."""
+        """Save an effect for a later epoch, with all its permuted copies, which that epoch needs if it renames pids."""
         steps = self.steps
         queue = [(local_state, effect)]
         for local_state, effect in queue:  # it grows during the loop
@@ -235,6 +235,5 @@ class EpochSteps:
 
 
 def _first_with_same(signatures: dict[int, Hashable]) -> dict[int, int]:
-    """Map each local state to the first local state with the same signature."""
     first: dict[Hashable, int] = {}
     return {local_state: first.setdefault(signature, local_state) for local_state, signature in signatures.items()}

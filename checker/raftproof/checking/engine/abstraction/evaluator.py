@@ -74,12 +74,12 @@ class AbstractEvaluator:
         return self._view_sets.number(tuple(sorted(set(map(self.view_of, images)))))
 
     def _compute_finds_among(self, reduced: Numbers) -> bool:
-        """Return whether any single process, or any ordered pair of processes, yields a violation or a witness."""
+        """Return whether the views of any single process, or of any ordered pair, yield a violation or a witness."""
         arity = 1 if self.property.over == "process" else 2
         return any(map(self._finds_in, permutations(reduced, arity)))
 
     def _compute_finds_in(self, reduced: Numbers, ghost: int | None = None) -> bool:
-        """Return whether any choice of one view from each set yields a violation or a witness."""
+        """Return whether any choice of one view per process yields a violation or a witness of the property."""
         choices = [self._view_sets.values[views] for views in reduced]
         if ghost is not None:
             choices.append((ghost,))

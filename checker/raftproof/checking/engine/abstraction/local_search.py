@@ -16,7 +16,7 @@ from raftproof.checking.engine.abstraction.voting import Stance, permits_vote
 LocalStateSet = frozenset[int]
 
 MAX_SET_SIZE = 200_000
-"""The limit for a set of local states or messages: even a finite model may have endless unreachable states."""
+"""The maximum size of a set of local states or messages. Even a finite model may have endless unreachable states."""
 
 
 class LocalPosition(NamedTuple):
@@ -82,7 +82,7 @@ class LocalSearch:
         return self.shared(one | other)
 
     def _compute_permuted(self, local_states: LocalStateSet, permutation: int) -> LocalStateSet:
-        """Permute a set of local states. One of an earlier epoch is replaced by the example of its class."""
+        """Permute a set of local states, replacing each dormant one by the representative of its equivalence class."""
         examples = self._epoch.examples
         reduced = {examples.get(local_state, local_state) for local_state in local_states}
         images = (self._steps.local_states.permuted(local_state, permutation) for local_state in reduced)
@@ -142,7 +142,7 @@ class LocalSearch:
         return possible
 
     def _target(self, position: LocalPosition, winner: int | None, stance: Stance, effect: int) -> LocalPosition | None:
-        """Return the position after an effect, or None if the constraint or the voting case excludes the effect."""
+        """Return the `LocalPosition` after an effect, or None if the constraint or the voting case excludes it."""
         steps = self._steps
         local_state, _, label = steps.effects.values[effect]
         if local_state is None:

@@ -14,7 +14,7 @@ from raftproof.common.errors import ModelError
 T = TypeVar("T")
 
 IDENTITY = 0
-"""The number of the permutation that changes nothing."""
+"""The index of the identity permutation."""
 
 
 def bits_of(mask: int) -> Iterator[int]:
@@ -104,6 +104,6 @@ class Numbering(Generic[T]):
         for generator in group.generators:
             if self._image(last, generator) != self._image(representative, group.compose(generator, reached_by[last])):
                 value = self.values[representative]
-                raise ModelError(f"permute is not a permutation: renaming {value!r} twice leads to something else")
+                raise ModelError(f"permute is not a permutation: two renamings of {value!r} do not compose")
         self._origins.update({number: (representative, permutation) for number, permutation in reached_by.items()})
         self._orbits[representative] = orbit

@@ -9,7 +9,7 @@ from raftproof.checking.engine.abstraction.epochs import EpochSteps
 from raftproof.checking.engine.abstraction.evaluator import AbstractEvaluator
 from raftproof.checking.engine.abstraction.state_names import Naming, StateName
 from raftproof.checking.engine.abstraction.states import AbstractState, EpochStates
-from raftproof.checking.engine.abstraction.steps import AlarmError, StepTable, obstacle_of
+from raftproof.checking.engine.abstraction.steps import AlarmError, StepTable, give_up_reason_of
 from raftproof.checking.engine.abstraction.symmetry_check import verify_symmetry
 from raftproof.checking.engine.abstraction.voting import no_prediction, voting_cases
 from raftproof.checking.engine.audit.determinism import Answers
@@ -20,7 +20,7 @@ from raftproof.checking.engine.result import (
     ONLY_AUDITS_REMAIN,
     TOO_LARGE,
     Counterexample,
-    Obstacle,
+    GiveUpReason,
     may_be_violated,
 )
 from raftproof.checking.engine.semantics import Semantics, describe
@@ -31,7 +31,7 @@ from raftproof.model import Property, PropertyKind, System, Value
 TICKS_PER_BUDGET_CHECK = 256
 
 MAX_TRIAL_DEPTH = 1_000
-"""A search that has `max_events` also gives up at this depth.
+"""The maximum depth of a search that has `max_events`.
 
 If a runaway counter appears in messages, every state holds a longer network, and memory runs out before `max_events`.
 """
@@ -39,7 +39,7 @@ If a runaway counter appears in messages, every state holds a longer network, an
 WALKED_EVENTS_PER_STEP = 100
 MIN_WALKED_EVENTS = 30_000
 MAX_WALKED_EVENTS = 3_000_000
-"""The walks that confirm a finding may try more events after a larger search: small systems have a cheap fallback."""
+"""The upper limit on the events that random walks may try in order to confirm an alarm or a witness."""
 
 
 class AbstractionSearch:
@@ -61,7 +61,7 @@ class AbstractionSearch:
         self.depth = 0
         self.visited_all = False
         self.limit: Limit | None = None
-        self.obstacle: Obstacle | None = None
+        self.give_up_reason: GiveUpReason | None = None
         self.counterexample: Counterexample | None = None
 
         self._system = system
@@ -86,10 +86,10 @@ class AbstractionSearch:
         except (LimitError, MemoryError, AsymmetryError):
             raise
         except OverflowError as error:
-            self.obstacle = self.obstacle or obstacle_of(error)
+            self.give_up_reason = self.give_up_reason or give_up_reason_of(error)
         except Exception as error:  # a model need not be prepared for unreachable states
-            self.obstacle = self.obstacle or Obstacle(f"an abstract state causes {describe(error)}")
-        self.visited_all = not (self.obstacle or self.counterexample)
+            self.give_up_reason = self.give_up_reason or GiveUpReason(f"an abstract state causes {describe(error)}")
+        self.visited_all = not (self.give_up_reason or self.counterexample)
 
     def _audit_symmetry(self) -> None:
         self.budget.activity = "verifying the symmetry"
@@ -107,11 +107,11 @@ class AbstractionSearch:
             self.budget.activity = "confirming that the expected situations occur"
             self._confirm_witnesses()
         except AlarmError as alarm:
-            self.obstacle = obstacle_of(alarm)  # set first, because the walks may raise or reach a limit
+            self.give_up_reason = give_up_reason_of(alarm)  # set first, because the walks may raise or reach a limit
             self.budget.activity = "looking for a counterexample"
             self._confirm_violation()
             if self.counterexample:
-                self.obstacle = None
+                self.give_up_reason = None
 
     def _explore(self) -> None:
         current = self._begin_first_epoch()
@@ -276,7 +276,7 @@ class AbstractionSearch:
             guided.search(distances, self._max_walked_events, partial(guided.witnesses.__contains__, name))
             depth = witness_depth(replaying, wanted[name], guided.witnesses.get(name, ()))
             if depth is None:
-                self.obstacle = Obstacle(f"{name!r} may be unreachable", lacks_only_witness=True)
+                self.give_up_reason = GiveUpReason(f"{name!r} may be unreachable", lacks_only_witness=True)
                 return
             confirmed[name] = depth
 
@@ -285,7 +285,7 @@ class AbstractionSearch:
         return min(MAX_WALKED_EVENTS, MIN_WALKED_EVENTS + WALKED_EVENTS_PER_STEP * self.local_transitions)
 
     def _tick(self) -> None:
-        """Count a piece of work, and check the limits now and then. Raises LimitError."""
+        """Count one unit of work, and periodically check the search's limits. Raises LimitError."""
         if self._ticks % TICKS_PER_BUDGET_CHECK == 0:
             # A single abstract state can grow without end, so its local states count too.
             states = max(self.states, len(self._steps.inputs))

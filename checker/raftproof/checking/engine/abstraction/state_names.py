@@ -16,7 +16,7 @@ class StateName(NamedTuple):
 
     case: VotingCase
     has_winner: bool
-    """Whether the winner that `case` predicts has already won this epoch."""
+    """Whether the process that the voting case predicts as the winner has already won this epoch."""
 
     ghost: int
     keys: tuple[int, ...]
@@ -65,7 +65,7 @@ class Naming:
         return ProcessKey(*(None if part is None else self._steps.symmetry.value(part, names) for part in key))
 
     def _compute_without_case(self, ghost: int, keys: tuple[int, ...]) -> tuple[StateName, int]:
-        """Return the canonical name that has no voting prediction, and the permutation that leads to that name."""
+        """Return an abstract state's canonical name without its voting case, and the permutation that leads to it."""
         return self.canonical(StateName(self._no_prediction, False, ghost, keys))
 
     def canonical(self, name: StateName) -> tuple[StateName, int]:
@@ -103,7 +103,7 @@ class Naming:
         return self._group.number_of[tuple(names)]
 
     def _compute_least_prefix(self, case: VotingCase, ghost: int) -> tuple[VotingCase, int, list[int]]:
-        """Return the least image of a case and a ghost, and all permutations that lead to it."""
+        """Return the smallest permuted form of a voting case and a ghost, and all permutations that produce it."""
         images = [
             (self._permuted_case(case, names), self._steps.ghosts.permuted(ghost, permutation))
             for permutation, names in enumerate(self._group.values)

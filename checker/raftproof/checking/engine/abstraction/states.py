@@ -13,7 +13,7 @@ from raftproof.checking.engine.abstraction.state_names import Naming, StateName
 MAX_CACHED_NAMES = 200_000
 
 MAX_EXCHANGES = 2_000
-"""The limit for a chain of messages, each of which answers the one before, within one abstract state."""
+"""The maximum number of rounds of messages and replies within one abstract state."""
 
 
 class AbstractState(NamedTuple):
@@ -36,7 +36,7 @@ class EpochStates:
         self.epoch = current
         self.states: dict[StateName, AbstractState] = {}
         self.grown: dict[StateName, None] = {}
-        """The abstract states to expand, as an ordered set. A state returns here whenever it grows."""
+        """The queue of abstract states to expand, as an ordered set. A state is queued again whenever it grows."""
 
         self._steps = current.steps
         self._naming = naming

@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 from raftproof.checking.engine.abstraction.numbering import IDENTITY, Numbering, PermutationGroup, bits_of, mask_of
 from raftproof.checking.engine.audit.determinism import Answers, Observation
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import Event, Obstacle, may_be_violated
+from raftproof.checking.engine.result import Event, GiveUpReason, may_be_violated
 from raftproof.checking.engine.semantics import Semantics, ghost_after
 from raftproof.checking.engine.symmetry import Permutation, Symmetry
 from raftproof.checking.engine.tables.interners import ExactInterner, Interner
@@ -22,10 +22,10 @@ from raftproof.model.properties import RAISED
 from raftproof.model.system import labelled
 
 ONE_EPOCH = Clock(epoch_of=lambda _: 0)
-"""The clock of a system that declares none."""
+"""The default `Clock` for a system that declares none. It puts every state in epoch 0."""
 
 MAX_CHAIN_LENGTH = 100
-"""A search with a clock gives up after this many epochs, or this many consecutive steps within one abstract state."""
+"""The maximum number of epochs, and of consecutive steps within one abstract state, in a search with a clock."""
 
 NO_EFFECT = 0
 """The effect number for a step that changes nothing, such as the delivery of an ignored message."""
@@ -34,19 +34,19 @@ IMPOSSIBLE = 1
 """The effect number for a disabled input or a deferred message."""
 
 MessageAge = Literal["stale", "current", "newer"]
-"""How the epoch in which a message was sent compares with the epoch of its receiver."""
+"""Whether a message was sent in an earlier epoch than its receiver is in, in the same epoch, or in a later one."""
 
 
 class AlarmError(Exception):
     """A property or a side condition is false in an abstract state, which may be unreachable."""
 
 
-def obstacle_of(error: AlarmError | OverflowError) -> Obstacle:
-    """Return the obstacle that an exception carries as its argument, or else the exception's message as an obstacle."""
+def give_up_reason_of(error: AlarmError | OverflowError) -> GiveUpReason:
+    """Return the `GiveUpReason` that an exception carries as its argument, or else one made from its message."""
     match error.args:
-        case [Obstacle() as obstacle]:
-            return obstacle
-    return Obstacle(str(error) or type(error).__name__)
+        case [GiveUpReason() as reason]:
+            return reason
+    return GiveUpReason(str(error) or type(error).__name__)
 
 
 class StepEffect(NamedTuple):
@@ -110,9 +110,9 @@ class StepTable:
         self.results: defaultdict[int, dict[int, int]] = defaultdict(dict)
         """The effect of each executed step, by local state and event."""
         self.inputs: dict[int, list[int]] = {}
-        """The input events of each explored representative."""
+        """The input events of each explored local state, stored only for its representative under symmetry."""
         self.recorded: list[StepCall] = []
-        """The steps that the audits repeat and that count towards coverage: see `_execute_new`."""
+        """The executed steps that the audits repeat, and that count towards coverage."""
         self._recorded_kinds: set[tuple[int, type, MessageAge]] = set()
 
         self._examples: dict[int, StepCall] = {}  # the first step with each label
@@ -162,7 +162,7 @@ class StepTable:
         return representative, permutation, self._permuted_event(event, self.group.inverses[permutation])
 
     def _compute_frames(self, local_state: int) -> tuple[int, list[int]]:
-        """Return a local state's representative, and for each sender a permutation that maps it to that state.
+        """Return a local state's representative under symmetry, and for each sender a permutation that leads to it.
 
         If swapping two senders leaves the representative unchanged, their messages have symmetric effects. The
         permutations are then chosen so that both messages appear to come from the sender with the lower pid, and only

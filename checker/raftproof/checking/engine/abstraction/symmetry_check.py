@@ -35,7 +35,7 @@ def verify_symmetry(steps: StepTable, tells_names_apart: bool) -> None:
 
 
 def _permutations_of_orbit(steps: StepTable, call: StepCall) -> Iterator[int]:
-    """Yield permutations that lead from a step to each of its images, each followed by one generator of the group.
+    """Yield, for each permuted copy of a step, the permutation that produces it composed with each group generator.
 
     It is enough to verify these permutations, because every permutation is a composition of generators.
     """
@@ -52,7 +52,7 @@ def _permutations_of_orbit(steps: StepTable, call: StepCall) -> Iterator[int]:
 
 
 def _verify_step(steps: StepTable, call: StepCall, permutations: Iterable[int], tells_names_apart: bool) -> None:
-    """Execute the images of a step, and raise AsymmetryError unless each has the correspondingly permuted effect."""
+    """Execute the permuted copies of a step, and raise AsymmetryError unless each has the permuted effect."""
     processes = steps.semantics.system.processes
     pid, state, input = steps.arguments(call)
     first = steps.semantics.cached_steps.get((steps.semantics.same_process[pid], state, input))

@@ -36,7 +36,7 @@ class VotingCase(NamedTuple):
     """The first process to win, if any process wins. None if the system declares no voting."""
 
     stances: tuple[Stance, ...]
-    """The stance of each process towards the predicted winner."""
+    """For each process, whether it votes for the predicted winner, for another process, or for anyone."""
 
     def permuted(self, names: Permutation) -> "VotingCase":
         winner = None if self.winner is None else names[self.winner]

@@ -27,10 +27,10 @@ from raftproof.model import Step, Value
 from raftproof.model.actions import variables_of
 
 MIN_CALLS = 1_000
-"""Repeat calls of small models up to this total, so that random results rarely agree."""
+"""The minimum number of calls in the determinism audit. Small models are repeated, so that randomness shows."""
 
 MAX_COPIED_ITEMS = 2_000_000
-"""Limit for the resets of changed variables: a large cache would be copied for every call."""
+"""The maximum total number of items that the audit may copy to reset the model's mutated variables between calls."""
 
 REMEDY = (
     "the result must depend only on the arguments, not on random numbers, time, changing variables or the iteration "
@@ -38,10 +38,10 @@ REMEDY = (
 )
 
 ATOMS = frozenset({int, bool, str, bytes, type(None)})
-"""Types that contain no set."""
+"""The scalar types, whose values cannot contain a set."""
 
 Answer = Step | Exception | None
-"""A result of `execute_step`."""
+"""The outcome of calling `Process.step`: a step, the exception that it raised, or None."""
 
 
 class Observation(NamedTuple):
@@ -60,10 +60,10 @@ class ActionCalls(NamedTuple):
 
     names: Sequence[str] = ()
     states: Sequence[Value] = ()
-    """Every action was called in each of these states."""
+    """The explored states, in each of which every action was called."""
 
     transitions: Callable[[Value], set[tuple[str, Value]]] = lambda _: set()
-    """Returns the recorded results in a state as (action, successor), without those that change nothing."""
+    """A function that returns the recorded (action, successor) pairs of a state, without those that change nothing."""
 
 
 class Answers(NamedTuple):
@@ -76,7 +76,7 @@ class Answers(NamedTuple):
     """Calls of `Process.step`, as (pid, state, input)."""
 
     observations: Sequence[Observation]
-    """Calls of the constraint."""
+    """The recorded calls of the system's action constraint, with their results."""
 
     actions: ActionCalls = ActionCalls()
 
@@ -87,7 +87,7 @@ class Answers(NamedTuple):
 
 
 def remembered(semantics: Semantics) -> Answers:
-    """Return all cached calls of a system without symmetry."""
+    """Return the model calls that `semantics` has cached, for the determinism audit of a system without symmetry."""
     observations = []
     if semantics.system.constraint is not None:
         for (pid, before, input, ghost), move in semantics.cached_moves.items():
@@ -100,7 +100,7 @@ def remembered(semantics: Semantics) -> Answers:
 def verify_deterministic(
     semantics: Semantics, answers: Answers, variables: Variables, check_limits: Callable[[], None] = lambda: None
 ) -> None:
-    """Repeat all calls. Raises ModelError if a result differs.
+    """Repeat all recorded calls of the model, and raise ModelError if a result differs.
 
     The repetition can take as long as the search, so `check_limits` runs before each call, and may raise LimitError.
     """
@@ -118,7 +118,7 @@ def verify_deterministic(
 def verify_independent(
     repetition: "Repetition", answers: Answers, changes: Sequence[ChangedVariable], check_limits: Callable[[], None]
 ) -> None:
-    """Repeat all calls, each with the variables as they were before the search. Raises ModelError."""
+    """Repeat the model's calls with its mutated variables reset, and raise ModelError if a result depends on them."""
 
     def reset() -> None:
         for change in changes:
@@ -279,7 +279,7 @@ def in_reverse(value: Any) -> Any:
 
 
 def with_fields(value: Any, fields: dict[str, Any], replace: Any) -> Any:
-    """Return a record with `in_reverse` applied to its fields; the same record if that changes none."""
+    """Return a copy of a record in which all sets iterate in reverse order, or the record itself if it has none."""
     reversed_fields = {name: in_reverse(field) for name, field in fields.items()}
     changed = {name: field for name, field in reversed_fields.items() if field is not fields[name]}
     return replace(value, **changed) if changed else value

@@ -16,12 +16,12 @@ from raftproof.model import System
 from raftproof.model.equality import attributes_of, is_identical, is_standard
 
 MAX_DEPTH = 4
-"""Objects and containers are followed this far from a process, or from a variable."""
+"""How many references deep the audit looks for mutable state, starting from a process or a variable."""
 
 MUTABLE = (dict, list, set, deque, bytearray)
 
 UNSET = object()
-"""The value of a variable that does not exist."""
+"""A placeholder for the value of a variable that does not exist."""
 
 
 class Namespace(NamedTuple):

@@ -19,17 +19,17 @@ from raftproof.model.networks import size
 
 STATES_FACTOR = 4
 MIN_STATES = 1_000
-"""The detector looks again once there are STATES_FACTOR * n + MIN_STATES states; n is the last recorded count."""
+"""The search counts as grown once it has STATES_FACTOR * n + MIN_STATES states, where n is the last recorded count."""
 
 LEVELS_FACTOR = 2
 MIN_LEVELS = 64
-"""The detector also looks again beyond depth LEVELS_FACTOR * d + MIN_LEVELS, where d is the last recorded depth."""
+"""The search also counts as grown beyond depth LEVELS_FACTOR * d + MIN_LEVELS, where d is the last recorded depth."""
 
 MAX_FRUITLESS_GROWTHS = 4
-"""Once the search has grown this many times without finding a new vector, no loop is needed as evidence."""
+"""How often the search may grow without a new vector before a growing network alone is reported as unbounded."""
 
 MAX_LOOPS = 300
-"""The maximum number of loops to try in one path, shortest first."""
+"""The maximum number of loops in one path that are tested for adding messages without bound."""
 
 
 class GrowthDetector:
@@ -75,7 +75,7 @@ class GrowthDetector:
             raise LimitError(Limit(LimitKind.GROWING_NETWORK, text))
 
     def _is_growing(self, events: list[Event]) -> bool:
-        """Return whether a part of the events only adds messages, and can be repeated longer than old messages last."""
+        """Return whether a path shows unbounded growth of the network, as in a repeatable loop that adds messages."""
         states = counterexample(self._semantics, "", events).states
         sizes = [size(self._semantics.system.network, state.network) for state in states]
         early_sizes = sizes[: len(sizes) * 3 // 4]

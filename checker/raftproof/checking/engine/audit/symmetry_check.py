@@ -14,7 +14,7 @@ from raftproof.checking.engine.symmetry import Permutation, Symmetry
 from raftproof.model import LabelledConstraint, Step, Value
 
 Call = tuple[Any, ...]
-"""A pid, and the values that a function of the model gets."""
+"""A recorded call of one of the model's functions: the pid, followed by the arguments."""
 
 
 class PermutedCall(NamedTuple):
@@ -92,7 +92,7 @@ class Orbits:
             return error, None
 
     def _permuted_calls(self, calls: Iterable[Call], result_of: Callable[..., Any]) -> Iterator[PermutedCall]:
-        """Yield each call in the orbits of `calls`, permuted by each generator."""
+        """Yield every recorded call and its symmetric copies, each renamed by every generator of the symmetry group."""
         done: set[Call] = set()
         for first in calls:
             if first in done:

@@ -46,7 +46,7 @@ class Usage:
                     self._sent.update(semantics.envelopes(pid, step.sends))
         offers = {(pid, semantics.inputs(pid, state)) for pid, state in answers.inputs}
         self._offered = {self._group_of(pid, input) for pid, inputs in offers for input in inputs}
-        """The groups of inputs that some state offers."""
+        """The groups of inputs that are enabled in some explored state."""
         self._effective = {self._group_of(pid, input) for pid, input in effective}
         """The groups of inputs and messages that had an effect."""
         self._offered |= {self._group_of(0, name) for name in unused_actions(answers.actions)}
@@ -64,7 +64,6 @@ class Usage:
 
 
 def unused_actions(calls: ActionCalls) -> set[str]:
-    """Return the names of the actions that changed no state."""
     unused = set(calls.names)
     for state in calls.states:
         unused -= {name for name, _ in calls.transitions(state)}
@@ -78,7 +77,7 @@ def has_effect(before: Value, step: Step) -> bool:
 
 
 def group_name(value: Any) -> str:
-    """Return a value without its data, as reports show it.
+    """Return the name under which reports group an input or message: its type or tag, without its data.
 
     Strings and enums stay. Other values become their type, with the first field if that is a string or an enum:
     `('put', 3)` becomes `('put', ...)`, and `Vote(term=2)` becomes `Vote`.

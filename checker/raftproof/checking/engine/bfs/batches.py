@@ -30,7 +30,7 @@ CHUNKS = 8
 """The number of chunks in a batch, which is also the largest useful number of threads."""
 
 MIN_PARALLEL_STATES = 256
-"""With fewer states than this, waking the threads takes longer than running the kernels."""
+"""The smallest batch, in states, that runs on several threads. For fewer, waking the threads takes too long."""
 
 
 class Threads:

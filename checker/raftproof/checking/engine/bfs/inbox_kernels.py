@@ -53,11 +53,11 @@ class InboxArrays(NamedTuple):
     """All known inboxes. `inboxes.Inboxes` owns these arrays. Inbox 0 is the empty one."""
 
     kind: int
-    """SET, MULTISET or QUEUES."""
+    """The data structure of the inboxes: SET, MULTISET or QUEUES."""
     senders: np.ndarray
-    """int32[message] -> pid."""
+    """int32[message] -> the pid of its sender."""
     permuted_messages: np.ndarray
-    """int32[message, permutation] -> message."""
+    """int32[message, permutation] -> the number of the permuted message."""
     starts: np.ndarray
     """int64[inbox] -> where its messages start in `items`."""
     lengths: np.ndarray
@@ -67,14 +67,14 @@ class InboxArrays(NamedTuple):
     slots: np.ndarray
     """int32[]: a hash table of inboxes by their messages; EMPTY where free."""
     operation_keys: np.ndarray
-    """With `operation_values`, a map: `operation_key` -> the resulting inbox (absent: MISS_INBOX)."""
+    """The keys of a hash map from an `operation_key` to the resulting inbox, which `operation_values` stores."""
     operation_values: np.ndarray
     counts: np.ndarray
-    """int64[INBOX_COUNT, ITEM_COUNT or OPERATION_COUNT]."""
+    """int64[]: how many inboxes, items and operations are stored, at INBOX_COUNT, ITEM_COUNT and OPERATION_COUNT."""
 
 
 LOST = -1
-"""The value of CHOICE_STEP for the choice to lose a message, in which no process takes a step."""
+"""A placeholder for the step number of a choice that loses a message, because no process takes a step then."""
 
 # Columns of `ChoiceArrays.items`.
 CHOICE_STEP = 0  # a step, or LOST
@@ -94,12 +94,12 @@ class ChoiceArrays(NamedTuple):
     """The choices of all known pairs of a local state and an inbox. `inboxes.Choices` owns these arrays."""
 
     span_keys: np.ndarray
-    """With `span_values`, a map: (local state << 32) | inbox -> span (absent: MISS_CHOICES)."""
+    """The keys of a hash map from (local state << 32) | inbox to its span of choices, which `span_values` stores."""
     span_values: np.ndarray
     items: np.ndarray
-    """int32[choice, CHOICE_STEP or CHOICE_INBOX]: all lists, one after another."""
+    """int32[choice, CHOICE_STEP or CHOICE_INBOX]: the step and the remaining inbox of every choice, list after list."""
     counts: np.ndarray
-    """int64[CHOICE_COUNT or SPAN_COUNT]."""
+    """int64[]: how many choices and spans are stored, at CHOICE_COUNT and SPAN_COUNT."""
 
 
 # Inboxes. In these functions, `messages[:length]` is a list that has no number yet.
@@ -137,7 +137,7 @@ def compute_operations(inboxes, keys, first, scratch):
 
 @kernel
 def apply_operation(inboxes, key, messages):
-    """Write the result of an operation to `messages`; return its length."""
+    """Apply an operation to an inbox, write the resulting messages to `messages`, and return their number."""
     inbox = key >> 32
     operand = (key & LOW_32) >> OPERATOR_BITS
     operator = key & OPERATOR_MASK
@@ -180,7 +180,7 @@ def insert_message(inboxes, messages, length, message):
 
 @kernel
 def intern_inbox(inboxes, messages, length):
-    """Return the number of a list, adding it if it is new. There must be room for it."""
+    """Return the number of the inbox with the given messages, adding it if it is new. The table must have room."""
     found = find_inbox(inboxes, messages, length)
     if found >= 0:
         return found
@@ -296,7 +296,7 @@ def list_choices(local_state, inbox, local, inboxes, lossy, choices, misses):
 
 @inline
 def append_choice(choices, end, step, inbox):
-    """Write a choice at `end`; return the new end."""
+    """Write a choice at position `end` of the table of choices, and return the position after it."""
     choices.items[end, CHOICE_STEP] = step
     choices.items[end, CHOICE_INBOX] = inbox
     return end + 1

@@ -89,7 +89,7 @@ class Inboxes:
             done = inbox_kernels.compute_operations(self.arrays(), keys, done, np.empty(max_length + 1, np.int32))
 
     def _make_room(self, max_length: int) -> None:
-        """Make room for one more operation, and one more inbox of up to this length."""
+        """Grow the tables to hold one more operation, and one more inbox of up to the given length."""
         inbox_count = int(self._counts[INBOX_COUNT])
         if inbox_count + 1 >= len(self._starts):
             self._starts.resize(2 * len(self._starts), refcheck=False)

@@ -99,9 +99,9 @@ class ShardArrays(NamedTuple):
     network_slots: np.ndarray
     """The hash table that finds a row of `networks` (see `tables.row_kernels`)."""
     counts: np.ndarray
-    """int64[STATE_COUNT, NETWORK_COUNT or UNREDUCED_COUNT]."""
+    """int64[]: the shard's counters, at the indexes STATE_COUNT, NETWORK_COUNT and UNREDUCED_COUNT."""
     block: np.ndarray
-    """int64[BLOCK, BLOCK_STATE or BLOCK_HOME]: scratch for the states that are being absorbed, and their home slots."""
+    """int64[BLOCK, BLOCK_STATE or BLOCK_HOME]: a buffer for the states being inserted, and their first hash slots."""
 
 
 class BfsTables(NamedTuple):
@@ -124,13 +124,13 @@ class BfsScratch(NamedTuple):
     after: np.ndarray
     """The network after the current choice."""
     aligned: np.ndarray
-    """`after`, under the permutation that made the vector least."""
+    """The successor's network (`after`), renamed by the permutation that makes its vector canonical."""
     candidate: np.ndarray
-    """`aligned`, under a permutation that leaves the vector unchanged."""
+    """The network `aligned`, renamed once more by a permutation that leaves the canonical vector unchanged."""
     least: np.ndarray
-    """The least candidate so far."""
+    """The lexicographically smallest `candidate` network so far."""
     vector: np.ndarray
-    """A row like those of `VectorArrays.rows`."""
+    """A buffer for one vector: the local state of each pid, then the ghost."""
     spans: np.ndarray
     """int64[position in the block, pid] -> the span of the process's choices, EMPTY after a miss."""
 
@@ -146,7 +146,7 @@ class BfsSuccessors(NamedTuple):
     """The buffer to which one thread writes the successors of a chunk of states, one for each transition."""
 
     rows: np.ndarray
-    """int32[successor, column]; see the columns above."""
+    """int32[successor, column]: one row for each successor state. The ROW_ constants name the columns."""
     hashes: np.ndarray
     """uint64[successor] -> the hash of its network, whose lowest bits are its shard. If ROW_NETWORK is known, only the
     shard is stored."""
@@ -157,9 +157,9 @@ class BfsSuccessors(NamedTuple):
     shard_starts: np.ndarray
     """int64[shard] -> where its successors start in `by_shard`. One more item marks the end."""
     counts: np.ndarray
-    """int64[SUCCESSOR_COUNT or OVERFLOWED]."""
+    """int64[]: the number of successors at SUCCESSOR_COUNT, and at OVERFLOWED whether the buffer was too small."""
     misses: CacheMisses
-    """The deferred items are state numbers. The buffer contains no successor of a deferred state."""
+    """The cache misses, and the numbers of the states that they deferred. Those states have no successors here."""
     scratch: BfsScratch
 
 
@@ -167,7 +167,7 @@ class Source(NamedTuple):
     """The state that is being expanded."""
 
     position: int
-    """Its position in the chunk."""
+    """The position of the expanded state in its chunk."""
     shard: int
     vector: int
     network: int
@@ -263,7 +263,7 @@ def prefetch_steps(span, state, networks, tables):
 
 @inline
 def take_choices(span, pid, processes, tables, output, source):
-    """Write the successor of each choice of one process; return False after a miss."""
+    """Write the successor for each choice of one process. Return False after a cache miss."""
     if span == EMPTY:
         return False
     scratch = output.scratch
@@ -282,7 +282,7 @@ def take_choices(span, pid, processes, tables, output, source):
 
 @inline
 def take_step(step, processes, tables, output, source):
-    """Add the messages of a step to `scratch.after`, and write the successor; return False after a miss."""
+    """Add the messages of a step to `scratch.after`, and write the successor. Return False after a cache miss."""
     local = tables.local
     after = output.scratch.after
     key = (source.vector << 32) | step
@@ -374,7 +374,7 @@ def find_least_network(vector, permutation, processes, tables, output):
 
 @inline
 def permute_inboxes(permutation, processes, tables, output, network, permuted):
-    """Write a permutation of a network to `permuted`; return False after a miss."""
+    """Write a permutation of a network to `permuted`. Return False after a cache miss."""
     for pid in range(processes):
         key = operation_key(network[pid], PERMUTE, permutation)
         inbox = map_get(tables.inboxes.operation_keys, tables.inboxes.operation_values, key)
@@ -425,7 +425,7 @@ def write_initial(vector, network, stabiliser_size, output):
 
 @kernel
 def absorb_states(shard, shard_number, output, done, permutation_count):
-    """Go through the successors that belong to a shard, and store those that are new.
+    """Insert into a shard those of the successors in `output` that belong to it and are new.
 
     The first `done` of the shard's successors are skipped, because an earlier call has processed them. Return the new
     value of `done`. The function stops early if the shard has no room for another block of states.

@@ -40,7 +40,7 @@ from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.jit.cache import claim_first_use
 from raftproof.checking.engine.jit.kernel import interpreting
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import Counterexample, Event, GlobalState, Obstacle
+from raftproof.checking.engine.result import Counterexample, Event, GiveUpReason, GlobalState
 from raftproof.checking.engine.semantics import Semantics, may_lose
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.engine.symmetry import Symmetry
@@ -88,7 +88,7 @@ class BfsSearch:
         self.limit: Limit | None = None
         self.visited_all = False
         self.counterexample: Counterexample | None = None
-        self.obstacle: Obstacle | None = None
+        self.give_up_reason: GiveUpReason | None = None
         self._processes = len(system.processes)
         self._evaluator = VectorEvaluator(self.tables, self.monitor)
         self._threads = Threads(options.workers)
@@ -158,7 +158,7 @@ class BfsSearch:
 
     @property
     def _queued(self) -> int:
-        """Number of states in the level that is being found."""
+        """The number of states found so far for the next level of the search."""
         return self.states - sum(self.levels[-1])
 
     # Levels
@@ -198,7 +198,7 @@ class BfsSearch:
     # One batch
 
     def _explore_batch(self, batch: list[Chunk]) -> None:
-        """Expand, absorb and resolve, until every state of the batch is expanded or there is a counterexample."""
+        """Expand a batch of states and store their successors, retrying states after their cache misses are filled."""
         self.tables.depth = self.depth + 1
         while batch and not self.counterexample:
             outputs = self.expand(batch)
@@ -291,7 +291,7 @@ class BfsSearch:
             states = np.flatnonzero(shard.vector_numbers() == vector)
             if len(states):
                 return StateId(shard_number, int(states[0]))
-        raise RuntimeError("no state has a vector: this is a bug in the checker")
+        raise RuntimeError("no stored state has the vector that was looked up: this is a bug in the checker")
 
     def _report_broken_step(self, error: BrokenStepError, deferred: list[Chunk]) -> None:
         """Find a deferred state in which the violating step is enabled, and report the path through that step."""
@@ -305,7 +305,9 @@ class BfsSearch:
                 if any(successor.event == Event(pid, error.input) for successor in successors):
                     self._report_at(error.name, candidate, self.depth)
                     return
-        raise RuntimeError(f"no state has the step that violates {error.name!r}: this is a bug in the checker")
+        raise RuntimeError(
+            f"no stored state enables the step that violates {error.name!r}: this is a bug in the checker"
+        )
 
     def _report_at(self, name: str, target: StateId, depth: int) -> None:
         """Report the path to a state as the counterexample. For a step property, the violating step is appended."""
@@ -326,7 +328,7 @@ class BfsSearch:
                 if shrunk is not None:
                     self.counterexample = counterexample(self.semantics, name, shrunk)
                     return
-        raise RuntimeError(f"the behaviour found to violate {name!r} does not: this is a bug in the checker")
+        raise RuntimeError(f"the counterexample does not violate {name!r} when replayed: this is a bug in the checker")
 
     # Paths
 

@@ -66,7 +66,7 @@ COMPILING = threading.RLock()
 
 
 def one_at_a_time(compile_or_load: Function, lock: str) -> Function:
-    """Let one process compile a kernel, while the others wait to load it.
+    """Wrap a compile function in a lock, so that one process compiles a kernel while the others wait to load it.
 
     A kernel's compilation asks for those that it calls. So a thread that waits for a file must not hold what another
     thread of the process needs: only one thread is here at a time.

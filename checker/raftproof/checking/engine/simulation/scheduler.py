@@ -40,27 +40,26 @@ class Faults:
 
 
 FAULT_FRACTIONS = (0.0, 0.03, 0.2, 1.0)
-"""Fractions of a `Faults` rate that a walk may use."""
+"""The factors by which a walk may scale each rate in `Faults`. Each walk draws one factor per kind of fault."""
 
 INPUT_CHANCES = (0.02, 0.05, 0.1, 0.3)
-"""Probability of taking an input while messages wait; low values let messages arrive."""
+"""Probabilities of taking an input while messages are waiting. Each walk draws one; low values favour deliveries."""
 
 RATE_FACTORS = (0.1, 0.5, 1.0, 3.0)
 """Factors by which a walk may change the rate of a kind of input."""
 
 DRAW_COUNTS = (1, 2, 6)
-"""Number of waiting messages to draw, of which the oldest is delivered (1: any order)."""
+"""The possible values of `SwarmProfile.draws`, which controls reordering. With 1, messages arrive in any order."""
 
 MIN_PARTITION_EVENTS = 10
 MAX_PARTITION_EVENTS = 200
-"""How long a network partition lasts."""
 
 MAX_WAITING = 1_000
 MAX_OLD = 1_000
-"""Number of messages that a walk remembers on a network that never removes them."""
+"""The maximum number of delivered or lost messages that a walk keeps, in order to deliver them again as duplicates."""
 
 MAX_TRIES = 60
-"""A walk ends after drawing this many impossible events in a row."""
+"""The number of consecutive impossible events after which a walk ends."""
 
 
 class SwarmProfile(NamedTuple):
@@ -73,7 +72,7 @@ class SwarmProfile(NamedTuple):
     """The probability of taking an input while messages wait."""
 
     draws: int
-    """The number of waiting messages to draw, of which the oldest is delivered."""
+    """How many waiting messages are drawn at random for one delivery. The oldest of them is delivered."""
 
 
 class ProposedEvent(NamedTuple):
@@ -81,7 +80,7 @@ class ProposedEvent(NamedTuple):
 
     event: Event
     position: int | None = None
-    """The position of its message among the waiting ones; None for an input or an old message."""
+    """The position of the event's message among the waiting messages, or None for an input or a duplicate."""
 
 
 class MessagePool:
@@ -144,7 +143,7 @@ class Scheduler:
         self._loses_by_event = may_lose(system)
         self._loses_without_event = system.network is Network.DUPLICATING
         self._side: list[bool] | None = None
-        """During a network partition: the side of each process."""
+        """For each process, the side of the current network partition that it is on."""
         self._heals_at = 0
         self._now = 0
 
@@ -206,7 +205,7 @@ class Scheduler:
                 self._pool.gone(position, self._rng)
 
     def _input(self) -> Iterator[ProposedEvent]:
-        """Draw a process and a kind of input, then any input of that kind or the next in order."""
+        """Propose a random input of a random process and kind, and as a fallback the next input of that kind."""
         choices = [
             (pid, kind, inputs)
             for pid, local in enumerate(self._execution.processes)

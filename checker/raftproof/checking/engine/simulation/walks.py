@@ -33,13 +33,13 @@ from raftproof.model.properties import RAISED
 STEPS_PER_BUDGET_CHECK = 64
 
 MAX_IDLE_EVENTS = 300
-"""A walk ends after this many events in a row that changed nothing."""
+"""The number of consecutive events without an effect after which a walk ends."""
 
 Measure = Callable[[GlobalState], Mapping[str, int]]
-"""Computes statistics of a walk from its last state (without the network)."""
+"""A function that computes statistics of a walk from its last state (without the network)."""
 
 Record = Callable[[int, Value, Value, Step], None]
-"""Called for each step of a walk with the process, its state before, the input and step."""
+"""A callback for each step of a walk. It receives the pid, the state before the step, the input and the step."""
 
 
 SimulatedVerdict = Literal["violated", "not violated", "met", "never met"]
@@ -262,7 +262,7 @@ def refuse_unless_valid(properties: Sequence[Property], seed: int, steps: int, w
     require_distinct_names(properties)
     for checked in properties:
         if checked.kind.needs_all_states:
-            raise UsageError(f"random walks cannot decide {checked.name!r} ({checked.kind.value}); explore the system")
+            raise UsageError(f"random walks cannot decide {checked.name!r} ({checked.kind.value}); use check instead")
 
 
 def with_random_start(system: System, seed: int) -> System:
@@ -291,7 +291,7 @@ class RandomWalk:
         self.record: Record | None = None
         self._scheduler = Scheduler(semantics.system, self.execution, seed, faults, rates)
         self.broken = self.monitor.broken_by_start(semantics.first_steps)
-        """The name of the violated property, if any."""
+        """The name of the property that the walk has violated, if any."""
         self.broken = self.broken or self.monitor.broken_by_state(self.execution.without_network(), 0)
 
     @property

@@ -20,7 +20,7 @@ class StepOutcome(NamedTuple):
     """The invariants that the step or one of its images violates, and the `sometimes` properties that they meet."""
 
     recorded: StepCall
-    """The image of the step that the audits repeat, and that counts towards coverage."""
+    """The permuted copy of the step that the audits repeat, and that counts towards coverage."""
 
 
 class OutcomeTable:

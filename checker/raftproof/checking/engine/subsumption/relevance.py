@@ -54,7 +54,7 @@ class Relevance:
                 edges += [(permuted(before, generator), permuted(after, generator)) for generator in generators]
 
     def _try_from(self, first: int, messages: int) -> None:
-        """Deliver messages to a local state, and to all local states that it leads to."""
+        """Deliver messages to a local state, and to all local states that it leads to, to see which have an effect."""
         local_states = [first]
         for local_state in local_states:  # it grows during the loop
             if new := messages & ~self._tried[local_state]:
@@ -65,7 +65,7 @@ class Relevance:
                 local_states += self._successors[local_state]
 
     def _mark_relevant(self, last: int, messages: int) -> None:
-        """Make messages relevant to a local state, and to all local states that lead to it."""
+        """Record that messages can have an effect in a local state, and so in all local states that lead to it."""
         local_states = [last]
         for local_state in local_states:  # it grows during the loop
             if messages & ~self._relevant[local_state]:

@@ -12,13 +12,13 @@ from typing import NamedTuple
 from raftproof.checking.engine.abstraction.evaluator import AbstractEvaluator
 from raftproof.checking.engine.abstraction.numbering import IDENTITY, bits_of
 from raftproof.checking.engine.abstraction.search import MAX_TRIAL_DEPTH, TICKS_PER_BUDGET_CHECK
-from raftproof.checking.engine.abstraction.steps import IMPOSSIBLE, AlarmError, StepTable, obstacle_of
+from raftproof.checking.engine.abstraction.steps import IMPOSSIBLE, AlarmError, StepTable, give_up_reason_of
 from raftproof.checking.engine.abstraction.symmetry_check import verify_constraint, verify_inputs
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.counterexamples import counterexample, execute, first_violation, witness_depth
 from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.result import TOO_LARGE, Counterexample, Event, Obstacle
+from raftproof.checking.engine.result import TOO_LARGE, Counterexample, Event, GiveUpReason
 from raftproof.checking.engine.semantics import Semantics, describe
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.engine.subsumption.outcomes import OutcomeTable
@@ -28,10 +28,10 @@ from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKin
 from raftproof.model import Property, PropertyKind, System, Value
 
 COMPARISONS_PER_EVENT = 100
-"""This many comparisons of networks count as one event towards `SearchOptions.max_events`."""
+"""The number of network comparisons that count as one event towards `SearchOptions.max_events`."""
 
 MAX_EXTENSION = 10
-"""While most states are subsumed, bfs mode would have far more, so the search may use this multiple of `max_events`."""
+"""The factor by which the search may exceed `max_events` while it subsumes most states, and so outperforms bfs mode."""
 
 
 class LinkedPath(NamedTuple):
@@ -40,7 +40,7 @@ class LinkedPath(NamedTuple):
     earlier: "LinkedPath | None"
     event: int
     permutation: int
-    """Renames the processes after the event, to make the vector canonical."""
+    """The renaming of the processes that makes the vector canonical after the event."""
 
     length: int
 
@@ -63,13 +63,13 @@ class Vector:
     explored: list[int] = field(default_factory=list)
     unexplored: dict[int, LinkedPath | None] = field(default_factory=dict)
     messages: int = 0
-    """The union of the networks."""
+    """The union of all networks that were reached with this vector, as a bit mask."""
 
     relevant: int = 0
-    """The messages that were relevant when the networks were last compared."""
+    """The mask of the messages that could still have an effect when this vector's networks were last compared."""
 
     subsumed: int = 0
-    """The number of networks that remained unexplored after that comparison."""
+    """The number of this vector's networks that were skipped as subsumed when the networks were last compared."""
 
 
 class SubsumptionSearch:
@@ -90,7 +90,7 @@ class SubsumptionSearch:
         self.depth = 0
         self.visited_all = False
         self.limit: Limit | None = None
-        self.obstacle: Obstacle | None = None
+        self.give_up_reason: GiveUpReason | None = None
         self.counterexample: Counterexample | None = None
 
         self._options = options
@@ -124,13 +124,13 @@ class SubsumptionSearch:
             if error.limit.kind not in (LimitKind.STATES, LimitKind.DEPTH):
                 raise
             # The paths are not the shortest, so bfs mode may still find a violation within the same limit.
-            self.obstacle = Obstacle(f"the search of maximal networks has reached {error.limit}")
+            self.give_up_reason = GiveUpReason(f"the search of maximal networks has reached {error.limit}")
         except (MemoryError, AsymmetryError):
             raise
         except (AlarmError, OverflowError) as error:
-            self.obstacle = None if self.counterexample else obstacle_of(error)
+            self.give_up_reason = None if self.counterexample else give_up_reason_of(error)
         except Exception as error:  # a model need not be prepared for the deliveries that `Relevance` tries
-            self.obstacle = Obstacle(f"a step that may be unreachable causes {describe(error)}")
+            self.give_up_reason = GiveUpReason(f"a step that may be unreachable causes {describe(error)}")
 
     def _explore(self) -> None:
         steps = self._steps
@@ -316,7 +316,7 @@ class SubsumptionSearch:
             raise OverflowError(TOO_LARGE)
 
     def _tick(self) -> None:
-        """Count a piece of work, and check the limits now and then."""
+        """Count one unit of work, and periodically check the search's limits."""
         if self._ticks % TICKS_PER_BUDGET_CHECK == 0:
             self._require_within_limits()
             self._require_worthwhile()
@@ -326,7 +326,7 @@ class SubsumptionSearch:
         self.budget.require_within_limits(self.states, self.transitions, self.depth, len(self._waiting))
 
     def _require_worthwhile(self) -> None:
-        """Raise OverflowError if a later search has the better chance."""
+        """Raise OverflowError if this search is too large or subsumes too little, so that another search takes over."""
         max_events = self._options.max_events
         events = self.transitions + self._ticks + self._comparisons // COMPARISONS_PER_EVENT
         if max_events and events > max_events * (MAX_EXTENSION if self._subsumed > self.states else 1):

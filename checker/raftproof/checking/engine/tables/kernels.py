@@ -30,22 +30,22 @@ from raftproof.checking.engine.tables.row_kernels import (
 )
 
 KEYS_AHEAD = 8
-"""`compute_moves` prefetches the slot of a move this many keys before it stores the move."""
+"""The prefetch distance of `compute_moves`, in keys."""
 
 UNKNOWN = -1
-"""Marks an entry that is not computed yet."""
+"""The marker for a table entry that is not computed yet."""
 
 DISABLED = -2
-"""Stored instead of a step number if the input is not enabled, or if a delivery has no effect."""
+"""A placeholder for the step number of an input that is not enabled, or of a delivery that has no effect."""
 
 NO_LABEL = -1
 """The label of a step that the constraint ignores: it is always allowed, and leaves the ghost unchanged."""
 
 FORBIDDEN_GHOST = 2**31 - 2
-"""Takes the place of the next ghost if the constraint forbids the step."""
+"""A placeholder for the next ghost after a step that the constraint forbids."""
 
 FORBIDDEN_MOVE = -2
-"""Takes the place of a move if the constraint forbids the step."""
+"""A placeholder for the move of a step that the constraint forbids."""
 
 # A move is `(vector << PERMUTATION_BITS) | permutation`.
 PERMUTATION_BITS = 16
@@ -70,7 +70,7 @@ class LocalArrays(NamedTuple):
     input_starts: np.ndarray
     """[local state] -> where the steps of its inputs start in `input_steps`, or UNKNOWN (MISS_INPUTS)."""
     input_counts: np.ndarray
-    """[local state] -> the number of these steps. Inputs are all events but deliveries, such as timeouts."""
+    """[local state] -> the number of its inputs' steps. Inputs are all events but deliveries, such as timeouts."""
     input_steps: np.ndarray
     """The lists of steps of all local states, one after another."""
     deliveries: np.ndarray
@@ -78,18 +78,18 @@ class LocalArrays(NamedTuple):
     places: np.ndarray
     """[message] -> its number among the messages to its receiver."""
     receivers: np.ndarray
-    """[message] -> pid."""
+    """[message] -> the pid of its receiver."""
     steps: np.ndarray
-    """[step, column]; see the columns above."""
+    """[step, column]: one row for each step of a process. The constants above name the columns."""
     sends: np.ndarray
     """The lists of messages of all steps, one after another."""
     ghost_keys: np.ndarray
-    """With `ghost_values`, a map: (ghost << 32) | label -> next ghost, or FORBIDDEN_GHOST (absent: MISS_GHOST)."""
+    """The keys of a hash map from (ghost << 32) | label to the next ghost or FORBIDDEN_GHOST, in `ghost_values`."""
     ghost_values: np.ndarray
     permuted_local_states: np.ndarray
-    """[local state, permutation] -> local state."""
+    """[local state, permutation] -> the number of the permuted local state."""
     permuted_ghosts: np.ndarray
-    """[ghost, permutation] -> ghost."""
+    """[ghost, permutation] -> the number of the permuted ghost."""
     permutations: np.ndarray
     """[permutation, pid] -> the new pid. Kernels read the numbers of permutations and processes from its shape."""
 
@@ -118,12 +118,12 @@ class VectorArrays(NamedTuple):
     stabiliser_sizes: np.ndarray
     """int32[vector] -> how many permutations leave it unchanged; at least 1, for the identity."""
     move_keys: np.ndarray
-    """With `move_values`, a map: (vector << 32) | step -> move, or FORBIDDEN_MOVE (absent: MISS_MOVE)."""
+    """The keys of a hash map from (vector << 32) | step to the move or FORBIDDEN_MOVE, which `move_values` stores."""
     move_values: np.ndarray
     counts: np.ndarray
-    """int64[VECTOR_COUNT or MOVE_COUNT]."""
+    """int64[]: how many vectors and moves are stored, at VECTOR_COUNT and MOVE_COUNT."""
     scratch: np.ndarray
-    """Three rows like those of `rows`. Only the thread that resolves misses uses them."""
+    """Buffers for three vectors. Only the thread that resolves cache misses uses them."""
 
 
 # Positions in the `counts` of a buffer of successors (`bfs.kernels.BfsSuccessors`).
@@ -133,7 +133,6 @@ OVERFLOWED = 1  # 1 if the buffer was too small; its contents are then useless
 
 @inline
 def permute_vector(permutation, local, row, permuted):
-    """Write a permutation of the vector `row` to `permuted`."""
     processes = local.permutations.shape[1]
     for pid in range(processes):
         permuted[local.permutations[permutation, pid]] = local.permuted_local_states[row[pid], permutation]

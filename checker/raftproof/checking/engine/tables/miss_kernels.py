@@ -42,16 +42,16 @@ class CacheMisses(NamedTuple):
     """The misses of one thread, and the items that it must try again."""
 
     missed: np.ndarray
-    """int64[miss, MISS_KIND or MISS_KEY]. The same miss may occur many times."""
+    """int64[miss, MISS_KIND or MISS_KEY]: the table and the key of each cache miss. A miss may occur many times."""
     deferred: np.ndarray
-    """int64[]: items, as the kernel numbers them. There must be room for all items that the kernel is given."""
+    """int64[]: the work items to retry once the misses are resolved. It must have room for all of a kernel's items."""
     counts: np.ndarray
     """int64[MISS_COUNT or DEFERRED_COUNT]: the used lengths of the two arrays."""
 
 
 @inline
 def record_miss(misses, kind, key):
-    """Record a miss, and return False ("not known").
+    """Record a cache miss, and return False, which the caller passes on to mean that its result is unknown.
 
     A miss for which there is no room is dropped. That is safe: its item is deferred, and will miss again.
     """
@@ -65,6 +65,6 @@ def record_miss(misses, kind, key):
 
 @inline
 def defer(misses, item):
-    """Put an item aside until the misses are resolved."""
+    """Put a work item aside, to be retried after the cache misses are resolved."""
     misses.deferred[misses.counts[DEFERRED_COUNT]] = item
     misses.counts[DEFERRED_COUNT] += 1

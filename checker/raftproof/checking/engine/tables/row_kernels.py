@@ -18,10 +18,10 @@ import numpy as np
 from raftproof.checking.engine.jit.kernel import inline, kernel, read_ahead
 
 EMPTY = -1
-"""Marks a free slot. It is also the result of `map_get` for an absent key."""
+"""The marker for a free slot of a hash table. It is also the result of `map_get` for an absent key."""
 
 LOW_32 = 0xFFFFFFFF
-"""Extracts `low` from a packed pair `(high << 32) | low`."""
+"""The bit mask that extracts `low` from a packed pair `(high << 32) | low`."""
 
 MAX_LOAD_PERCENT = 60
 """A table grows when more than this percentage of its slots is occupied, because linear probing then slows down."""

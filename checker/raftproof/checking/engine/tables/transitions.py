@@ -62,7 +62,7 @@ from raftproof.model.system import labelled
 T = TypeVar("T")
 
 Resolver = Callable[[Array], None]
-"""Computes the entries for the missed keys of one kind."""
+"""A function that computes the missing table entries for an array of keys, all from one kind of cache miss."""
 
 
 class ExecutedStep(NamedTuple):
@@ -216,7 +216,7 @@ class Tables:
             in_two_steps = permute(permute(value, permutations[1]), permutations[-1])
             in_one_step = permute(value, compose(permutations[-1], permutations[1]))
             if in_two_steps != in_one_step:
-                raise ModelError(f"permute is not a permutation: renaming {value!r} twice leads to something else")
+                raise ModelError(f"permute is not a permutation: two renamings of {value!r} do not compose")
         made_by: dict[int, int] = {}  # number -> the first permutation that gives it
         for permutation, number in enumerate(orbit):
             made_by.setdefault(number, permutation)
@@ -459,7 +459,7 @@ class Tables:
 
 
 def for_each(compute: Callable[[int], None]) -> Resolver:
-    """Return a resolver that computes one key at a time."""
+    """Wrap a function that computes the table entry for one key as a `Resolver` for an array of keys."""
 
     def resolve(keys: Array) -> None:
         for key in keys.tolist():

@@ -90,7 +90,7 @@ class Vectors:
         self._tables.compute_entries(keys, compute)
 
     def _make_room(self) -> None:
-        """Make room for one more vector and one more move."""
+        """Grow the tables to hold one more vector and one more move."""
         count = len(self)
         if count >= len(self._rows):
             # Without refcheck, the arrays may move in memory: a view such as `rows` is invalid after this.

@@ -32,10 +32,10 @@ if TYPE_CHECKING:
 DIFFERS = "A step differs from Raft's"
 
 CALLED = "called the rule "
-"""The prefix of an overridden rule's name in `Result.covered`."""
+"""The prefix that marks an item of `Result.covered` as the name of an overridden rule that was called."""
 
 CORE = {module.__name__: module for module in (raft, flow, members)}
-"""The modules with rules."""
+"""The modules of the core that define Raft's rules, and whose coverage is measured."""
 
 OPTIONS = {
     r"joint|outgoing": "--changes 1 --joint",
@@ -97,7 +97,7 @@ def differs_from_raft(bounds: Bounds, runs_own_timers: bool = False) -> Property
 
 
 def without_choices(step: Any) -> object:
-    """Drop the model's conditions for the next step, which survive only if the rules return the identical state."""
+    """Return a step without the pending crash point and `hears_leader` flag, so that two steps can be compared."""
     return step._replace(state=at_rest(step.state)) if hasattr(step, "state") else step
 
 
@@ -139,7 +139,7 @@ def arcs_of(bounds: Bounds, variant: type[Raft], inputs: Mapping[ModelNode, Iter
 
 
 def overridden_rules(variant: type[Raft]) -> list[str]:
-    """Return the rules that a check must run. Opting out of membership changes is no rule, and the report says so."""
+    """Return the names of the `Raft` methods that a variant overrides, apart from opting out of membership changes."""
     declarations = ("__init__", "configuration_after") if has_fixed_members(variant) else ("__init__",)
     rules = inspect.getmembers(Raft, inspect.isfunction)
     return [name for name, rule in rules if name not in declarations and getattr(variant, name) is not rule]
@@ -197,7 +197,7 @@ def missing_branches(file: str, report: dict[str, Any]) -> Iterator[tuple[int, s
 
 
 def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple[str, str, dict[str, Any]]]:
-    """Yield the file, the name and the report of each rule in use. A changed rule has the name of its class, too."""
+    """Yield the file, name and coverage report of each rule in use. An overridden rule's name includes its class."""
     classes = {cls.__name__ for cls in variant.__mro__}
     for module, file in source_files(variant).items():
         taken = [(source, target) for name, source, target in arcs if name == module]
@@ -212,7 +212,7 @@ def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple
 
 @lru_cache(maxsize=256)
 def reports_of_core(file: str, taken: frozenset[tuple[int, int]]) -> dict[str, dict[str, Any]]:
-    """Cache the reports on the core: each one parses the file again, and many explorations take the same arcs."""
+    """Return `reports_of_functions` for a file of the core, cached because many explorations take the same arcs."""
     return reports_of_functions(file, list(taken))
 
 

@@ -21,7 +21,7 @@ FEATURE_NAMES = {name: words for name in (*MAIN_FEATURES, *DECLARATIONS) if (wor
 BEYOND_SUITE = ("larger bounds", "most combinations of many features")
 
 BEYOND_RECOVERY = ("recovery under lossy links or clock drift",)
-"""Recovery's faults cut a link completely or not at all, and all its clocks tick at the same rate."""
+"""What the Recovery property leaves unchecked, because its links never lose only some messages and no clock drifts."""
 
 
 @dataclass(frozen=True)
@@ -92,7 +92,6 @@ def warnings_about_rules(result: Result, coverage: Coverage | None, unchecked: d
 
 
 def checked_names(result: Result | Simulation) -> list[str]:
-    """Return the properties that the verdict is about."""
     if result.counterexample:
         return [result.counterexample.violated]
     return [checked.name for checked in result.properties]

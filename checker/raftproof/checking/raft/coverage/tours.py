@@ -47,7 +47,7 @@ FIXED = Bounds(
     forwarding=True,
     pre_vote=True,
 )
-"""These bounds allow more events of each kind than a tour takes, so that they never forbid a detour."""
+"""The bounds of tours with fixed members. They allow more events than a tour takes, so they never forbid a detour."""
 
 GROWING = replace(FIXED, spares=1, learners=True)
 REPLACING = replace(FIXED, spares=1, joint=True, replacements_only=True)
@@ -108,7 +108,7 @@ def follow_then_lead(run: MacroStepRun, tested: int) -> None:
 
 
 def go_on_without(run: MacroStepRun, tested: int, terms: int = 2) -> None:
-    """Let s0 lead some more terms. In each, the tested server is sent all kinds of messages, and gets none."""
+    """Let s0 lead further terms, in which all kinds of messages are sent to the tested server but not delivered."""
     others = [pid for pid in VOTERS if pid != tested]
     for _ in range(terms):
         run.elect(0, others)
@@ -133,7 +133,7 @@ def learn_terms(run: MacroStepRun, tested: int, campaigns: bool = False) -> None
 
 
 def voter(run: MacroStepRun) -> None:
-    """s2 is a deposed leader, then a follower and a pre-candidate in each later term. At last, it leads again."""
+    """Script a tour in which s2 is deposed, is a follower and a pre-candidate in each term, and then leads again."""
     begin(run, (0, 1))
     follow_then_lead(run, 2)
     go_on_without(run, 2)
@@ -151,7 +151,7 @@ def candidate(run: MacroStepRun) -> None:
 
 
 def leaving_leader(change: core.Change | core.JointChange, run: MacroStepRun) -> None:
-    """s2 appends its own removal, of which the others never hear."""
+    """Script a tour in which the leader s2 appends its own removal, of which the others never hear."""
     begin(run, (0, 1))
     follow_then_lead(run, 2)
     run.change(2, change)
@@ -163,7 +163,7 @@ def leaving_leader(change: core.Change | core.JointChange, run: MacroStepRun) ->
 
 
 def leaving_follower(run: MacroStepRun) -> None:
-    """s2 is replaced by joint consensus. It hears of its removal only because its acknowledgement is late."""
+    """Script a tour in which joint consensus replaces s2, which learns that only because it acknowledges late."""
     begin(run, VOTERS)
     run.give(0, core.TransferLeadership(2))
     run.read(2, (0, 1))
@@ -174,7 +174,7 @@ def leaving_follower(run: MacroStepRun) -> None:
 
 
 def joint(run: MacroStepRun) -> None:
-    """s3 replaces s1 and s2. Only the new voters answer a read, a write and a candidate; then only the old ones."""
+    """Script a tour in which s3 replaces s1 and s2, and first only the new voters answer, then only the old ones."""
     everyone = (*VOTERS, SPARE)
     begin(run, VOTERS)
     run.change(0, core.JointChange(added=frozenset({SPARE}), removed=frozenset({1, 2})), everyone)
@@ -194,7 +194,7 @@ def lose_promotion(run: MacroStepRun) -> None:
 
 
 def learner(run: MacroStepRun) -> None:
-    """s3 is a learner again after it has led, and misses its second promotion."""
+    """Script a tour in which s3 becomes a learner again after it has led, and misses its second promotion."""
     begin(run, VOTERS)
     run.change(0, ADD_LEARNER, (*VOTERS, SPARE))
     run.read(0, (0, SPARE))
@@ -206,7 +206,7 @@ def learner(run: MacroStepRun) -> None:
 
 
 def joining(run: MacroStepRun) -> None:
-    """s3 is added a second time. The new leader's first entry erases the entry by which it was a member."""
+    """Script a tour in which s3 is added twice, because a new leader overwrites the entry that first added it."""
     begin(run, VOTERS)
     lose_promotion(run)
     run.change(1, ADD_VOTER, VOTERS)
@@ -216,7 +216,7 @@ def joining(run: MacroStepRun) -> None:
 
 
 def leading_learner(run: MacroStepRun) -> None:
-    """s3 has the best log, and s0 needs its vote. So it campaigns, serves s2, commits, and steps down."""
+    """Script a tour in which the learner s3 has the best log, so it campaigns, serves s2, commits, and steps down."""
     everyone = (*VOTERS, SPARE)
     begin(run, VOTERS)
     run.change(0, ADD_LEARNER, everyone)
@@ -231,7 +231,7 @@ def leading_learner(run: MacroStepRun) -> None:
 
 
 def busy_leader(run: MacroStepRun) -> None:
-    """s0 has a change, a write, a read, a snapshot and a transfer in flight, when s1 takes over and inherits them."""
+    """Script a tour in which s1 takes over while s0 has a change, write, read, snapshot and transfer in flight."""
     begin(run, (0, 1))
     run.change(0, ADD_VOTER, (0, 1))
     run.write(1, (0, 1))
@@ -248,7 +248,7 @@ def busy_leader(run: MacroStepRun) -> None:
 
 
 def repeat_changes(run: MacroStepRun) -> None:
-    """s1 forwards an addition that was already made, and then a removal twice. s0 inherits the redundant entries."""
+    """Script a tour in which s1 forwards a completed addition, and a removal twice. s0 inherits those entries."""
     everyone = (*VOTERS, SPARE)
     for change in (ADD_VOTER, REMOVE_S2, REMOVE_S2):
         run.change(1, change, everyone)
@@ -268,7 +268,7 @@ def stay_behind(run: MacroStepRun, tested: int) -> None:
 
 
 def stale_leaver(change: core.Change | core.JointChange, run: MacroStepRun) -> None:
-    """s2 appends its removal in its second term. It needs s1 for its reads and its next election; only s0 answers."""
+    """Script a tour in which s2 appends its own removal, and then needs s1 for reads and votes, but only s0 answers."""
     for group in (VOTERS, (0, 2)):
         run.elect(2, group)
         run.read(2, group)
@@ -292,7 +292,7 @@ def stale_learner(run: MacroStepRun) -> None:
 
 
 def stale_joiner(run: MacroStepRun) -> None:
-    """s0 and then s1 add s3, which gets their entries only up to that change. s0 campaigns with the older log."""
+    """Script a tour in which s0 and then s1 add s3, whose log ends at that change. s0 campaigns with the older log."""
     for leader in (0, 1):
         run.elect(leader, VOTERS[leader:])
         run.write(leader)
@@ -314,7 +314,7 @@ def has_log(run: MacroStepRun, pid: int, entries: core.Entries) -> bool:
 
 
 def competing_changes(run: MacroStepRun) -> None:
-    """Two new leaders of four are each asked to remove another voter (the correction of 2015 to thesis 4.1)."""
+    """Script a tour in which two successive leaders of four each remove another voter (the 2015 fix to thesis 4.1)."""
     run.campaign(0, range(4))
     run.change(0, core.Change(3, core.Membership.REMOVED))
     run.campaign(1, (1, 2, 3))
@@ -325,7 +325,7 @@ def competing_changes(run: MacroStepRun) -> None:
 
 
 def large_cluster(servers: int, run: MacroStepRun) -> None:
-    """The first and then the last server lead with a bare quorum, whose logs all differ in length."""
+    """Script a tour in which the first and then the last server lead with a bare quorum of unequal logs."""
     for order in (range(servers), range(servers)[::-1]):
         leader, *followers = order[: majority(servers)]
         run.heartbeat(0, (0, leader))

@@ -28,7 +28,7 @@ OUTPUT_TEXTS: dict[type, tuple[str, str]] = {
     core.ReadReady: ("answers read {0.request_id}", "does not answer read {0.request_id}"),
     core.RefuseNoLeader: ("refuses because it knows no leader", "does not refuse"),
 }
-"""The words for an output, and for its absence."""
+"""For each type of output, the phrase for a server that produces it, and the phrase for one that does not."""
 
 RuleSet = TypeVar("RuleSet")
 """The rules of the core, or the rules of the timers."""
@@ -41,7 +41,7 @@ class RuleEffect(NamedTuple):
     """The difference that changed rules make in one step."""
 
     names: tuple[str, ...]
-    """The responsible methods or attributes."""
+    """The names of the overridden methods or attributes that cause the difference from the standard rules."""
     actual: str
     """What the server does, such as "sends no RequestVoteResponse to s1". The parts that agree are omitted."""
     expected: str

@@ -19,7 +19,7 @@ The first line of their explanations is a summary, and the other lines describe 
 
 
 def lifted_restrictions(bounds: Bounds, checked: Collection[str]) -> dict[str, Any] | None:
-    """Return the restrictions that some of the checked properties lift, as JSON values; None if there are none."""
+    """Return the restrictions of the bounds, such as cut links, that the checked liveness properties lift, or None."""
     names = [name for name in CONTINUING_PROPERTIES if name in checked]
     lifted = [name for name in ("cut", "candidates") if getattr(bounds, name)]
     return {"properties": names, "bounds": lifted} if names and lifted else None

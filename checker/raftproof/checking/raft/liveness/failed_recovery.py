@@ -22,7 +22,7 @@ from raftproof.checking.raft.liveness.timed_cluster import TICK_S, ModelDriver, 
 from raftproof.common.wording import counted, listed
 
 SHOWN_TIMEOUTS = 40
-"""The length of the run that is shown, in election timeouts."""
+"""The length, in election timeouts, of the run that illustrates a failed recovery."""
 
 
 def explain_failed_recovery(failure: Measurement, quorum: Sequence[int], rules: Raft, standard: Raft) -> str:

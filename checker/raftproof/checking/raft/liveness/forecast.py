@@ -40,23 +40,23 @@ from raftproof.common.errors import ModelError
 from raftspec.properties import ELECTION_SAFETY, STATE_MACHINE_SAFETY
 
 HORIZON_TIMEOUTS = 100
-"""A run that has not recovered by then is given up."""
+"""The number of election timeouts after which a run that has not recovered is abandoned."""
 
 MIN_RUNS = 20
 MAX_RUNS = 200
 SAMPLING_EVENTS = 100_000
-"""Between MIN_RUNS and MAX_RUNS, sampling stops after this many events, which take about a second."""
+"""The event budget for sampling, about a second of work. It applies only between MIN_RUNS and MAX_RUNS runs."""
 
 WATCHED_RUNS = 3
 WATCHED_TIMEOUTS = 30
-"""The first runs continue this long after writes have resumed. If writes stop again in any run, all later runs do."""
+"""How many election timeouts the first runs continue after recovery, to detect relapses. After one, all runs do so."""
 
 RUNS_PER_ALTERNATIVE = 3
 
 PERCENTILE = 95
 
 MAX_FIRST_ELECTIONS = 10
-"""Attempts to elect the first leader. Changed rules may need several."""
+"""The maximum number of attempts to elect the first leader. Changed rules may need several."""
 
 WriteOutcome = Literal["uninterrupted", "resumes", "recurring outages", "may not resume", "does not resume"]
 
@@ -311,7 +311,7 @@ class Forecaster:
         return alternatives
 
     def _hardest_starts(self, scenario: FaultScenario) -> Iterator[FaultScenario]:
-        """Yield for each first leader the start in which every other server that could lead has a stale log."""
+        """Yield for each first leader the scenario in which every other server that could lead has a stale log."""
         known = {scenario, *scenario.alternatives()}
         for leader in range(scenario.servers):
             stale = frozenset(self.possible_leaders(scenario)) - {leader}

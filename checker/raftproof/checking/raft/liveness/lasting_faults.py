@@ -10,7 +10,7 @@ from raftproof.common.wording import listed
 Item = TypeVar("Item")
 
 DirectedLink = tuple[int, int]
-"""A sender and a receiver."""
+"""A one-way link, as the ids of its sender and its receiver."""
 
 
 class RegularPause(NamedTuple):
@@ -21,7 +21,7 @@ class RegularPause(NamedTuple):
 
 
 SHORT_PAUSES = (RegularPause(0.7, 1), RegularPause(0.6, 0.8), RegularPause(0.7, 2), RegularPause(0.3, 0.5))
-"""A server with these pauses still answers within an election timeout, so it can belong to a working quorum."""
+"""A pattern of pauses so short that the server still answers within an election timeout, and can be in a quorum."""
 
 LONG_PAUSES = (RegularPause(1.4, 2), RegularPause(2.5, 3))
 
@@ -92,7 +92,6 @@ def server_names(servers: Iterable[int]) -> str:
 
 
 def all_subsets(items: Sequence[Item]) -> Iterator[tuple[Item, ...]]:
-    """Yield the subsets, the smallest first."""
     for size in range(len(items) + 1):
         yield from combinations(items, size)
 

@@ -28,22 +28,22 @@ from raftproof.checking.raft.liveness.timed_cluster import (
 )
 
 MAX_EXACT_SERVERS = 3
-"""The chain of more live servers takes too long to build."""
+"""The most live servers for which a Markov chain is built. A larger chain would take too long."""
 
 MAX_NEW_STATES = 20_000
-"""The limit for the states that one start adds to a chain."""
+"""The maximum number of states that one start state may add to the Markov chain."""
 
 MAX_NEW_ENTRIES = 12
-"""The limit for the growth of a log. If leaders can change any number of times, the chain is infinite."""
+"""The maximum number of entries that a log may gain in the chain, which endless leader changes would make infinite."""
 
 MAX_EQUATIONS = 3_000
-"""The limit for the states of one cycle, whose equations are solved together."""
+"""The maximum number of states in a strongly connected component, whose linear equations are solved together."""
 
 MAX_NEW_OUTCOMES = 200_000
-"""The limit for the outcomes of changed timers that one start computes. Their distributions may grow without end."""
+"""The maximum number of outcomes of custom timers to compute per start state. Their distributions may be unbounded."""
 
 MAX_TERM_GAP = 2
-"""Terms that no log contains are moved this close together, because a server that is cut off may campaign forever."""
+"""The gap to which terms that occur in no log are compressed, because an isolated server may campaign forever."""
 
 PossibleTimers = frozenset[tuple[TimerState, int]]
 """The states that a server's timers may be in, each with a weight that is proportional to its probability."""
@@ -90,7 +90,7 @@ class RecoveryChains:
     def _checked_reactions(
         self, server: core.ServerState, possible: PossibleTimers, event: TimedEvent
     ) -> list[tuple[float, Reaction, PossibleTimers]]:
-        """Return `_all_reactions` of changed timers, unless they are impure or use the time that `weighted` drops."""
+        """Return `_all_reactions` for custom timers. Raises UnsuitableTimersError if a chain cannot model them."""
         self._new_outcomes += len(possible) * len(self._draws)
         if self._new_outcomes > MAX_NEW_OUTCOMES:
             raise UnsuitableTimersError
@@ -104,7 +104,7 @@ class RecoveryChains:
     def _all_reactions(
         self, server: core.ServerState, possible: PossibleTimers, event: TimedEvent
     ) -> list[tuple[float, Reaction, PossibleTimers]]:
-        """Group the outcomes by their effect on the core. So the chain branches when a timer expires, not at a draw."""
+        """Return a server's possible reactions to an event, each with its probability and the next timer states."""
         expired: Counter[tuple[TimerState, tuple[core.Input, ...]]] = Counter()
         for (timers, weight), draw in product(possible, self._draws):
             expired[self._driver.run_timers(server, timers, event, draw)] += weight
@@ -180,7 +180,7 @@ def solve_component(rows: dict[int, dict[int, float]], later: dict[int, float], 
 
 
 def weighted(counts: Counter[TimerState]) -> PossibleTimers:
-    """Return a distribution in its lowest terms, without the one duration that never affects the core."""
+    """Convert counts of timer states to weights in lowest terms, ignoring the irrelevant `leaderless_for`."""
     merged: Counter[TimerState] = Counter()
     for timers, count in counts.items():
         merged[replace(timers, leaderless_for=0)] += count

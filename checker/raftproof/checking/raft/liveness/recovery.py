@@ -22,10 +22,10 @@ from raftspec import properties
 RECOVERY = properties.RECOVERY.name
 
 RANDOM_FAULTS = 40
-"""Random faults for each kind of state."""
+"""The number of random lasting faults to try from each kind of start state."""
 
 RANDOM_FAULTS_WITH_CHANGES = 4
-"""Membership changes make about ten times as many kinds of state."""
+"""The value that replaces RANDOM_FAULTS with membership changes, which give ten times as many kinds of start state."""
 
 
 class RecoveryMonitor:
@@ -47,7 +47,7 @@ class RecoveryMonitor:
     def _is_quorum(
         self, servers: Servers, committed: core.Entries, group: Collection[int], down: frozenset[int]
     ) -> bool:
-        """Decide as `has_live_quorum` does. A live server outside the group may still spread its pending change."""
+        """Return whether a group is a quorum as in `has_live_quorum`, counting other live servers' pending changes."""
         logs = [whole(server.log) for server in servers if server.id not in down]
         complete_logs = [log for log in logs if log[: len(committed)] == committed]
         return all(self._elects(group, members_in(log, self._bounds)) for log in (committed, *complete_logs))

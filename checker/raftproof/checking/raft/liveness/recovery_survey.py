@@ -28,24 +28,24 @@ MAX_EXPECTED_TIMEOUTS_WITH_PAUSES = 50
 """The greatest accepted recovery time if processes pause, which they do for up to three quarters of the time."""
 
 HORIZON_IN_LIMITS = 15
-"""A run is stuck if it takes this many times the limit. A cluster within the limit practically never takes so long."""
+"""The multiple of the recovery time limit after which a run counts as stuck. A healthy run hardly ever gets there."""
 
 RUNS_FOR_MEAN = 30
-"""If one run exceeds the limit, the mean of this many other runs decides."""
+"""The number of further runs whose mean recovery time decides a case, after one run has exceeded the limit."""
 
 CHAIN_TICKS_PER_TIMEOUT = 3
-"""Few ticks keep the chains small. They make split votes likelier, so a failure is decided again with ten ticks."""
+"""Ticks per election timeout in the coarse Markov chains. These overstate split votes, so failures are rechecked."""
 
 MAX_OVERSIZED_FAULTS = 8
-"""After this many faults whose chains were too large, the survey builds no more chains."""
+"""The number of faults with oversized Markov chains after which the survey only samples."""
 
 MAX_QUORUMS = 6
-"""The limit for each group of faults at the edge of a quorum. Nine servers have 126 minimal quorums."""
+"""The most minimal quorums, or groups just short of a quorum, to build faults from. Nine servers have 126."""
 
 LONG_RUN_SHARE = 0.05
 LONG_RUN_WRITES = 40
 LONG_RUN_STEADY_TIMEOUTS = 20
-"""Some runs have enough writes to fill the window of an unreachable follower, and enough time for rare outages."""
+"""How many election timeouts a long run must stay available: enough to fill a follower's window and see outages."""
 
 
 class Trial(NamedTuple):
@@ -84,7 +84,7 @@ class Measurement(NamedTuple):
     """The expected recovery time, in election timeouts."""
     is_exact: bool = False
     error: str | None = None
-    """The exception that ended the run."""
+    """The text of the exception that ended the run, if there was one."""
 
 
 @dataclass
@@ -95,7 +95,7 @@ class SurveyCounts:
     exact_cases: int = 0
     sampled_cases: int = 0
     oversized_chains: int = 0
-    """The sampled cases that should have been exact."""
+    """The number of cases that were sampled, because their Markov chain was too large to solve exactly."""
 
 
 class RecoverySurvey:
@@ -143,7 +143,7 @@ class RecoverySurvey:
         return mean if mean.expected > trial.limit else None
 
     def _decide(self, trial: Trial) -> Measurement | None:
-        """Solve the chain of a case. A fault whose chain is too large gets long random runs instead."""
+        """Compute a case's expected recovery time from its Markov chain, or from random runs if that is too large."""
         expected = None
         try:
             if trial.fault not in self._oversized and len(self._oversized) < MAX_OVERSIZED_FAULTS:
@@ -192,7 +192,7 @@ def measure(first: Trial, driver: ModelDriver, runs: int = RUNS_FOR_MEAN) -> Mea
 def draw_faults(
     random: Random, start: Servers, quorums: Sequence[frozenset[int]], random_faults: int
 ) -> Iterator[LastingFault]:
-    """Yield faults at the edge of a quorum, and then random faults.
+    """Yield faults that leave barely a quorum or barely less, and then random faults.
 
     First only a minimal quorum is alive. Then a leader reaches all servers, but hears just too few: unless it steps
     down, its heartbeats keep the others from electing a leader.
@@ -211,7 +211,7 @@ def draw_faults(
 
 
 def exact_faults(servers: int) -> Iterator[LastingFault]:
-    """Yield the faults whose chains are solved; none for a large cluster."""
+    """Yield the faults whose recovery time is computed exactly, by a Markov chain. A large cluster has none."""
     if servers > MAX_EXACT_SERVERS:
         return
     yield from all_topologies(servers)

@@ -9,7 +9,7 @@ from raftimpl.timers import TimerState
 from raftproof.checking.raft.liveness.timed_cluster import Reaction, Servers, TimedCluster, TimedEvent, TimedState
 
 STEADY_TIMEOUTS = 4
-"""A run has recovered once writes have been possible for this long. In this time, every timer can expire twice."""
+"""How many election timeouts writes must stay possible for a run to count as recovered. Each timer can expire twice."""
 
 
 class SampledRun(NamedTuple):
@@ -22,7 +22,7 @@ class SampledRun(NamedTuple):
     outages: int
     """How often writes stopped again after they had resumed."""
     servers: Servers
-    """The servers at the end."""
+    """The states of the servers at the end of the run."""
 
 
 def sample_run(

@@ -23,7 +23,7 @@ MAX_SHOWN_STEPS = 9
 MAX_SHOWN_ENTRIES = 5
 
 ENDLESS_STEPS = 200
-"""An episode of this length counts as a loop of its own."""
+"""The number of steps from which an episode counts as an endless exchange of messages."""
 
 
 class TakenStep(NamedTuple):
@@ -43,7 +43,7 @@ class Ending(NamedTuple):
     """The part of a run that is shown step by step: a title, and episodes with a prefix for each."""
 
     start: int
-    """The number of episodes that lead there."""
+    """The number of episodes before the repeating end of the stuck run begins."""
     title: str
     episodes: list[tuple[str, Episode]]
 
@@ -125,7 +125,7 @@ def message_pattern(episode: Episode) -> Hashable:
 
 
 def periodic_episodes(episodes: Sequence[Episode]) -> Ending | None:
-    """Return the loop whose repetitions cover the longest end of the run."""
+    """Return the shortest sequence of episodes whose repetitions cover the longest suffix of the run, or None."""
     patterns = [message_pattern(episode) for episode in episodes]
     loops = []
     for period in range(1, len(patterns) // 2 + 1):

@@ -34,13 +34,13 @@ from raftproof.checking.raft.rule_effects import differ
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Step, System, Value
 
 MORE_TERMS = 2
-"""Number of additional terms in which the survivors may start elections; see `more_terms`."""
+"""The number of additional terms in which the survivors may start elections; see `more_terms`."""
 
 NEW_WRITE = b"new"
-"""Command of the write requested after the failure; the run before uses w1, w2, ..."""
+"""The command of the write that is requested after the failures. Earlier writes use w1, w2 and so on."""
 
 NO_NEW_WRITE = "No New Write"
-"""Property whose counterexample is a behaviour that reaches the goal."""
+"""The name of a pseudo-property whose counterexample is a behaviour in which the survivors commit the new write."""
 
 FAILED = None
 
@@ -51,10 +51,10 @@ TICK_EVERY = 256
 """Number of visited states between two checks of the time."""
 
 MAX_SYNCHRONOUS_STEPS = 500
-"""A synchronous run gives up after about this many steps, because changed rules may exchange messages forever."""
+"""The approximate step limit of a synchronous run, because changed rules may exchange messages forever."""
 
 MAX_ESTIMATED_STEPS = 50_000
-"""The estimate gives up after this many steps, because messages that never occur together may make it infinite."""
+"""The step limit of the over-approximation in `_may_reach_goal`, which may otherwise never end."""
 
 Nodes = tuple[ModelNode, ...]
 
@@ -64,7 +64,7 @@ class UnfinishedError(Exception):
 
 
 def more_terms(bounds: Bounds) -> int:
-    """Return the number of terms after a failure. A learner that wins an election steps down, and so uses one up."""
+    """Return how many more terms the survivors get. A learner that wins an election steps down, and so uses one up."""
     return MORE_TERMS + 1 if bounds.learners else MORE_TERMS
 
 
@@ -123,7 +123,7 @@ class Continuations:
         self._tick = tick
         self._next_round = cache(self._run_round)  # runs from different situations soon converge
         self.hopeless: set[GlobalState] = set()
-        """Fully explored states that cannot reach the goal, with all their successors."""
+        """The states already known to be unable to commit the new write, because all their successors were explored."""
 
     def search(self, situation: Situation) -> Counterexample | None:
         """Return a behaviour that leads to the goal, None if there is none within the bounds.
@@ -156,7 +156,7 @@ class Continuations:
         return None
 
     def _run_round(self, quiet: GlobalState) -> list[Successor]:
-        """Return the steps that follow from the likeliest input that changes a quiet cluster, if there is one."""
+        """Give an idle cluster the most promising input that changes it; return the steps until it is idle again."""
         for first in sorted(self._semantics.successors(quiet), key=lambda successor: order_of(quiet, successor)):
             state = quiet
             steps: list[Successor] = []
@@ -261,13 +261,12 @@ class Continuations:
 
 
 def only_sends(before: GlobalState, successor: Successor) -> bool:
-    """Return whether a step changes nothing but the network."""
     after = successor.state
     return after is not None and after != before and after.vector == before.vector
 
 
 def order_of(state: GlobalState, successor: Successor) -> tuple[bool, bool, bool, int, int]:
-    """Return a sort key that puts the likeliest successors first; it does not affect the answer.
+    """Return a sort key that puts first the successors most likely to reach the goal. It does not affect the answer.
 
     Deliveries come before timeouts. Leaders continue before elections start, and confirm their leadership by heartbeats
     before they receive a write. Among the other servers, those with the most up-to-date logs are elected first.

@@ -118,7 +118,6 @@ def liveness_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
 
 
 def leader_of(nodes: Nodes) -> core.ServerState | None:
-    """Return the leader with the highest term."""
     leaders = (node.server for node in nodes if leads(node.server))
     return max(leaders, key=lambda server: server.current_term, default=None)
 
@@ -311,7 +310,7 @@ class SynchronousCluster:
     # The network
 
     def _give(self, nodes: Nodes, inputs: list[tuple[int, Any]]) -> Quiet:
-        """Give inputs to servers, and deliver all messages that follow."""
+        """Give inputs to servers, and deliver all messages that result from them."""
         now = list(nodes)
         hears_leader = leader_of(nodes) is not None
         answered: set[AnsweredRead] = set()

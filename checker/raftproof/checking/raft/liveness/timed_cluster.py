@@ -21,23 +21,23 @@ TICKS_PER_TIMEOUT = 10
 """Heartbeat intervals in an election timeout, as in the default `Timing` of a real server."""
 
 TICK_S = 1 / 8
-"""Close to the default heartbeat interval, for timers that contain seconds. Unlike 0.1, it adds up without rounding."""
+"""The length of a tick in seconds. It is close to the default heartbeat interval but, unlike 0.1, exact in binary."""
 
 WRITE = b"new"
 TEST_WRITE = b"probe"
 
 MAX_EVENTS_PER_TICK = 5_000
-"""More events count as an endless exchange of messages."""
+"""The maximum number of events in one tick. Any more count as an endless exchange of messages."""
 
 TEST_WRITE_HEARTBEATS = 3
-"""Rounds of heartbeats that a write may wait for, because changed rules may send entries only with a heartbeat."""
+"""The number of heartbeat rounds that a test write may take, since changed rules may send entries only then."""
 
 CACHED_STEPS = 100_000
 
 Servers = tuple[core.ServerState, ...]
 
 Known = TypeVar("Known")
-"""What is known about a server's timers: their state in a random run, or a distribution of states in the chain."""
+"""The type of what is known about a server's timers: one state in a random run, or a distribution in a Markov chain."""
 
 
 class EndlessExchangeError(Exception):
@@ -83,11 +83,11 @@ class TimedState(NamedTuple, Generic[Known]):
     waiting: tuple[Addressed, ...] = ()
     """The events that slow or paused servers have not handled yet."""
     phase: int = 0
-    """Ticks since the last pause began."""
+    """The number of ticks since the latest periodic pause began."""
 
 
 React = Callable[[core.ServerState, Known, TimedEvent], Sequence[tuple[float, Reaction, Known]]]
-"""Returns the possible results of an event at one server: a probability, the reaction, and the next timers."""
+"""A function that returns a server's possible reactions to an event, each with its probability and next timers."""
 
 
 class ModelDriver:

@@ -52,7 +52,7 @@ DERIVED = "the bounds end before the server acts on its stale configuration"
 ONLY_LIVENESS = "the specification describes only safety, not liveness"
 
 MIN_TOPIC_LENGTH = 4
-"""Shorter words occur in unrelated descriptions by chance."""
+"""The minimum length of a search word for mutants, because shorter words occur in unrelated descriptions by chance."""
 
 MUTANTS: dict[str, Mutant] = {}
 

@@ -73,7 +73,7 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple
 
 
 def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
-    """Return the properties that need a run from every state. They suit only small bounds.
+    """Return the liveness properties, which are checked only on request because they start a run from every state.
 
     In those runs, the links of `bounds.cut` heal and any server may campaign: see `continuations`.
     """

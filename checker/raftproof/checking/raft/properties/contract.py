@@ -280,7 +280,6 @@ CLAUSES: dict[properties.RaftProperty, Clause] = {
 
 
 def contract_properties(bounds: Bounds) -> list[Property]:
-    """Return the clauses as properties of a cluster's steps."""
     return [property_of(entry, clause, bounds) for entry, clause in CLAUSES.items()]
 
 

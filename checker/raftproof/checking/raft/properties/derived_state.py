@@ -51,7 +51,7 @@ SAMPLE_LOGS = (
     core.Log((), core.Snapshot(1, 1, b"")),
     *(core.Log().extended((core.Entry(1, None, members),)) for members in SAMPLE_CONFIGURATIONS),
 )
-"""A custom field counts as derived from the log if `start` gives it different values for some of these logs of s0."""
+"""Sample logs of s0. A custom field counts as derived from the log if `start` gives it different values for them."""
 
 
 def derived_state_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
@@ -107,7 +107,7 @@ class RestartComparison:
         yield from self._stale_fields(server, restarted)
 
     def _answers(self, server: core.ServerState, restarted: core.ServerState) -> Iterator[tuple[str, object, object]]:
-        """Yield each question about the members, with the answers for the server and for its copy."""
+        """Yield each membership query, with its results for the running server and for its restarted copy."""
         rules = self._rules
         members = rules.configuration(server)
         yield "configuration()", members, rules.configuration(restarted)

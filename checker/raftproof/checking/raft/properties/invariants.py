@@ -36,7 +36,7 @@ P = TypeVar("P", bound=Predicate)
 
 
 STATE_INVARIANTS: list[Property] = []
-"""Filled by `@invariant`, in the order of this file."""
+"""All state invariants, in the order in which `@invariant` registers them."""
 
 
 def invariant(

@@ -44,10 +44,10 @@ from raftproof.oracle.trace_format import TraceConfiguration, TraceState, TraceS
 from raftproof.proving.flexible_quorums import FlexibleQuorums
 from raftspec import properties
 
-NAME = properties.REFINES_THE_SPECIFICATION.name
+REFINEMENT_NAME = properties.REFINES_THE_SPECIFICATION.name
 
 REMEMBERED = 100_000
-"""Maximum number of cached verdicts."""
+"""The maximum number of steps whose refinement verdicts are cached."""
 
 LEADER = core.Role.LEADER
 CANDIDATE = core.Role.CANDIDATE
@@ -66,7 +66,7 @@ class Observed(NamedTuple):
     restarted: core.ServerState | None
     """The server after a crash at the end of the step, or None."""
     voters: frozenset[int] = frozenset()
-    """The voters of the first configuration."""
+    """The voters of the initial configuration."""
     lost_entries: int = 0
     """The number of entries at the end of the log that the server had not yet written when it crashed."""
 
@@ -172,7 +172,7 @@ class Refinement:
             return []
 
     def _visible(self, step: Observed) -> Observed:
-        """Return the step as `holds` sees it, but with the servers' own names."""
+        """Return a step reduced to the fields that the specification has, without renaming its servers."""
         servers = len(self._names)
         return step._replace(
             before=visible(step.before, servers),
@@ -197,7 +197,7 @@ class Refinement:
         def renamed(server: core.ServerState) -> core.ServerState:
             if server.match_index and len(server.match_index) > len(names):
                 raise ModelError(
-                    f"{NAME!r} is checked for {len(names)} servers; a leader has {len(server.match_index)}"
+                    f"{REFINEMENT_NAME!r} is checked for {len(names)} servers; a leader has {len(server.match_index)}"
                 )
             return permute_server(visible(server, len(names)), names)
 
@@ -367,4 +367,4 @@ def refines(servers: int, spares: int = 0, quorums: FlexibleQuorums | None = Non
     """Return the property that every step of a cluster is a sequence of specified actions."""
     checker = refinement(servers, spares, quorums)
     source = properties.REFINES_THE_SPECIFICATION.description
-    return always_step(NAME, checker.holds, source=source, symmetric=True, explain=checker.explanation)
+    return always_step(REFINEMENT_NAME, checker.holds, source=source, symmetric=True, explain=checker.explanation)

@@ -26,7 +26,7 @@ from raftproof.checking.raft.macro_steps import Group, RandomRun, kind_of_input
 from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader
 from raftproof.checking.raft.properties import raft_properties, safety
 from raftproof.checking.raft.properties.contract import CLAUSES
-from raftproof.checking.raft.properties.refinement import NAME, last_step, refinement
+from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, last_step, refinement
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.errors import UsageError
 from raftproof.common.randomness import Rng
@@ -84,7 +84,7 @@ class KnownDeviation(NamedTuple):
 
 def is_deviation(found: Counterexample | None) -> bool:
     """Return whether a counterexample ends in a forbidden step, and shows no more than that."""
-    return found is not None and found.violated == NAME
+    return found is not None and found.violated == REFINEMENT_NAME
 
 
 def kind_of_deviation(step: Sequence[Any], bounds: Bounds, rules: type[Raft]) -> str:
@@ -104,7 +104,7 @@ def tolerating(checked: Property, known: Collection[KnownDeviation], bounds: Bou
     Other properties are returned unchanged.
     """
     kinds = {deviation.kind for deviation in known if deviation.servers == bounds.servers}
-    if checked.name != NAME or not kinds:
+    if checked.name != REFINEMENT_NAME or not kinds:
         return checked
 
     def is_allowed_or_known(*step: Any) -> bool:
@@ -193,7 +193,7 @@ def consequence_of(
     """
     larger = enlarged(bounds)
     # A clause of the contract or a stale configuration would also end the search before any harm is done.
-    skipped = {NAME, DERIVED_STATE_FOLLOWS_THE_LOG.name, *(clause.name for clause in CLAUSES)}
+    skipped = {REFINEMENT_NAME, DERIVED_STATE_FOLLOWS_THE_LOG.name, *(clause.name for clause in CLAUSES)}
     of_bounds = {checked.name for checked in raft_properties(bounds, variant) if checked.kind is PropertyKind.ALWAYS}
     wants_all = of_bounds <= set(names)  # the larger bounds have reads, and so one more property
     properties = [

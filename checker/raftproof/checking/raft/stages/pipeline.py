@@ -46,7 +46,7 @@ from raftproof.checking.raft.liveness.recovery import RECOVERY, RecoveryMonitor
 from raftproof.checking.raft.process import ProcessWithRefusals, RaftProcess, has_fixed_members
 from raftproof.checking.raft.properties import on_request, raft_properties
 from raftproof.checking.raft.properties.reachability import reachability_of_changes
-from raftproof.checking.raft.properties.refinement import NAME
+from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
 from raftproof.checking.raft.properties.user_defined import with_core_classes
 from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules_loader import Variant, code_of, needs_full_audit, variant_named
@@ -61,7 +61,7 @@ from raftproof.checking.raft.stages.deviations import (
 )
 from raftproof.checking.raft.stages.levels import smaller_levels
 from raftproof.checking.raft.system import BoundsConstraint, raft_system
-from raftproof.checking.raft.term_by_term import UNCOUNTED, by_terms, narrowing_to, suits_terms, without_counts
+from raftproof.checking.raft.term_by_term import UNCOUNTED, by_terms, reduction_to, suits_terms, without_counts
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.capacity import default_memory
 from raftproof.common.errors import UsageError, unknown_name
@@ -405,7 +405,7 @@ def is_worth_dividing(level: RaftCheck) -> bool:
 def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Result:
     """Explore one case, passing `options` to `run_check`, and search for the consequences of any deviation."""
     budget = Budget(SearchLimits(max_seconds=options.get("max_seconds"), max_memory=options.get("max_memory")), None)
-    others = replace(problem, properties=tuple(name for name in problem.properties if name != NAME))
+    others = replace(problem, properties=tuple(name for name in problem.properties if name != REFINEMENT_NAME))
 
     def search_others(seconds: float | None) -> Result:
         return others.search(case, **options | {"max_seconds": seconds})
@@ -414,16 +414,18 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
     if has_deviation_to_follow(first):
         rules = variant_named(problem.variant)
         result = follow_deviation(first, rules, problem.properties, budget, search_others, PropertyResult)
-        refinement = [replace(checked, verdict="deviates") for checked in first.properties if checked.name == NAME]
+        refinement = [
+            replace(checked, verdict="deviates") for checked in first.properties if checked.name == REFINEMENT_NAME
+        ]
         properties = (*result.properties, *refinement)
         result = replace(
             result, properties=properties, complete=result.complete and not result.limit, seconds=budget.seconds
         )
     elif problem.known_deviations:  # the refinement has ignored some steps, so it has not been shown to hold
-        if any(narrowing.reason.alarm == NAME for narrowing in result.narrowings):
+        if any(reduction.reason.alarm == REFINEMENT_NAME for reduction in result.narrowings):
             # A false alarm about the refinement has reduced the bounds for all properties. The others can do better.
             result = in_remaining_time(search_others, budget)
-        rest = tuple(checked for checked in result.properties if checked.name != NAME)
+        rest = tuple(checked for checked in result.properties if checked.name != REFINEMENT_NAME)
         result = replace(result, properties=rest, warning=None if result.counterexample else IGNORED_DEVIATIONS)
     found = result.counterexample or result.deviation
     if problem.tour and found:  # report the counts that the counterexample needs, not those of the whole tour
@@ -528,8 +530,8 @@ def narrowed(result: Result, bounds: Bounds) -> Result:
         checked if checked.witness_depth is not None else replace(checked, verdict="inconclusive")
         for checked in result.properties
     )
-    narrowing = narrowing_to(bounds, result.clock_failure)
-    return replace(result, properties=properties, narrowings=(narrowing,), bounds=bounds.to_dict())
+    reduction = reduction_to(bounds, result.clock_failure)
+    return replace(result, properties=properties, narrowings=(reduction,), bounds=bounds.to_dict())
 
 
 def bounds_containing(found: Counterexample, problem: RaftCheck) -> Bounds:

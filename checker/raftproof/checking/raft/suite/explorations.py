@@ -46,7 +46,7 @@ class Exploration(NamedTuple):
     fallback: Bounds | None = None
     """Smaller bounds for a search that cannot go term by term, and might never finish `bounds`."""
     seeds: range | None = None
-    """The seeds of sampled runs, which replace the exploration. `bounds` then only selects the properties."""
+    """The seeds of random runs that replace an exhaustive search, or None. `bounds` then only selects properties."""
 
     @property
     def is_exhaustive(self) -> bool:
@@ -77,20 +77,19 @@ ONE_CRASH = Bounds(crashes=1, saved_commits=True, lost_entries=True)
 PROMOTION = Bounds(
     writes=0, changes=2, spares=1, learners=True, promotions_only=True, candidates=S0_THEN_S1, cut=((0, 2), (2, 3))
 )
-"""s0 promotes the learner s3, and s2 can elect s1 without that entry. No smaller cluster can lose a promotion."""
+"""The smallest bounds in which a promotion can be lost: s0 promotes s3, and s2 can elect s1 without that entry."""
 
 FIVE_SERVER_ELECTIONS = Exploration(
     "elections with five",
     Bounds(servers=5, writes=0, crashes=1, candidates=S0_THEN_S1, cut=((0, 3), (0, 4), (1, 2))),
     ("Leaders of two terms",),
 ).unrestricted()
-"""In the fallback, s1 can be elected by two servers that have never heard of the first leader."""
+"""Elections among five servers. Even its fallback lets s1 be elected by two that never heard of the first leader."""
 
 SNAPSHOTS_AND_CRASHES = Exploration(
     "snapshots and crashes", replace(ONE_CRASH, servers=2, crash_points=True, compactions=1, candidates=S0_THEN_S1)
 )
-"""A leader loses unwritten entries here, which no tour covers. This exploration runs before the tours, because the
-suite executes every step a second time, under a tracer, until all branches of the rules have run."""
+"""An exploration of snapshots and crashes, in which a leader loses unwritten entries, which no tour covers."""
 
 BY_HAND = (
     Exploration(
@@ -266,11 +265,11 @@ BY_HAND = (
         "Figure 8", Bounds(terms=4, writes=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),))
     ).unrestricted(),
 )
-"""Short explorations come first, so that most bugs are reported within seconds."""
+"""The hand-written explorations, each on one topic. Short ones come first, so that most bugs show within seconds."""
 
 
 def bounds_for(one: Feature, other: Feature) -> Bounds:
-    """Return the smallest bounds in which two features meet. Each term has another leader."""
+    """Return the smallest bounds that exercise two features together, with a different leader in each term."""
     bounds = one.added_to(other.added_to(Bounds(terms=1, writes=0)))
     if bounds.joint and not bounds.learners:  # all joint changes together have too many states
         bounds = replace(bounds, spares=1, replacements_only=True)
@@ -300,7 +299,7 @@ def for_missing_pairs(given: Sequence[Exploration]) -> Iterator[Exploration]:
 
 
 MAX_UNRESTRICTED_VOTERS = 4
-"""Each further voter multiplies the leader's states, and the permutations under which changed rules are audited."""
+"""The most voters for which writes are explored without restrictions. Each one multiplies the states to audit."""
 
 
 def for_writes_among(servers: int) -> Exploration:
@@ -318,7 +317,7 @@ WITH_TIMERS = (
     Exploration("timers of five", replace(ONE_ELECTION, servers=5, pre_vote=True), also=(RECOVERY,)),
     Exploration("timers and snapshots", replace(ONE_ELECTION, servers=4, compactions=1), also=(RECOVERY,)),
 )
-"""Lasting faults with fixed members, like "PreVote". Learners and changes come from `TIMED_TOURS` and `PROMOTION`."""
+"""The explorations that check recovery from lasting faults in clusters with fixed members."""
 
 TIMED_TOURS = ("outgoing leader", "leading learner", "competing changes")
 
@@ -330,7 +329,7 @@ def for_tour(name: str) -> Exploration:
 
 
 QUICK = 10
-"""The first hand-written explorations find the common bugs, with shorter counterexamples than a tour."""
+"""How many of the `BY_HAND` explorations run before the tours. They find common bugs, with shorter counterexamples."""
 
 SUITE = (
     *BY_HAND[:QUICK],
@@ -352,4 +351,4 @@ def for_sampled_batch(number: int) -> Exploration:
 
 
 SAMPLED = tuple(map(for_sampled_batch, range(1, SAMPLED_BATCHES + 1)))
-"""The runs that follow the suite for changed rules; see `sampling`. Our own rules have a proof instead."""
+"""The batches of random runs that follow the suite for changed rules. The standard rules have a proof instead."""

@@ -48,13 +48,13 @@ MEDIUM_COST_S = 2
 SAMPLED_COST_S = 10
 
 MAX_COST_TO_DEVIATION_S = 10
-"""Even a large search soon reaches a deviation that a comparison has seen."""
+"""The most seconds that an exploration is assumed to need to reach a deviation that random runs have already seen."""
 
 DEVIATION_COST_S = 5
 """The additional cost of searching for the consequences of a deviation."""
 
 EARLY_COST_S = 80
-"""The total cost of the early explorations. It is limited because they cannot skip each other's deviations."""
+"""The total time budget of the explorations that are moved ahead, which cannot skip each other's deviations."""
 
 CHANCE_AFTER_DEVIATION = 0.5
 CHANCE_WITH_OWN_TIMERS = 0.4
@@ -62,13 +62,13 @@ CHANCE_AFTER_DIFFERENCE = 0.06
 CHANCE_OF_SAMPLED_RUNS = 0.1
 CHANCE_OF_LIVENESS = 0.003
 CHANCE_AFTER_CALL = 0.01
-"""The chance of an exploration whose comparison has called a changed rule, but always got the standard answer."""
+"""The estimated chance that an exploration finds a violation, if its random runs called a changed rule to no effect."""
 
 
 def likely_explorations(
     suite: Sequence[Exploration], clues: Mapping[str, Clues], has_own_timers: bool = False
 ) -> list[Exploration]:
-    """Return the most promising explorations, the best one first. Ties keep the order of the suite."""
+    """Return the explorations most likely to find a violation, best first. Ties keep the order of the suite."""
     chosen: list[Exploration] = []
     covered: Counter[Difference] = Counter()
     has_deviation = any(found.forbidden for found in clues.values())
@@ -104,7 +104,7 @@ def usual_cost(part: Exploration) -> float:
 
 
 def chance_from(part: Exploration, clues: Clues, covered: Counter[Difference]) -> float:
-    """Guess the chance of a violation. `covered` counts the earlier explorations that have each difference."""
+    """Estimate the chance that an exploration finds a violation. `covered` counts earlier ones with each difference."""
     if clues.has_violation:
         return 1
     novelty = max((1 / (1 + covered[difference]) for difference in clues.differences), default=0)

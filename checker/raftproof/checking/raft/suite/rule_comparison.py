@@ -39,7 +39,7 @@ from raftproof.checking.raft.process import (
     without_custom_fields,
 )
 from raftproof.checking.raft.properties import safety
-from raftproof.checking.raft.properties.refinement import NAME
+from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
 from raftproof.checking.raft.rules_loader import Variant, variant_named
 from raftproof.checking.raft.suite.explorations import Exploration
 from raftproof.checking.raft.suite.sampling import INPUT_WEIGHTS, LazyProcess, SwarmRun
@@ -50,7 +50,7 @@ from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 
 RUNS_PER_TERM = 2
-"""The number of random runs in a comparison, for each term that its bounds allow."""
+"""The number of random runs, per term in the bounds, on which changed rules are compared with the standard rules."""
 
 MACRO_STEPS_PER_TERM = 5
 
@@ -58,10 +58,10 @@ DELAY_CHANCE = 0.08
 """The chance that a random run leaves a message in flight, so that it may arrive late."""
 
 MAX_JUDGED = 6
-"""A comparison judges only this many steps with the same difference, because some rules differ in every step."""
+"""The maximum number of steps with the same difference to check for violations. Some rules differ in every step."""
 
 MAX_COMPARISON_S = 5
-"""A comparison takes a fraction of a second. After this much CPU time, we assume that a rule never returns."""
+"""The CPU time after which a comparison of rules is abandoned, on the assumption that a rule never returns."""
 
 
 class Difference(NamedTuple):
@@ -79,7 +79,7 @@ class Clues:
     """What the comparison of one exploration has seen."""
 
     reaching: set[type] = field(default_factory=set)
-    """The classes of the messages and inputs that have called a changed rule."""
+    """The classes of the messages and inputs whose steps have called a changed rule."""
     differences: Counter[Difference] = field(default_factory=Counter)
     forbidden: set[type] = field(default_factory=set)
     """The classes of the messages and inputs whose steps have deviated, or have violated a property."""
@@ -89,7 +89,7 @@ class Clues:
 def compare_rules(
     variant: Variant, suite: Sequence[Exploration], only: Collection[str] = (), max_seconds: float | None = None
 ) -> dict[str, Clues]:
-    """Return the clues about each exploration, by name. The explorations after the first violation are skipped.
+    """Compare changed rules with Raft's on random runs of each exploration, until one finds a violation.
 
     Call this function in a worker, because it sets an alarm, and the rules may change global variables.
     """
@@ -187,7 +187,7 @@ class RuleComparison:
                 self._judge_liveness(after.processes)
         if broken:
             clues.forbidden.add(difference.input)
-            clues.has_violation |= broken != NAME
+            clues.has_violation |= broken != REFINEMENT_NAME
 
 
 def similarity_key(node: ModelNode, input: Any) -> object:

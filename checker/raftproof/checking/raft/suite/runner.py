@@ -33,10 +33,10 @@ MAX_STATES = 2_000_000
 """The default limit of one exploration: changed rules may have infinitely many states."""
 
 GRACE_S = 5
-"""A worker is interrupted this long after the limit of time."""
+"""How many seconds after its time limit a worker is interrupted."""
 
 WAVE_ENDS = (2, 10, 41)
-"""For changed rules, the suite waits for this many explorations, so that the later ones can skip their deviations.
+"""The positions at which the suite for changed rules waits for all earlier explorations, to skip their deviations.
 
 Fixed waves keep the result independent of which worker is faster. A deviation is known only for one cluster size, so
 the last wave ends just after the first explorations of two servers.
@@ -52,7 +52,7 @@ class SuiteTask(NamedTuple):
 
 
 def prepare_fork_server() -> None:
-    """Do once what each exploration would repeat. No rule may run here, because the user's module may replace it."""
+    """Preload what all explorations need. No rule may run here, because the user's module may replace it."""
     import_module("raftproof.checking.engine.abstraction.search")
     import_module("coverage")
     inspect.stack()  # coverage.py calls this when it starts, and the first call looks up the files of all modules
@@ -147,14 +147,14 @@ def plan_waves(suite: Sequence[Exploration], tasks: Tasks, run: "SuiteRun", budg
 
 
 def share_limits(limits: SearchLimits, tasks: Tasks, explorations: int) -> tuple[int, Budget]:
-    """Return how many explorations may run at a time, and a budget with the limits of each."""
+    """Return how many explorations may run at a time, and a budget with each exploration's share of the limits."""
     total = limits.max_memory or (default_memory() if tasks.shares_memory else None)
     width, memory = tasks.share_memory(total, explorations)
     return width, Budget(replace(limits, max_memory=memory, max_states=limits.max_states or MAX_STATES), None)
 
 
 def with_given_time_limit(result: Result | None, limits: SearchLimits) -> Result | None:
-    """Name the user's time limit in a result. Its task had only the time that was left."""
+    """Return a timed-out result with the user's time limit in place of the remaining time that its task was given."""
     if result is not None and result.has_reached(LimitKind.TIME):
         return replace(result, limit=Limit.at(LimitKind.TIME, limits.max_seconds))
     return result

@@ -13,7 +13,7 @@ from raftproof.common.report.model import Block, Paragraph, render
 from raftproof.common.wording import counted, counted_states, listed
 
 MAX_DETAILED_MUTANTS = 2
-"""With more mutants, the short report describes only those with an unexpected result."""
+"""The most mutants that the short report describes individually. Beyond it, only unexpected results are described."""
 
 INDENT = "    "
 
@@ -35,7 +35,6 @@ def invisibility_note(mutant: Mutant) -> Iterator[str]:
 
 
 def result_summary(row: CheckedMutant) -> str:
-    """Return a mutant's result as one line."""
     found = row.result.counterexample
     if found:
         outcome = f"violates {found.violated} after {counted(found.length, 'step')}"

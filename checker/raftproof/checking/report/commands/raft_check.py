@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from raftproof.checking.engine import Counterexample, Result, Simulation
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.core_branches import Coverage
-from raftproof.checking.raft.coverage.result import RaftResult, checked_names, uncovered_parts
+from raftproof.checking.raft.coverage.result import RaftResult, checked_names, features_outside, uncovered_parts
 from raftproof.checking.raft.coverage.situations import SituationCount, count_situations
 from raftproof.checking.raft.liveness.continuations import lifted_restrictions, lifting_text
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
@@ -174,7 +174,7 @@ def coverage_rows(
     coverage: Coverage, situations: Sequence[SituationCount], bounds: Bounds | None, verbose: bool
 ) -> list[Block]:
     if not verbose:
-        return coverage_summary(coverage, situations)
+        return coverage_summary(coverage, situations, omits_features=bool(bounds and features_outside(bounds)))
     advice = "larger bounds or the default suite" if bounds else "larger bounds"
     return [*coverage_blocks(coverage, advice), *situation_blocks(situations)]
 

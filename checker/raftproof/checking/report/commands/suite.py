@@ -83,8 +83,8 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
         lines += wrapped(recovery_summary(SurveyCounts(**result.counts)), "      ")
     if result.warning and not result.counterexample:
         lines += wrapped(sentence(result.warning), "      ")
-    for narrowing in result.narrowings:
-        lines += wrapped(sentence(str(narrowing)), "      ")
+    for reduction in result.narrowings:
+        lines += wrapped(sentence(str(reduction)), "      ")
     return "\n".join(lines)
 
 

@@ -188,7 +188,7 @@ def narrated(continuation: Counterexample) -> Narration:
 
 
 def survivors(example: CellExample) -> list[str]:
-    """Return, for each survivor, its differences from a newly started server."""
+    """Return a line for each surviving server that says how its state differs from that of a newly started server."""
     raft = Raft(len(example.situation))  # of the members, only the ids matter here
     lines = []
     for pid, node in enumerate(example.situation):

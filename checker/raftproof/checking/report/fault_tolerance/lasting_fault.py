@@ -113,7 +113,6 @@ class FaultAnswer(BaseResult):
     error: str | None = None
     violation: str | None = None
     differs_from_raft: bool = False
-    """Whether the changed rules or timers have had an effect."""
 
     @property
     def conclusion(self) -> Conclusion:
@@ -140,7 +139,7 @@ class FaultAnswer(BaseResult):
 
     @property
     def _failing_starts(self) -> list[FaultScenario]:
-        """The starts that the question includes, and from which the same fault stops writes."""
+        """The scenarios (first leader and stale logs) within the user's question in which the fault stops writes."""
         failing = [other.scenario for setting in self.settings for other in setting.alternatives if not other.recovers]
         return [start for start in dict.fromkeys(failing) if self._asks_about(start)]
 
@@ -309,7 +308,7 @@ def alternative_lines(answer: FaultAnswer) -> Iterator[str]:
 
 
 def conditions_of(starts: Sequence[FaultScenario], given: FaultScenario) -> Iterator[str]:
-    """Yield clauses that say how some starts differ from the given start. Similar starts share a clause."""
+    """Yield clauses that say how some initial conditions differ from the `given` ones. Similar ones share a clause."""
     simple = [start for start in starts if start in given.alternatives()]
     if leaders := [start.leader for start in simple if start.leader != given.leader]:
         yield f"{any_of(leaders)} starts as leader"

@@ -14,7 +14,7 @@ from raftproof.narration.svg import svg_file
 from raftproof.proving.report.zones_picture import CHARACTER_WIDTH, LINE_HEIGHT, MARGIN, TEXT_WIDTH, text
 
 LINK_SIGNS = {(True, True): "<->", (True, False): "-->", (False, True): "<--", (False, False): " x "}
-"""By whether the server of the row reaches the server of the column, and the reverse."""
+"""The symbol for a link, keyed by (the row's server reaches the column's, the column's reaches the row's)."""
 
 # Sizes in pixels. A point is a complex number.
 SERVER_RADIUS = 20
@@ -70,7 +70,7 @@ def topology_text(scenario: FaultScenario) -> str:
 
 
 def topology_picture(scenario: FaultScenario, captions: Sequence[tuple[bool, str, str]]) -> str:
-    """Return an SVG file with the servers on a circle. A caption is whether it is good news, a title and a sentence."""
+    """Return an SVG picture of the servers and links. Each caption is (is good news, title, sentence)."""
     radius = 35 + 14 * scenario.servers
     centre = complex(radius + SERVER_RADIUS + NOTES_SPACE + MARGIN, radius + NOTES_SPACE)
     directions = [rect(1, math.tau * (server / scenario.servers - 1 / 4)) for server in range(scenario.servers)]
@@ -119,7 +119,7 @@ def draw_link(start: complex, end: complex, working_directions: int) -> Iterator
 
 
 def draw_server(scenario: FaultScenario, server: int, point: complex, outward: complex) -> Iterator[str]:
-    """Yield a circle, with its notes on the outside, where no link runs."""
+    """Yield the SVG elements of one server: a circle, and its notes on the outward side, where no link runs."""
     colour = "bad" if server in scenario.fault.down else "t2" if server in scenario.stale else "ink"
     x, y = round(point.real), round(point.imag)
     paint = f'stroke="currentColor" stroke-width="{3 if server == scenario.leader else 1}" fill="currentColor"'

@@ -85,7 +85,7 @@ def leader_commits(k: State) -> Claim:
 
 @Witness
 def commit_at(index: Number, p: Server, k: Step) -> Term:
-    """A step after which a server has committed an index."""
+    """Choose the first step after which server p has committed `index`, once the leader's configuration is final."""
     return all_of(k >= SETTLED, server(k + 1, p).commit_index >= index)
 
 

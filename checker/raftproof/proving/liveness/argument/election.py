@@ -116,7 +116,7 @@ def passive_servers_get_no_answers(start: Start, k: Step) -> Claim:
 
 @Witness
 def interruption(start: Start, k: Step) -> Term:
-    """A live server has a reason to campaign, other than a vote for the candidate."""
+    """Choose the first step that gives a live server a reason to campaign, other than a vote for the candidate."""
     is_vote = all_of(actor(k) == actor(start), gets(k, core.VoteResponse))
     return all_of(k > start, is_live(actor(k)), step(k).may_advance, negation(is_vote))
 
@@ -471,7 +471,7 @@ def voters_hear_no_leader(start: Start, k: State, p: Server) -> Claim:
 
 
 def is_own_round(start: Start, j: Start) -> Term:
-    """Return whether the candidate begins a round in a step, and does not win at once."""
+    """Return whether the candidate begins a round of votes in step j of its election, and does not win at once."""
     is_early = all_of(start <= j, time(j) < time(start) + 2 * DELAY, any_of(j == start, step(j).before.campaigns))
     return all_of(is_early, actor(j) == actor(start), votes.asks_for_votes(j), step(j).after.campaigns)
 

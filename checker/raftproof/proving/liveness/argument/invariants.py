@@ -53,7 +53,7 @@ def step_invariants_hold(k: State, p: Server, index: Number) -> Claim:
     return Claim(
         [k >= 0],
         all_of(
-            step_lemmas.is_no_stranger(state),
+            step_lemmas.follows_or_is_listed(state),
             step_lemmas.knows_itself(state),
             step_lemmas.has_only_current_reads(state),
             step_lemmas.has_committed_in_time(state, index),
@@ -148,7 +148,7 @@ def core_is_restricted(k: Step, p: Server) -> Claim:
         [k >= 0],
         all_of(
             implies(gets(k, Append), step(source(k)).after.lists(actor(k))),
-            negation(step_lemmas.appends_as_stranger(now)),
+            negation(step_lemmas.appends_while_unlisted(now)),
             implies(all_of(gets(k, Restart), now.before.leads), now.after.lists(actor(k))),
             implies(is_change, step_lemmas.may_follow(now.before, now.after, p)),
         ),
@@ -304,7 +304,7 @@ def leadership_is_continuous(j: State, i: State, k: State, p: Server) -> Claim:
 
 @Witness
 def heartbeat(p: Server, q: Server, term: Number, t: Number, k: Step) -> Term:
-    """Server q gets a message that the leader p of a term has sent after a time."""
+    """Choose the first step after time t in which server q receives an Append from p, the leader of `term`."""
     is_from_leader = all_of(gets(k, Append), step(k).sender == p, step(k).input.term == term)
     return all_of(actor(k) == q, is_from_leader, time(k) > t)
 

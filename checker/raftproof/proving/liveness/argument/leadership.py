@@ -102,13 +102,13 @@ def is_trouble(start: Start, k: Step) -> Term:
 
 @Witness
 def trouble(start: Start, p: Server, k: Step) -> Term:
-    """After the election, a server has a reason to campaign, or hears of a newer term."""
+    """Choose the first step after the election in which server p has a reason to campaign, or hears of a newer term."""
     return all_of(actor(k) == p, is_trouble(start, k))
 
 
 @Witness
 def downfall(start: Start, k: Step) -> Term:
-    """The leader steps down, or one of its live members has a reason to campaign or hears of a newer term."""
+    """Choose the first step in which the leader steps down, or a live member may campaign or hears of a newer term."""
     steps_down = all_of(k >= end_of_election(start), negation(step(k).after.leads_in(own_term(start))))
     is_member = all_of(is_live(actor(k)), candidate(start, k).is_member(actor(k)))
     return if_else(actor(k) == actor(start), steps_down, all_of(is_member, is_trouble(start, k)))
@@ -262,7 +262,7 @@ def heartbeats_prevent_campaigns(start: Start, j: Step) -> Claim:
 
 
 def two_heartbeats_before(k: Step) -> Term:
-    """Return a time after which a heartbeat is sent that is answered before a step."""
+    """Return the time two heartbeat intervals and two message delays before step k."""
     return time(k) - 2 * HEARTBEAT_INTERVAL - 2 * DELAY
 
 
@@ -380,7 +380,7 @@ def leader_finds_its_quorum(start: Start, k: Step) -> Claim:
 
 @Witness
 def resignation(start: Start, k: Step) -> Term:
-    """The candidate steps down because it is no voter, and has committed. It has heard no other leader."""
+    """Choose the first step in which the elected candidate steps down as a non-voter, having heard no other leader."""
     is_new = step(k).after.term > step(start).before.term
     return all_of(
         actor(k) == actor(start),

@@ -39,7 +39,7 @@ def single_configuration(k: Step) -> Term:
 
 
 SETTLED = if_else(single_configuration.exists(), single_configuration(), ELECTED + 1)
-"""From this step on, the members of the leader stay."""
+"""The step from which the stable leader's configuration no longer changes."""
 
 
 def is_peer(p: Server) -> Term:
@@ -119,12 +119,12 @@ def leader_has_a_live_quorum() -> Claim:
 
 
 def next_beat(k: State, delays: int = 0) -> Term:
-    """Return a heartbeat timeout of the leader that is some delays later than a step."""
+    """Return a step in which the leader sends a heartbeat, at least `delays` message delays after step k."""
     return beat(LEADER, time(k) + delays * DELAY)
 
 
 def is_entries_arrival(k: Step) -> Term:
-    """Return whether a live member gets a message that the settled leader has sent."""
+    """Return whether step k delivers to a live member an Append that the leader sent with its final configuration."""
     return all_of(gets(k, Append), step(k).sender == LEADER, source(k) >= SETTLED, is_peer(actor(k)))
 
 
@@ -195,7 +195,7 @@ def match_index_grows(j: State, k: State, p: Server) -> Claim:
 
 
 def fits(k: Step) -> Term:
-    """Return whether the message of a step began at or before match_index when it was sent."""
+    """Return whether the Append received in step k had a prev_log_index of at most match_index when it was sent."""
     return step(k).input.prev_log_index <= leader(source(k)).match_index(actor(k))
 
 

@@ -22,7 +22,7 @@ from raftproof.proving.liveness.logic import Claim, Lemma, Witness
 from raftproof.proving.liveness.views import Append, Forwarded, Number, Read, Write, is_live
 
 LOOK_BACK = HEARTBEAT_INTERVAL + DELAY
-"""In each interval of this length, a heartbeat is sent and arrives."""
+"""A duration within which the leader always sends a heartbeat that also arrives."""
 
 
 def last_heartbeat(k: State, p: Server) -> Term:
@@ -31,7 +31,7 @@ def last_heartbeat(k: State, p: Server) -> Term:
 
 
 def is_ready(k: State, intervals: int = 2) -> Term:
-    """Return whether the leader has settled long enough ago for all members to follow it."""
+    """Return whether state k is at least `intervals` times LOOK_BACK after the leader's configuration became final."""
     return time(k) >= time(SETTLED) + intervals * LOOK_BACK
 
 

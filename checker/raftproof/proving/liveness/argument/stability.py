@@ -28,7 +28,7 @@ from raftproof.proving.liveness.views import Number
 
 @Witness
 def retirement(start: Start, k: Step) -> Term:
-    """In state k, the candidate is no voter, and has committed its last change and a new entry."""
+    """Choose the first state in which the candidate is a non-voter, and has committed its changes and a new entry."""
     now = candidate(start, k)
     is_done = all_of(
         negation(now.is_voter(now.id)), negation(now.has_pending_change), now.commit_index > cluster(start).last_commit

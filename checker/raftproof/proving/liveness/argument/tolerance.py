@@ -16,7 +16,7 @@ from raftproof.proving.liveness.views import Number, is_live, live_servers
 
 SERVERS = unknown("servers")
 FAILURES = unknown("failures")
-"""The number of the first voters, and of those of them that are not live."""
+"""The number of initial voters that are not live. SERVERS is the number of all initial voters."""
 
 
 def is_minority(failures: Number, servers: Number) -> Term:

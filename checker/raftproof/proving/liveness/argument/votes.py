@@ -31,7 +31,7 @@ def is_in_time(j: Start, k: Step) -> Term:
 
 @Witness
 def spoiler(j: Start, k: Step) -> Term:
-    """A step that makes the candidate give up, or that keeps a voter from voting for it."""
+    """Choose the first step that ends the campaign begun in step j, or keeps a voter from voting for its candidate."""
     now, candidate = step(k), step(j).after
     is_rival = all_of(gets(k, core.RequestVote), now.sender != candidate.id)
     is_sticky = all_of(now.hears_leader, negation(gets(j, core.TimeoutNow)))
@@ -85,7 +85,7 @@ def candidates_ask_every_voter(j: Start, p: Server) -> Claim:
 
 
 def is_running(j: Start, k: State) -> Term:
-    """Return whether a fair round is still open in a state, and all steps before that are in time."""
+    """Return whether the fair round of votes begun in step j is still open in state k, and within its time limit."""
     return all_of(is_fair_round(j), is_open(j, k), is_in_time(j, k - 1))
 
 
@@ -111,7 +111,7 @@ def candidates_wait(j: Start, k: State, p: Server) -> Claim:
 
 @Witness
 def grant(j: Start, p: Server, k: Step) -> Term:
-    """Server p gives the candidate its vote for this round."""
+    """Choose the first step in which server p grants its vote in the round that began in step j."""
     candidate, now = step(j).after, step(k)
     is_asked = if_else(candidate.is_candidate, gets(k, core.RequestVote), gets(k, core.RequestPreVote))
     response = now.sent(core.VoteResponse, candidate.id)

@@ -44,7 +44,7 @@ STEP_LEMMAS: list[StepLemma] = []
 
 
 SAFEGUARDS: list[StepLemma] = []
-"""The step lemmas that no lemma uses. They refute rules that get stuck in a situation which the assumptions exclude."""
+"""The step lemmas that no proof uses. They refute rules that get stuck in a situation that the assumptions exclude."""
 
 
 def safeguard(lemma: StepLemma) -> StepLemma:
@@ -228,11 +228,11 @@ def restarts_with_its_members(step: StepView, peer: Id) -> Term:
     return has_same_members(step.before, step.after, peer)
 
 
-def is_no_stranger(state: ServerView) -> Term:
+def follows_or_is_listed(state: ServerView) -> Term:
     return any_of(state.is_follower, state.lists(state.id))
 
 
-def appends_as_stranger(step: StepView) -> Term:
+def appends_while_unlisted(step: StepView) -> Term:
     has_grown = all_of(negation(step.is_from_leader), step.after.last_index > step.before.last_index)
     return all_of(negation(step.input.is_a(Restart)), has_grown, negation(step.after.lists(step.after.id)))
 
@@ -240,5 +240,5 @@ def appends_as_stranger(step: StepView) -> Term:
 @step_lemma()
 def strangers_only_follow(step: StepView) -> Term:
     """A server that its own configuration does not list neither campaigns nor leads."""
-    is_kept = all_of(is_no_stranger(step.after), negation(appends_as_stranger(step)))
-    return implies(is_no_stranger(step.before), is_kept)
+    is_kept = all_of(follows_or_is_listed(step.after), negation(appends_while_unlisted(step)))
+    return implies(follows_or_is_listed(step.before), is_kept)

@@ -210,7 +210,7 @@ def sends_heartbeats(step: StepView, peer: Id) -> Term:
 
 
 def is_answer(response: MessageView) -> Term:
-    """Return whether an AppendEntriesResponse says more than its term."""
+    """Return whether a message is an AppendEntriesResponse that succeeds or names an index, not only a term."""
     return all_of(response.is_a(core.AppendEntriesResponse), any_of(response.is_granted, response.index > 0))
 
 

@@ -7,7 +7,7 @@ from raftproof.proving.liveness.views import MAX_COUNTER, Append, MessageView, S
 
 
 def has_small_numbers(step: StepView) -> Term:
-    """Return whether the state and the input give a server no excuse for sending a huge number."""
+    """Return whether all terms, indexes and read rounds in a step's initial state and input are within their limits."""
     given = step.input
     is_small = all_of(
         given.is_plausible, given.term < MAX_COUNTER, implies(given.is_a(Append), given.end < MAX_COUNTER)

@@ -56,7 +56,7 @@ def log_ends_with_the_entries(step: StepView) -> Term:
 
 
 def stays_with(step: StepView, peer: Id) -> Term:
-    """Return whether a leader keeps its term and its members, of which this is one."""
+    """Return whether a step leaves the server as leader of its term with unchanged members, which include `peer`."""
     return all_of(step.after.leads_in(step.before.term), negation(step.appends_change), step.before.is_peer(peer))
 
 
@@ -74,7 +74,7 @@ def is_probing(leader: ServerView, peer: Id) -> Term:
 
 
 def is_aligned(leader: ServerView, peer: Id) -> Term:
-    """Return whether the next message begins where the logs are known to match."""
+    """Return whether the leader's next_index for `peer` directly follows its match_index."""
     return leader.next_index(peer) == leader.match_index(peer) + 1
 
 

@@ -41,7 +41,6 @@ def negated(expression: ast.expr) -> ast.expr:
 
 
 def round_quotient(rounding: str, quotient: Quotient) -> ast.expr:
-    """Return an integer expression for one of ROUNDINGS."""
     numerator, denominator = quotient
     if denominator == 1:
         return numerator

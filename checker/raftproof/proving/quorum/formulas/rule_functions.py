@@ -31,7 +31,7 @@ MAX_FLOAT_DENOMINATOR = 2**14
 MAX_ROUNDING_ERRORS = 8
 
 FLOATS_EXACT_UP_TO = 1_000_000
-"""The largest cluster for which the floats of a function are proved to stay within those limits."""
+"""The largest n for which a rule's floating-point arithmetic is proved to round like exact arithmetic."""
 
 SUPPORTED = "expected only + - * / // % >>, comparisons, if, min, max, int, math.ceil and math.floor"
 INEXACT = "its result may depend on the rounding errors of floats; write the rule as text, where fractions are exact"
@@ -86,7 +86,7 @@ class TracedCall:
     def decide(self, condition: Any) -> bool:
         """Return the outcome of a comparison on this path. If both are possible, plan a call for the other one."""
         if len(self.outcomes) >= MAX_COMPARISONS_PER_PATH:
-            self.refuse(f"it compares n more than {MAX_COMPARISONS_PER_PATH} times; expected no loop up to n")
+            self.refuse(f"it compares n more than {MAX_COMPARISONS_PER_PATH} times; expected no loop that depends on n")
         if len(self.outcomes) < len(self.planned):
             outcome = self.planned[len(self.outcomes)]
         else:
@@ -107,7 +107,7 @@ def is_power_of_two(number: int) -> bool:
 
 
 def in_both_orders(operation: Callable[["TracedNumber", "TracedNumber"], Any]) -> tuple[Any, Any]:
-    """Return the two methods of an operator, with the traced number on the left and on the right."""
+    """Return an operator's normal and reflected methods, such as `__add__` and `__radd__`, for a traced number."""
     return (
         lambda self, other: operation(self, self.operand(other)),
         lambda self, other: operation(self.operand(other), self),
@@ -349,7 +349,7 @@ def trace_function(function: Callable[[Any], Any], n: Any) -> FunctionFormula:
         defined = z3.If(is_taken, z3.And([divisor != 0 for divisor in path.divisors]), defined)
         if not waiting:
             return FunctionFormula(SymbolicInt(size, defined), uses_floats)
-    raise NoFormulaError(f"it has more than {MAX_PATHS} paths; expected no loop up to n")
+    raise NoFormulaError(f"it has more than {MAX_PATHS} paths; expected no loop that depends on n")
 
 
 def require_small_floats(path: TracedCall) -> None:

@@ -18,7 +18,7 @@ from raftproof.proving.quorum.formulas.symbolic_int import SymbolicBool, Symboli
 MAX_CHARACTERS = 200
 MAX_NODES = 100
 MAX_REWRITTEN_NODES = 2_000
-"""The limit for a rule without its fractions. Each nested int() triples the size."""
+"""The maximum number of syntax nodes in a rule after its fractions are rewritten. Each nested int() triples them."""
 MAX_NUMBER = 10**9
 
 ARITHMETIC: dict[type, Callable[[Any, Any], Any]] = {
@@ -42,7 +42,7 @@ CHOICES: dict[str, Callable[[Any, Any], Any]] = {"min": operator.le, "max": oper
 EXPECTED = "expected an expression of n, numbers, + - * / // %, ceil, floor, min, max and 'a if n > 3 else b'"
 
 Compute = Callable[[Any], Any]
-"""Computes the value of an expression from n, an int or a SymbolicInt."""
+"""A compiled rule expression: a function of n, which is an int or a SymbolicInt."""
 
 
 class RuleText:
@@ -87,7 +87,6 @@ def shown(text: str) -> str:
 
 
 def refusal(node: ast.expr, text: str, reason: str = "") -> UsageError:
-    """Return the error for an unsupported part of a rule."""
     part = ast.get_source_segment(text, node) if text.isascii() else None
     where = f"{shown(part)} in the rule {shown(text)}" if part and part != text else f"rule {shown(text)}"
     return UsageError(f"invalid {where}: {reason or EXPECTED}")
@@ -132,7 +131,7 @@ def rounding_advice(node: ast.expr, text: str, is_maximum: bool) -> str:
 
 
 def number(node: ast.expr, text: str) -> Compute:
-    """Return the computation of a number. Raises UsageError if the expression is not supported."""
+    """Compile a numeric expression into a function of n. Raises UsageError if the expression is not supported."""
     match node:
         case ast.Constant(value=int(value)) if not isinstance(value, bool):
             if value > MAX_NUMBER:
@@ -160,7 +159,7 @@ def number(node: ast.expr, text: str) -> Compute:
 
 
 def condition(node: ast.expr, text: str) -> Compute:
-    """Return the computation of a condition: a bool or a SymbolicBool. Raises UsageError if it is not supported."""
+    """Compile a condition into a function of n. Raises UsageError if the condition is not supported."""
     match node:
         case ast.Compare(left=left, ops=ops, comparators=others) if all(type(op) in COMPARISONS for op in ops):
             numbers = pairwise([number(part, text) for part in (left, *others)])
@@ -176,7 +175,7 @@ def condition(node: ast.expr, text: str) -> Compute:
 
 
 def best_of(is_better: Callable[[Any, Any], Any], operands: list[Compute]) -> Compute:
-    """Return the computation of a minimum or a maximum. Python's own `min` and `max` would branch on n."""
+    """Return a function of n that computes a minimum or a maximum. Python's own `min` and `max` would branch on n."""
 
     def better(a: Any, b: Any) -> Any:
         decided = is_better(a, b)

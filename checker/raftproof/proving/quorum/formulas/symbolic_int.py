@@ -14,7 +14,7 @@ import z3
 from raftproof.common.errors import UsageError
 
 Operation = Callable[[Any, Any], Any]
-"""Makes a Z3 term of two others."""
+"""A binary operation on Z3 terms."""
 
 
 def floor_quotient(a: Any, b: Any) -> Any:
@@ -46,7 +46,7 @@ class SymbolicBool(SymbolicValue):
 
 
 def compared(operation: Operation) -> Any:
-    """Return the method of a comparison."""
+    """Return a comparison method for `SymbolicInt`, such as `__lt__`, that applies `operation`."""
 
     def method(self: "SymbolicInt", other: object) -> SymbolicBool:
         right = symbolic_int(other)

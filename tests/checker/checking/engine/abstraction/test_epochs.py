@@ -161,9 +161,9 @@ def test_a_complete_search_has_every_state_and_step_of_reference_mode(system: Sy
         assert system.processes[0].flaw == "special process"
         event("asymmetric")
         return
-    event(search.obstacle or "complete")
+    event(search.give_up_reason or "complete")
     if not search.visited_all:
-        assert system.processes[0].flaw, search.obstacle
+        assert system.processes[0].flaw, search.give_up_reason
         return
     vectors, steps = reachable(system)
     assert set(steps) <= set(checked_steps)

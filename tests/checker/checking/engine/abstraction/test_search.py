@@ -79,7 +79,7 @@ def test_no_harmful_mutant_holds(name: str) -> None:
     search = AbstractionSearch(raft_system(mutant.bounds, mutant.variant), properties, SearchOptions())
     search.run()
     assert not search.visited_all
-    assert search.counterexample or search.obstacle.alarm
+    assert search.counterexample or search.give_up_reason.alarm
 
 
 class Coin:
