@@ -37,6 +37,7 @@ TWO_COLUMNS = r"""<div class="use" markdown>
 </div>
 </div>
 """
+FOLDER_LINK = re.compile(r"\[(`\w+/`)\]\(\w+/README.md\)")
 SAVING_COMMAND = re.compile(r"```sh\nraftproof (check [^`]*--save) found\n```")
 HOME_COUNTEREXAMPLE = "counterexample.html"
 WORKER_SHIM = "search/worker_from_disk.js"
@@ -88,7 +89,7 @@ def write_home_counterexample(readme: str, site: Path) -> None:
 def home_page(readme: str) -> str:
     """Turn the project's README into the home page, with a counterexample that visitors can step through."""
     text, _, _ = readme.rpartition("[All documents]")  # the site has its own navigation
-    text = USE.sub(TWO_COLUMNS, text.replace("](docs/", "]("))
+    text = USE.sub(TWO_COLUMNS, FOLDER_LINK.sub(r"\1", text).replace("](docs/", "]("))
     return PICTURE.sub(FRAME.format(f"{HOME_COUNTEREXAMPLE}#0", "A counterexample that you can step through"), text)
 
 

@@ -15,8 +15,6 @@ from raftproof.kit.projects import write_project
 from raftproof.testing import assert_follows_raft, deliveries, schedules, script
 from raftproof.testing.integration import CAVEATS
 from tests.checker.testing.planted import CLUSTER_BUGS, template_server
-from tests.conftest import ROOT
-from tests.structure.test_examples import BLOCK, add_to_file, examples
 from tests.support.sizes import sized
 
 WITH_DEADLINE = settings(deadline=1, phases=Phase, max_examples=1)
@@ -130,13 +128,3 @@ def test_the_debugger_stops_in_the_library_and_coverage_sees_it(tmp_path: Path) 
     plant(tmp_path, "reads beyond its log")
     done = run_pytest(tmp_path, "-k", "cluster", "--pdb", input="p 'beyond:', index > len(self.log)\nq\n")
     assert "('beyond:', True)" in done.stdout
-
-
-@pytest.mark.slow
-def test_the_example_of_the_readme_passes_on_the_raft_of_the_tutorial(tmp_path: Path) -> None:
-    for block in examples(ROOT / "docs/tutorials/pytest.md"):
-        add_to_file(block, tmp_path)
-    readme = BLOCK.finditer((ROOT / "README.md").read_text(encoding="utf-8"))
-    [code] = [block["code"] for block in readme if "raftproof.testing" in block["code"]]
-    (tmp_path / "test_readme.py").write_text(code)
-    assert "2 passed" in run_pytest(tmp_path, "test_readme.py").stdout

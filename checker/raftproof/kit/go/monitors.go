@@ -40,7 +40,7 @@ type monitors struct {
 	arrivedTypes   int             // during a liveness test: a bit for each type of message
 
 	seen      map[uint32]bool
-	sightings [][3]uint32
+	firstHits [][3]uint32
 }
 
 func (m *monitors) begin(first membership) {
@@ -223,7 +223,7 @@ func (w *world[M]) relation(server, other int) uint32 {
 func (w *world[M]) sight(family, hash uint32) {
 	if feature := hash>>3*5 + family; !w.seen[feature] {
 		w.seen[feature] = true
-		w.sightings = append(w.sightings, [3]uint32{feature, uint32(w.position), uint32(w.operationEvents)})
+		w.firstHits = append(w.firstHits, [3]uint32{feature, uint32(w.position), uint32(w.operationEvents)})
 	}
 }
 

@@ -115,7 +115,7 @@ func (c *cluster[M]) play(tape request, patience int, withEvents bool) (played p
 			played.Suspicion = fmt.Sprint("panic: ", failure)
 			played.Traceback, played.Input = traceback(), p.lastInput
 		}
-		played.Steps, played.Features, played.Events = p.steps, p.sightings, p.events
+		played.Steps, played.Features, played.Events = p.steps, p.firstHits, p.events
 	}()
 	p.start(c, tape)
 	for position := range len(operations) / 4 {

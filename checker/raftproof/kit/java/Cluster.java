@@ -12,7 +12,7 @@ import java.util.function.BiFunction;
  * the hash of a server's state for explorations. Extend {@link Server}, and call {@link #serve}.
  */
 final class Cluster {
-    static final String KIT_VERSION = "0.1.0";
+    static final String KIT_VERSION = "0.2.0";
 
     private static final Gson GSON = new GsonBuilder().serializeNulls()
             .setFieldNamingPolicy(FieldNamingPolicy.LOWER_CASE_WITH_UNDERSCORES).create();

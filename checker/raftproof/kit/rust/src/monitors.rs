@@ -57,7 +57,7 @@ pub struct Monitors {
     /// For each server, its abstract state and what it does not know yet.
     abstract_states: [(u32, u32); MAX_SERVERS],
     features: HashSet<u32>,
-    pub sightings: Vec<[u32; 3]>,
+    pub first_hits: Vec<[u32; 3]>,
 }
 
 impl Monitors {
@@ -271,7 +271,7 @@ impl Monitors {
     fn sight(&mut self, family: u32, hash: u32) {
         let feature = (hash >> 3) * 5 + family;
         if self.features.insert(feature) {
-            self.sightings.push([feature, self.position, self.operation_events]);
+            self.first_hits.push([feature, self.position, self.operation_events]);
         }
     }
 }

@@ -73,7 +73,7 @@ pub fn play<S: Server>(
     let mut world = player.world;
     world.discard();
     let events = world.events.unwrap_or_default();
-    PlayedTape { steps: world.steps, features: world.monitors.sightings, suspicion, events, ..played }
+    PlayedTape { steps: world.steps, features: world.monitors.first_hits, suspicion, events, ..played }
 }
 
 #[derive(Default)]
