@@ -53,8 +53,17 @@ class FailurePattern(NamedTuple):
         A known pattern matches if it has the same symptom and cause, and if all of its unusual events and settings,
         such as a restart, occur in this run too.
         """
-        alike = (other for other in known if other.symptom == self.symptom and other.cause in (self.cause, ANY_CAUSE))
-        return next((other for other in alike if other.needs <= self.needs), None)
+        symptom = without_ticks(self.symptom)
+        alike = (other for other in known if without_ticks(other.symptom) == symptom)
+        return next(
+            (other for other in alike if other.cause in (self.cause, ANY_CAUSE) and other.needs <= self.needs), None
+        )
+
+
+def without_ticks(symptom: Symptom) -> Symptom:
+    """Return a symptom under the name that it has in a run without ticks. One timer's bug can neglect either duty."""
+    name = SAME_DUTY_WITHOUT_TICKS.get(symptom.requirement)
+    return symptom._replace(requirement=name) if name else symptom
 
 
 def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePattern:

@@ -14,12 +14,14 @@ from raftproof.judging.adapter.replay import Schedule
 from raftproof.oracle.trace_format import Other
 
 RESTART = "a restart"
+MEMBERSHIP_CHANGE = "a membership change"
+EVEN_VOTERS = "an even number of voters"
 
 UNUSUAL_EVENTS: Mapping[EventKind, str] = {
     "crash": RESTART,
     "restart": RESTART,
-    "change": "a membership change",
-    "change_voters": "a membership change",
+    "change": MEMBERSHIP_CHANGE,
+    "change_voters": MEMBERSHIP_CHANGE,
     "compact": "a snapshot",
     "transfer": "a transfer",
     "fail": "a failed write",
@@ -49,7 +51,7 @@ def ingredients_of(setup: ClusterSetup, run: Sequence[Executed], down: Sequence[
 
 def ingredients_of_size(voters: int) -> list[str]:
     if voters % 2 == 0:
-        return ["an even number of voters"]
+        return [EVEN_VOTERS]
     return ["a single voter"] if voters == 1 else []
 
 
