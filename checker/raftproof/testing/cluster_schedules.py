@@ -4,7 +4,7 @@ import re
 from ast import literal_eval
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, get_args
 
 import msgspec
@@ -239,8 +239,10 @@ def as_script(adapter: Adapter, schedule: Schedule) -> WrittenSchedule:
         fields = {name: value for name, value in msgspec.to_builtins(event).items() if name not in FIXED_FIELDS}
         subject = f"{event.do} {event.server}"
         if event.do == "deliver":
+            if message := cluster.messages.find(event):  # after shrinking, its source may send another type
+                event = replace(event, message_type=type(message).__name__)
             subject = f"{event.message_type} {event.sender}->{event.server}"
-            if cluster.messages.find(event) is similar_message(cluster, event):
+            if message is similar_message(cluster, event):
                 fields.pop("position", None)
             else:
                 fields = {"sent": numbers.get(event.source, 0), **fields}

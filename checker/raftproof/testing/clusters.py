@@ -17,6 +17,8 @@ from raftproof.common.report.model import ReportRow
 from raftproof.common.wording import listed, listed_briefly
 from raftproof.judging.adapter.api import judgement_of_replay
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, entries_for, is_accepted
+from raftproof.judging.adapter.duties.elections import campaign_at_timeout
+from raftproof.judging.adapter.duties.timers import time_out
 from raftproof.judging.adapter.liveness import NEEDED_REQUESTS
 from raftproof.judging.adapter.protocol import AdapterError
 from raftproof.judging.adapter.reference import ReferenceAdapter
@@ -34,7 +36,7 @@ from raftproof.judging.adapter.verdict import NO_DATA_RACES
 from raftproof.judging.findings.symptoms import REPLAY, Symptom
 from raftproof.judging.report.adapters import shown_reproduction
 from raftproof.judging.report.text import narration_block
-from raftproof.kit import Cluster, Host, Server
+from raftproof.kit import Cluster, Host, LibraryTiming, Server
 from raftproof.narration.terminal_layout import SEE_THE_PAGE
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.testing.cluster_schedules import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
@@ -118,6 +120,8 @@ def assert_follows_raft(
     allowed = entries_for(allow)
     adapter = cluster_of(server)
     run = checked_run(adapter, schedule)
+    if measured_timing(run) and time_out.name not in run.cluster.own_promises:  # a measurement may miss a back-off
+        allowed = entries_for([*allow, time_out.name])
     symptom = next(failures_of(run, allowed), None)
     if symptom is None:
         require_working_features(adapter, run, allowed)
@@ -135,6 +139,12 @@ def assert_follows_raft(
         adapter.error.add_note(report)
         raise adapter.error
     raise AssertionError(report)
+
+
+def measured_timing(run: FinishedRun) -> LibraryTiming | None:
+    """Return the library's timers if the kit has measured them, and None if the adapter states them or has none."""
+    timing: LibraryTiming | None = vars(run.cluster.adapter).get("_timing")
+    return timing
 
 
 def checked_run(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule) -> FinishedRun:
@@ -324,6 +334,11 @@ def narrate(run: FinishedRun, symptom: Symptom) -> str:
     shown = shown_reproduction(found, judgement_of_replay(run, ()))
     loop = [row for row in shown.rows if row.label in ("repeats", "and")]
     others = [row for row in shown.rows if row not in loop and row.label not in ROWS_OF_A_SUITE]
+    if (timing := measured_timing(run)) and (run.stall or symptom.requirement == campaign_at_timeout.name):
+        seconds = ", ".join(f"{value:.2g}" for value in timing)
+        others.append(
+            ReportRow("timers", f"were measured. If they are longer, correct timing = LibraryTiming({seconds})")
+        )
     shown = replace(shown, rows=[*loop, *threads, *others] if run.stall else [*others, *threads], traceback=())
     if symptom.kind == "deviation":
         deviation = next(cause.deviation for cause in found.causes if cause.deviation.guard == symptom.requirement)

@@ -75,8 +75,8 @@ class SleepsOften(TEMPLATE):
         self.inbox = queue.Queue()
         while True:
             sender, request, reply = self.inbox.get()
-            self.inbox.qsize()  # as for a log message
             time.sleep(0.011)
+            self.inbox.qsize()  # as for a log message
             threading.Event().wait(0.011)
             time.sleep(0.011)
             reply.set_result(self.raft.handle(sender, request))
@@ -87,7 +87,9 @@ class SleepsOften(TEMPLATE):
 class DelaysWithATimer(TEMPLATE):
     def respond(self, sender, request):
         reply = Future()
-        threading.Timer(0.02, lambda: reply.set_result(self.raft.handle(sender, request))).start()
+        turn = threading.Semaphore(0)
+        threading.Timer(0.02, turn.release).start()
+        threading.Timer(0.01, lambda: turn.acquire() and reply.set_result(self.raft.handle(sender, request))).start()
         return reply.result()
 
 

@@ -15,6 +15,7 @@ from raftproof.judging.adapter.clocks import (
     infer_timer,
 )
 from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.duties.elections import campaign_at_timeout
 from raftproof.judging.adapter.duties.monitor import DutyMonitor, Neglect
 from raftproof.judging.adapter.duties.reported_state import ReportedServer, view_of
 from raftproof.judging.adapter.duties.run_history import RunHistory
@@ -205,6 +206,8 @@ class AdapterCluster:
             raise AdapterError(f"{adapter.name}: invalid response to begin: expected one start of each server")
         self.own_promises = frozenset(response.promises)
         self.promises = self.own_promises.union(setup.promises)
+        if "own_timers" in self.cannot:  # the kit does not know how long to wait for a campaign
+            self.promises -= {campaign_at_timeout.name}
         if unknown := sorted(self.promises - DUTIES.keys()):
             advice = "`raftproof docs reference/duties` lists them"
             raise AdapterError(f"{adapter.name} promises {unknown[0]!r}: expected the name of a duty; {advice}")

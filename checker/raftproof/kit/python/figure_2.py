@@ -6,9 +6,9 @@ Everything else is a usage error, which shows the line to add.
 """
 
 import json
+import re
 import reprlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Sized
-from difflib import get_close_matches
 from enum import Enum
 from typing import Any, Protocol
 
@@ -68,6 +68,9 @@ PAPER_NAMES = {key: (normalized(key.rpartition(".")[2]),) for key in KEYS} | {"r
 NO_VOTE = (None, "", -1)
 
 MAX_LISTED_FIELDS = 40
+
+COMMON_WORDS = {"log", "inde", "for", "lead", "curr"}
+"""The beginnings of words that do not suffice to suggest a field."""
 
 
 class Declarations(Protocol):
@@ -136,10 +139,18 @@ class Record:
 
     def similar_field(self, key: str) -> str:
         """Return a field that an error may suggest for a key. It is never read before the user has confirmed it."""
-        paths = {normalized(path.rpartition(".")[2]): path for path in reversed(self.field_paths())}
+        words = [word.lower()[:4] for word in re.findall("[A-Z]?[a-z]+", key.rpartition(".")[2])]
         taken = {name for other, names in PAPER_NAMES.items() if other != key for name in names} - {*PAPER_NAMES[key]}
-        matches = get_close_matches(PAPER_NAMES[key][0], sorted(paths.keys() - taken), n=1)
-        return paths[matches[0]] if matches else "FIELD"
+        if key == "currentTerm":
+            taken.remove("term")
+
+        def similarity(path: str) -> tuple[int, int]:
+            name = normalized(path.rpartition(".")[2])
+            shared = {word for word in words if word in name and name not in taken}
+            return len(shared) if shared - COMMON_WORDS or len(shared) == len(words) else 0, -len(path)
+
+        best = max(self.field_paths(), key=similarity, default="")
+        return best if similarity(best)[0] else "FIELD"
 
     def error(self, problem: str, entries: Mapping[str, Any], alternative: str = "") -> UsageError:
         fields = ", ".join(self.field_paths()[:MAX_LISTED_FIELDS])
@@ -265,7 +276,10 @@ class Message(Record):
         super().__init__(server, value, "a message")
         self.request = request
         outer = list(unpacked(self.value))
-        nested = [part for record in outer for part in nested_records(record).values()]
+        # The term in a record that holds an entry's position is not the term of the message.
+        other_terms = [*self.declared("lastLogTerm"), *self.declared("prevLogTerm")]
+        records = [item for record in outer for item in nested_records(record).items()]
+        nested = [part for name, part in records if f"{name}.term" not in other_terms]
         self.parts = outer + [part for part in nested if not any(part is record for record in outer)]
 
     def labels(self) -> Iterator[Any]:
@@ -282,11 +296,10 @@ class Message(Record):
         for kind in MESSAGE_TYPES:
             if any(label in labels for label in self.declared(kind)):
                 return kind
+        self._refuse_pre_vote(labels)
         names = [normalized(label) for label in labels]
         reply = REPLIES.get(self.request["type"]) if self.request else None
         possible = [kind for kind in MESSAGE_FIELDS if kind in REPLIES or reply in (None, kind)]
-        if any("prevote" in name for name in names):  # it has the fields of a RequestVote, but another meaning
-            raise UsageError(f"{labels[0]} is not in Figure 2: expected {owner(self.server)}.describe to describe it")
         for kind in MESSAGE_FIELDS:
             # A reply may carry the name of its RPC.
             if normalized(kind) in names and not (kind in REPLIES and self._missing(kind)):
@@ -294,7 +307,18 @@ class Message(Record):
         fitting = [kind for kind in possible if not self._missing(kind)]
         if len(fitting) != 1:
             raise self._unknown_kind(fitting, possible, labels)
+        if fitting == ["AppendEntriesResponse"] and labels and not any("append" in name for name in names):
+            other = json.dumps({"Other": labels[0]}, default=repr)
+            problem = f"called {labels[0]} has the field success, as the reply to any request may"
+            raise self.error(problem, {fitting[0]: labels[0]}, f", or {other} if it answers no AppendEntries")
         return fitting[0]
+
+    def _refuse_pre_vote(self, labels: list[Any]) -> None:
+        """Raise UsageError for a PreVote, which has the fields of a RequestVote but another meaning."""
+        fields = [(name, part) for part in self.parts for name in names_in(part) if "prevote" in normalized(name)]
+        for name in (*labels, *(name for name, part in fields if field_of(part, name))):
+            if "prevote" in normalized(name):
+                raise UsageError(f"{name} is not in Figure 2: expected {owner(self.server)}.describe to describe it")
 
     def _missing(self, kind: str) -> list[str]:
         """Return the fields of a type that the message lacks. A class for all types may set the first field to None."""
@@ -381,6 +405,16 @@ class Message(Record):
             problem = "has no matchIndex, and is not sent in the step that receives its request"
             raise self.error(problem if self.request is None else "has no matchIndex", {"matchIndex": "FIELD"})
         return int(self.request["prev_index"] + len(self.request["entries"]))
+
+
+def require_index_of_empty_log(message: Json) -> None:
+    """Raise UsageError if a server with an empty log names entry 1, so that this field counts unlike the others."""
+    for field, key in (("last_index", "lastLogIndex"), ("prev_index", "prevLogIndex"), ("index", "matchIndex")):
+        if message.get(field) == 1:
+            raise UsageError(
+                f"a server with an empty log sends a {key} that stands for the first entry. If this field is a length "
+                f'or a next index, expected field_names = {{"{key}": lambda message: ... - 1}}'
+            )
 
 
 def require_known_keys(server: Declarations) -> None:

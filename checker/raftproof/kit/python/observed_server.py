@@ -12,8 +12,8 @@ import msgspec
 from raftproof.common.errors import UsageError
 from raftproof.kit.python.dump import Dumper
 from raftproof.kit.python.event_loop import EventLoopServer, RemoteReply
-from raftproof.kit.python.figure_2 import REPLIES, LibraryServer
-from raftproof.kit.python.server import Json, Sent, Server
+from raftproof.kit.python.figure_2 import REPLIES, STATE_FIELDS, LibraryServer, require_index_of_empty_log
+from raftproof.kit.python.server import Json, ObservedVote, Sent, Server
 
 ARGUMENTS: Mapping[str, tuple[str, ...]] = {
     "timeout": (),
@@ -109,6 +109,7 @@ class ObservedServer:
         self._disk: Json = {"term": 0, "vote": None, "log": []}
         self._is_up = False
         self._is_new = True
+        self._vote = ObservedVote()
         self._reads_state = type(server).state is Server.state
         self._reads_log = type(server).log is Server.log and "propose" not in server.unsupported
         self._state: Json = {}
@@ -118,6 +119,8 @@ class ObservedServer:
     @property
     def capabilities(self) -> list[str]:
         can = [*self.server.can, *(name for name in OPTIONAL if hasattr(self.server, name))]
+        if self.server.forgets_vote:  # the observed vote is no part of the server's hash
+            can = [name for name in can if name != "run"]
         if ("tick" in can or self.server.declared_clock) and not self.knows("tick"):
             raise UsageError(f"{type(self.server).__name__} declares a clock: expected the method advance_clock")
         if not (self.knows("timeout") and self.knows("heartbeat")):
@@ -187,6 +190,9 @@ class ObservedServer:
 
     def _require_empty_start(self) -> None:
         """Raise UsageError if a new server has entries or a commit index, which means that its indexes are misread."""
+        needed = [*STATE_FIELDS * self._reads_state, *["log"] * self._reads_log]
+        if needed:
+            LibraryServer(self.server).read(*needed)  # one error names all missing fields
         if len(self.server.host.first_members) > 1:  # a sole voter may commit an entry as it starts
             if self._reads_state:
                 LibraryServer(self.server).require_no_commit()
@@ -244,11 +250,20 @@ class ObservedServer:
         if type(members := state.get("configuration")) is dict:
             state["configuration"] = {kind: copy(servers) for kind, servers in members.items()}
         self._require_known_servers(state)
+        if self.server.forgets_vote:
+            state["vote"] = self._observed_vote(state)
         if "last" not in state:
             state["last"] = (
                 LibraryServer(self.server).last_index() if self._reads_log else len(self._read_entries("log"))
             )
         return state
+
+    def _observed_vote(self, state: Json) -> str | None:
+        """Return the last vote that the server has shown in its term. A candidate or a leader has voted for itself."""
+        vote = state["vote"] or (self.server.host.name if state["role"] in ("candidate", "leader") else None)
+        if vote and not self.server.host.has_lost_write:
+            self._vote.record(state["term"], vote)
+        return vote or self._vote.in_term(state["term"])
 
     def _require_known_servers(self, state: Json) -> None:
         """Raise UsageError if a state names a server that does not exist, which would look like a bug in Raft."""
@@ -362,6 +377,8 @@ class ObservedServer:
         host.request = received if received and received["from"] == sent.to and received["type"] in REPLIES else None
         description = self._described(sent.message)
         host.request = None
+        if self._reads_state and not self._log:
+            require_index_of_empty_log(description)
         return self._messages.add(sent, description)
 
     def _disk_change(self) -> Json | None:

@@ -223,6 +223,8 @@ class Server(ABC):
             docs/reference/python-names.md lists the keys.
         first_index: The index of the library's first real entry.
         has_dummy_entry: Whether the library's log begins with a placeholder that is no real entry.
+        forgets_vote: Whether the library clears its vote within a term, or stores no vote for itself. The kit then
+            reports the last vote that it has seen in the term, so that only a second vote is a violation.
         header: How the library works. These settings are copied into the header of each recorded trace.
 
             - "network": the network that the library is designed for. A "fifo" network can lose messages, an
@@ -260,6 +262,7 @@ class Server(ABC):
     field_names: ClassVar[Mapping[str, Any]] = {}
     first_index: ClassVar[int] = 1
     has_dummy_entry: ClassVar[bool] = False
+    forgets_vote: ClassVar[bool] = False
     header: ClassVar[Mapping[str, str]] = {}
     can: ClassVar[Sequence[str]] = ("run",)
     unsupported: ClassVar[Mapping[str, str]] = {}

@@ -2,6 +2,7 @@
 
 import _thread
 import _threading_local
+import asyncio
 import queue
 import select
 import selectors
@@ -81,16 +82,16 @@ def get(real: Callable[..., Any], items: Any, /, *arguments: Any, **keywords: An
     thread = getcurrent()
     if not isinstance(thread, SimulatedThread):
         return real(items, *arguments, **keywords)
-    thread.look_into(items, takes=True)
+    thread.look_into(items)
     item = real(items, *arguments, **keywords)
     if id(item) in thread.threads.queued:
         thread.take(thread.threads.queued.pop(id(item))[1], items)
     return item
 
 
-def peek(real: Callable[[Any], Any], items: Any) -> Any:
+def empty(real: Callable[[Any], Any], items: Any) -> Any:
     if isinstance(thread := getcurrent(), SimulatedThread):
-        thread.look_into(items, takes=False)
+        thread.look_into(items)
     return real(items)
 
 
@@ -190,6 +191,7 @@ SIMULATIONS: dict[Any, Callable[..., Any]] = {
     threading.enumerate: all_threads,
     threading.active_count: lambda: len(all_threads()),
     _thread.start_new_thread: refusal("_thread.start_new_thread", "threading.Thread"),
+    asyncio.run: refusal("asyncio.run", "threads without an event loop, or an EventLoopServer without threads"),
     select.select: refusal("select.select"),
     socket.getaddrinfo: refusal("socket.getaddrinfo"),
 }
@@ -217,7 +219,7 @@ THREAD_PATCHES = Patches(
         *(method_place(ThreadPoolExecutor, method.__name__, method) for method in (submit, shutdown)),
         method_place(queue.Queue, "put", partial(put, queue.Queue.put)),
         method_place(queue.Queue, "get", partial(get, queue.Queue.get)),
-        *(method_place(queue.Queue, name, partial(peek, getattr(queue.Queue, name))) for name in ("empty", "qsize")),
+        method_place(queue.Queue, "empty", partial(empty, queue.Queue.empty)),
         method_place(selectors.DefaultSelector, "select", refusal("a selector")),
         *(method_place(socket.socket, name, refusal(f"socket.{name}")) for name in SOCKET_METHODS),
     ],

@@ -112,7 +112,6 @@ class SimulatedThread(greenlet):
         self._work = work
         self._is_handler = delivery is not None and not isinstance(getcurrent(), SimulatedThread)
         self.inbox: object = None
-        self._took_at_switch = 0
         self.number = next(threads.numbers)
         threads.alive.append(self)
         self.wake()
@@ -153,25 +152,19 @@ class SimulatedThread(greenlet):
         if self.has_other_delivery:
             self.wake()
             self.block()
-        self._took_at_switch = self.switches
 
-    def look_into(self, queue: object, takes: bool) -> None:
-        """Note that the thread accesses a queue. If its request came from that queue, the request is now finished.
-
-        A look at the queue's size right after taking an item may be for a log message, and therefore does not count.
-        """
-        if queue is self.inbox and (takes or self.switches > self._took_at_switch):
+    def look_into(self, queue: object) -> None:
+        """Note that the thread asks a queue for its next item. At its inbox, it has finished with its delivery."""
+        if queue is self.inbox:
             self.delivery = self.inbox = None
 
-    def block(
-        self, seconds: float | None = None, on_time: Callable[[], None] | None = None, is_for_signal: bool = False
-    ) -> None:
+    def block(self, seconds: float | None = None, on_time: Callable[[], None] | None = None) -> None:
         """Wait to be resumed. After `seconds`, call `on_time`, which by default resumes the thread."""
         if frame := user_frame(sys._getframe()):
             self.place = user_line(frame)
             self._require_no_real_lock(frame.f_globals)
         # A thread that was started during a request may handle it after a delay, unless it turns out to be a timer.
-        is_timer = is_for_signal if seconds is None else seconds >= self.threads.min_election_s
+        is_timer = seconds is not None and seconds >= self.threads.min_election_s
         if is_timer and not self._is_handler and self.inbox is None:
             self.delivery = None
         loop = self.threads.loop
@@ -202,7 +195,7 @@ class SimulatedThread(greenlet):
         try:
             while True:
                 call.send(None).add_done_callback(self.wake)
-                self.block(is_for_signal=True)
+                self.block()
         except StopIteration as returned:
             return returned.value
         except UsageError as error:
@@ -270,7 +263,7 @@ class Lock:
         if len(cycle) > 1 or (cycle and caller.f_code is Lock.__enter__.__code__):
             thread.fail(deadlock_of(cycle))
         self._waiting.append(thread)
-        thread.block(SIGNAL_PATIENCE_S if cycle else timeout, give_up, is_for_signal=is_signal)
+        thread.block(SIGNAL_PATIENCE_S if cycle else timeout, give_up)
         if cycle and not is_acquired:
             thread.fail(deadlock_of(cycle))
         return is_acquired

@@ -122,6 +122,7 @@ def test_a_message_outside_figure_2_is_declared_by_its_label() -> None:
     [
         (node(commit_index=..., commit_length=0), 'no commitIndex.*commit_length.*{"commitIndex": "commit_length"}'),
         (node(current_term=..., disk=SimpleNamespace(current_term=1)), '{"currentTerm": "disk.current_term"}'),
+        (node(current_term=..., counter=1, election_term=1), '{"currentTerm": "election_term"}'),
         (node(currentTerm=1), "both current_term and currentTerm"),
         (node(role="leader"), "both role and state"),
         (node(state="F"), 'unknown role .*{"follower": "F"'),
@@ -142,6 +143,8 @@ def test_a_doubtful_field_is_a_usage_error(raft: Any, text: str) -> None:
         ({"term": 2, "last_log_idx": 0, "last_log_term": 0}, '{"lastLogIndex": "last_log_idx"} if it is a RequestVote'),
         (REQUEST | BALLOT, "the fields of RequestVote and AppendEntries"),
         (as_object(BALLOT, "PreVoteArgs"), "PreVoteArgs is not in Figure 2"),
+        (BALLOT | {"is_pre_vote": True}, "is_pre_vote is not in Figure 2"),
+        ({"type": "put_reply", "term": 2, "success": True, "match_index": 1}, '{"Other": "put_reply"}'),
         (BALLOT | {"last_log_index": -1}, "first_index = 0"),
         ({"term": 2, "success": True}, '{"matchIndex": "FIELD"}'),
         ({"term": 2, "vote_granted": "no"}, "neither true nor false"),
@@ -151,6 +154,12 @@ def test_a_doubtful_field_is_a_usage_error(raft: Any, text: str) -> None:
 def test_a_doubtful_message_is_a_usage_error(message: Any, text: str) -> None:
     with pytest.raises(UsageError, match=text):
         server().describe(message)
+
+
+def test_the_term_of_an_entry_is_not_taken_for_that_of_its_message() -> None:
+    adapter = server(field_names={"lastLogIndex": "last.index", "lastLogTerm": "last.term"})
+    with pytest.raises(UsageError, match="has no term"):
+        adapter.describe({"epoch": 2, "last": {"index": 1, "term": 1}})
 
 
 def template_with(names: dict[str, Any], **members: Any) -> type:
@@ -171,6 +180,8 @@ def test_a_one_way_reply_takes_its_index_from_the_request_of_its_step() -> None:
         (template_with({}, first_index=0), "commitIndex is 0.*first_index = 1"),
         (template_with({}, name_of=lambda _, id: str(int(id) - 1)), "campaigns with the vote '1'.*def name_of"),
         (template_with({"commit_index": "commit"}), "did you mean 'commitIndex'"),
+        (template_with({"lastLogIndex": lambda sent: sent.position + 1}), "empty log sends a lastLogIndex"),
+        (template_with({"currentTerm": ..., "log": "entries"}), "no currentTerm or log"),
         (template_with({"command": 1}), "expected a name"),
         (template_with({"voteGranted": ...}), '"voteGranted"'),
     ],
@@ -178,3 +189,16 @@ def test_a_one_way_reply_takes_its_index_from_the_request_of_its_step() -> None:
 def test_a_wrong_declaration_accuses_nobody(adapter: type, text: str) -> None:
     with pytest.raises(UsageError, match=text):
         assert_follows_raft(adapter, script("timeout 2; RequestVote 2->1"))
+
+
+def test_a_forgotten_vote_is_a_violation_only_when_the_server_votes_again() -> None:
+    def receive(self: Any, sender: str, message: Any) -> None:
+        self.raft.receive(sender, message)
+        if message.type == "AppendEntries":
+            self.raft.vote = None
+
+    adapter = template_with({}, receive=receive, forgets_vote=True)
+    events = "timeout 3; timeout 1; RequestVote 1->2; RequestVoteResponse 2->1; AppendEntries 1->2"
+    assert_follows_raft(adapter, script(events))
+    with pytest.raises(AssertionError, match="One Vote per Term"):
+        assert_follows_raft(adapter, script(f"{events}; RequestVote 3->2"))

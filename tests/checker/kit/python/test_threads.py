@@ -2,6 +2,7 @@
 
 import _thread
 import _threading_local
+import asyncio
 import runpy
 import selectors
 import socket
@@ -151,6 +152,7 @@ def connects():
         (sleeps_with_a_global_lock, {}, "holds GLOBAL_LOCK, a real lock"),
         (connects, {}, "reaches socket.connect"),
         (selects, {}, "reaches a selector"),
+        (lambda: asyncio.run(None), {}, "reaches asyncio.run"),
         pytest.param(keeps_starting_threads, {}, "no time passes", marks=pytest.mark.slow),
         (lambda: _thread.start_new_thread(print, ()), {}, "reaches _thread.start_new_thread"),
         (list, {"timing": None, "start": lambda _: CAPTURED.clock()}, "calls the real time.monotonic"),
