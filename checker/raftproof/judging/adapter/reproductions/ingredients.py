@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from raftproof.judging.adapter.cluster import Executed
 from raftproof.judging.adapter.protocol import MODES, ClusterSetup, EventKind
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.oracle.trace_format import Other
+from raftproof.oracle.trace_format import AppendEntriesResponse, InstallSnapshot, Other
 
 RESTART = "a restart"
 MEMBERSHIP_CHANGE = "a membership change"
@@ -46,7 +46,26 @@ def ingredients_of(setup: ClusterSetup, run: Sequence[Executed], down: Sequence[
         sizes.update(len(entry.configuration.voters) for entry in entries if entry.configuration)
     if down:
         ingredients.add(SERVER_DOWN)
+    if has_refusal_during_snapshot(run):
+        ingredients.add("a refusal during a snapshot")
     return frozenset(ingredients.union(*map(ingredients_of_size, sizes)))
+
+
+def has_refusal_during_snapshot(run: Sequence[Executed]) -> bool:
+    """Return whether a leader receives a refusal from a member to which it has just sent a snapshot.
+
+    Many bugs leave a leader waiting for a snapshot forever, and they look alike. This tells one cause from the others.
+    """
+    sending: set[tuple[str, str]] = set()
+    for executed in run:
+        reply = executed.message
+        if isinstance(reply, AppendEntriesResponse) and (reply.to, reply.sender) in sending:
+            if not reply.success:
+                return True
+            sending.remove((reply.to, reply.sender))
+        sends = (sent for step in executed.steps for sent in step.sends)
+        sending.update((sent.sender, sent.to) for sent in sends if isinstance(sent, InstallSnapshot))
+    return False
 
 
 def ingredients_of_size(voters: int) -> list[str]:
