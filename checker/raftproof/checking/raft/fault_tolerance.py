@@ -133,7 +133,7 @@ class FailureRow:
     states: int
     """The number of abstract states explored before the failures."""
     vectors: int
-    """The number of vectors that may be reachable before the failures, up to symmetry if the rules are symmetric."""
+    """How many combinations of the servers' states may be reachable before the failures, up to any symmetry."""
     hopeless: int
     """The number of states after the failures from which the search found no way to commit a new write."""
     seconds: float

@@ -10,6 +10,7 @@ import re
 import reprlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Sized
 from enum import Enum
+from functools import cached_property
 from typing import Any, Protocol
 
 from raftproof.common.errors import UsageError, unknown_name
@@ -17,6 +18,7 @@ from raftproof.common.wording import listed
 from raftproof.kit.python.named_fields import (
     MISSING,
     SCALARS,
+    SEQUENCES,
     decoded,
     field_of,
     follow,
@@ -98,7 +100,11 @@ class Record:
     def declared(self, key: str) -> Sequence[Any]:
         """Return the alternatives that `field_names` gives for a key."""
         entry = self.server.field_names.get(key, ())
-        return entry if isinstance(entry, tuple | list) else (entry,)
+        return entry if isinstance(entry, SEQUENCES) else (entry,)
+
+    @cached_property
+    def _spellings(self) -> list[tuple[Any, Mapping[str, list[Any]]]]:
+        return [(part, spellings_of(names_in(part))) for part in self.parts]
 
     def find(self, key: str) -> Any:
         """Return a field, or MISSING. Raises UsageError if two fields have its name."""
@@ -109,14 +115,18 @@ class Record:
         return self.find_by_paper_name(key)
 
     def find_by_paper_name(self, key: str) -> Any:
-        for part in self.parts:
-            spellings = spellings_of(names_in(part))
+        for part, spellings in self._spellings:
             names = [name for paper_name in PAPER_NAMES[key] for name in spellings.get(paper_name, ())]
             if len(names) > 1:
                 raise self.error(f"has both {listed(names)}, and either could be {key}", {key: names[0]})
             if names:
                 return field_of(part, names[0])
         return MISSING
+
+    def plain_name(self, key: str) -> str | None:
+        """Return the name of a field, or None if it needs a path, a function or a choice between names."""
+        names = self.declared(key) or spellings_of(names_in(self.value)).get(PAPER_NAMES[key][0], ())
+        return names[0] if len(names) == 1 and isinstance(names[0], str) and "." not in names[0] else None
 
     def read(self, *keys: str) -> list[Any]:
         """Return several fields. Raises UsageError, which names all that are missing."""
@@ -247,16 +257,25 @@ class LibraryServer(Record):
 
 def describe_entries(server: Declarations, entries: Iterable[Any]) -> list[Json]:
     described = []
+    term_name = command_name = None  # a log is read after every step, so the first entry's names are tried first
     for entry in entries:
-        record = Record(server, entry, "a log entry")
-        term, command = record.read(*ENTRY_FIELDS)
-        described.append({"term": record.number("entry.term", term), "data": text_of(command)})
+        term, command = (
+            (field_of(entry, term_name), field_of(entry, command_name))
+            if term_name and command_name
+            else (MISSING, MISSING)
+        )
+        if type(term) is not int or command is MISSING:
+            record = Record(server, entry, "a log entry")
+            term, command = record.read(*ENTRY_FIELDS)
+            record.number("entry.term", term)
+            term_name, command_name = map(record.plain_name, ENTRY_FIELDS)
+        described.append({"term": term, "data": text_of(command)})
     return described
 
 
 def text_of(command: Any) -> str | None:
     """Return a command as text that contains the client's value, or None for a no-op."""
-    if type(command) is not str or decoded(command) is not command:
+    if command is not None and (type(command) is not str or command[:1] in "{["):
         data = plain_data(decoded(command))
         command = data if data is None or isinstance(data, str) else json.dumps(data, sort_keys=True)
     return command or None
@@ -321,7 +340,7 @@ class Message(Record):
                 raise UsageError(f"{name} is not in Figure 2: expected {owner(self.server)}.describe to describe it")
 
     def _missing(self, kind: str) -> list[str]:
-        """Return the fields of a type that the message lacks. A class for all types may set the first field to None."""
+        """Return the fields of a message type that this message lacks. The type's first field must not be None."""
         first, *others = MESSAGE_FIELDS[kind]
         lacks_first = (value := self.find(first)) is MISSING or value is None
         return [first] * lacks_first + [key for key in others if self.find(key) is MISSING]

@@ -11,6 +11,9 @@ from typing import Any
 MISSING: Any = object()
 """The result of reading a field that does not exist. None would be a valid value."""
 
+TEXTS = (str, bytes)
+SEQUENCES = (list, tuple)
+MAPPINGS = (dict, Mapping)  # the test for a dict is much faster
 SCALARS = (type(None), int, float, str, bytes, Enum)
 
 MAX_DEPTH = 8
@@ -28,23 +31,23 @@ def normalized(name: object) -> str:
 
 def decoded(value: Any) -> Any:
     """Return the content of JSON text that holds an object or an array, and any other value unchanged."""
-    if isinstance(value, str | bytes) and value.lstrip()[:1] in ("{", "[", b"{", b"["):
+    if isinstance(value, TEXTS) and value.lstrip()[:1] in ("{", "[", b"{", b"["):
         with suppress(ValueError):
             return json.loads(value)
     return value
 
 
 def is_positional(record: Any) -> bool:
-    return isinstance(record, list | tuple) and not hasattr(record, "_fields")
+    return isinstance(record, SEQUENCES) and not hasattr(record, "_fields")
 
 
 def names_in(record: Any) -> tuple[Any, ...]:
     """Return the names of a record's fields. The fields of a plain tuple or list are called "0", "1" and so on."""
-    if isinstance(record, dict | Mapping):
+    if isinstance(record, MAPPINGS):
         return tuple(record)
     if isinstance(record, SCALARS):
         return ()
-    if isinstance(record, list | tuple):
+    if isinstance(record, SEQUENCES):
         return getattr(record, "_fields", None) or tuple(map(str, range(len(record))))
     if hasattr(record, "ListFields"):  # protobuf makes up an empty message for each alternative that is not set
         names = (field.name for field in record.DESCRIPTOR.fields)
@@ -72,9 +75,9 @@ def spellings_of(names: tuple[Any, ...]) -> Mapping[str, list[Any]]:
 
 def field_of(record: Any, name: Any) -> Any:
     """Return the field with exactly this name, or MISSING."""
-    if isinstance(record, dict | Mapping):
+    if isinstance(record, MAPPINGS):
         return record.get(name, MISSING)
-    if isinstance(record, list | tuple) and name.isdigit():
+    if isinstance(record, SEQUENCES) and name.isdigit():
         return record[int(name)] if int(name) < len(record) else MISSING
     return MISSING if isinstance(record, SCALARS) or is_positional(record) else getattr(record, name, MISSING)
 
@@ -88,7 +91,7 @@ def follow(record: Any, path: FieldPath) -> Any:
             return MISSING
     for name in path.split("."):
         record = field_of(decoded(record), name)
-    return MISSING if isroutine(record) else record
+    return MISSING if callable(record) and isroutine(record) else record
 
 
 def unpacked(message: Any) -> Iterator[Any]:

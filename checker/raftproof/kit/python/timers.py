@@ -229,18 +229,19 @@ class ObservedLoopServer(ObservedServer):
         server, host = self.server, self.server.host
         self._seed()
         server.failed_calls.clear()  # an earlier input may have cancelled calls that it no longer needed
-        applied = len(self._applied)
         while timer := server.loop.fire_next(until):
             self._raise_errors()
             tells_client = host.answers or host.refused or host.acknowledged
             has_output = host.sent or tells_client or host.has_crashed or server.failed_calls
             has_writes = host.writes and not self._has_pending_writes
-            has_applied = hasattr(server, "applied") and len(server.applied()) != applied
-            if has_output or has_writes or has_applied or self._has_delayed_work or self._read_state() != self._state:
+            if has_output or has_writes or self._has_delayed_work or self._has_changed():
                 server.loop.skip_brief_pauses()
                 self._raise_errors()
                 yield {"timer": str(timer), **(self._failure_of(server.failed_calls[0]) if server.failed_calls else {})}
-                applied = len(self._applied)
+
+    def _has_changed(self) -> bool:
+        has_applied = hasattr(self.server, "applied") and len(self.server.applied()) != len(self._applied)
+        return has_applied or self._read_state() != self._state
 
     def _after_calls(self, seconds: float) -> float:
         """Return the time `seconds` after all open remote calls have timed out. A library may set a timer only then."""

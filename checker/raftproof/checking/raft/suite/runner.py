@@ -36,7 +36,9 @@ GRACE_S = 5
 """How many seconds after its time limit a worker is interrupted."""
 
 WAVE_ENDS = (2, 10, 41)
-"""The positions at which the suite for changed rules waits for all earlier explorations, to skip their deviations.
+"""The indexes in the list of explorations at which a check of changed rules waits for all earlier explorations.
+
+The next wave of explorations then need not follow up the deviations that those have found.
 
 Fixed waves keep the result independent of which worker is faster. A deviation is known only for one cluster size, so
 the last wave ends just after the first explorations of two servers.

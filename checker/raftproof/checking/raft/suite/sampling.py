@@ -57,7 +57,7 @@ INPUT_WEIGHTS: Mapping[type, float] = {
     HearsLeader: 0.5,
     Deliver: 2,
 }
-"""How often each kind of macro step occurs on average. `Deliver` stands for an old message that arrives late."""
+"""The relative frequency of each kind of input in a sampled run. `Deliver` is an old message that arrives late."""
 
 WEIGHT_FACTORS = (0.2, 1, 1, 3)
 """Each run multiplies each weight by one of these factors."""

@@ -340,7 +340,7 @@ class AdapterSuite:
             yield [(CapabilityPart(checks, plan.setup, self.capabilities), SCRIPT_REQUESTS)]
 
     def _sweep_batches(self, untried: Iterator[Pair]) -> Iterator[tuple[SuitePart, int]]:
-        """Yield the sweep's batches for one iteration, and take their pairs out of `untried`."""
+        """Yield one iteration's batches of the sweep. Each takes some pairs of a step and a fault from `untried`."""
         spent = sum(result.cost for result in self.results if isinstance(result.part, SweepPart))
         if spent < (SWEEP_SHARE if self._tape_parts else 1) * REQUESTS * self.plan.effort:
             for _ in range(SWEEP_BATCHES_PER_ITERATION):
