@@ -9,8 +9,8 @@ Times include the start. A program gets MAX_CPU_SECONDS for a history of the gri
 Porcupine decides a history and raftproof does not.
 """
 
+import json
 import os
-import re
 import resource
 import shutil
 import subprocess
@@ -32,7 +32,7 @@ from raftproof.judging.history.values import ResultAtRevision, from_hashable
 
 MODULE = Path(__file__).parent / "porcupine"
 
-RAFTPROOF = [sys.executable, "-m", "raftproof", "judge", "history"]
+RAFTPROOF = [sys.executable, "-m", "raftproof", "judge", "history", "--json", "-"]
 
 ROWS = {"all": "*/*", "registers": "jepsen/*", "c50-ok": "kv/c50-ok.txt", "c01-ok": "kv/c01-ok.txt"}
 
@@ -45,14 +45,14 @@ MAX_CPU_SECONDS = 10
 
 
 class Measurement(NamedTuple):
-    """The answers of a command, and its CPU seconds."""
+    """The verdict of a program for each history, and its CPU seconds."""
 
     answers: list[str]
     seconds: float
 
     @property
     def is_decided(self) -> bool:
-        return self.answers in (["ACCEPT"], ["REJECT"])
+        return self.answers in (["accept"], ["reject"])
 
     def __str__(self) -> str:
         return f"{self.seconds:.2f} s" if self.is_decided else "undecided"
@@ -64,8 +64,11 @@ def measure(command: Sequence[str | Path], max_seconds: int = resource.RLIM_INFI
 
     before = sum(os.times()[2:4])
     output = subprocess.run(command, capture_output=True, text=True, check=False, preexec_fn=limit).stdout
-    report = output.partition("\n\n")[0]  # the summary after the blank line repeats the verdict
-    return Measurement(re.findall(r"(?m)^([A-Z]+): ", report), sum(os.times()[2:4]) - before)
+    seconds = sum(os.times()[2:4]) - before
+    if not output:  # the program was killed at the limit
+        return Measurement([], seconds)
+    report = json.loads(output)
+    return Measurement([history["verdict"] for history in report.get("histories", [report])], seconds)
 
 
 def compare_on_test_data(porcupine: Path) -> None:
@@ -92,7 +95,7 @@ def compare_on_grid(porcupine: Path, directory: Path) -> None:
         ours = measure([*RAFTPROOF, file], MAX_CPU_SECONDS)
         size = f"{shape.kind} | {shape.operations:,} | {shape.clients} | {shape.timeouts:.0%}"
         print(f"| {size} | {'no' if shape.fault else 'yes'} | {theirs} | {ours} |", flush=True)
-        is_wrong = ours.is_decided and ours.answers != ["REJECT" if shape.fault else "ACCEPT"]
+        is_wrong = ours.is_decided and ours.answers != ["reject" if shape.fault else "accept"]
         if is_wrong or (theirs.is_decided and ours.answers != theirs.answers):
             failures.append(shape)
     if failures:
@@ -103,7 +106,7 @@ def measure_transactions(directory: Path) -> None:
     file = directory / f"history{TRANSACTIONS.suffix}"
     file.write_text(TRANSACTIONS.text(), encoding="utf-8")
     ours = measure([*RAFTPROOF, "--model", TRANSACTIONS.model, file])
-    if ours.answers != ["ACCEPT"]:
+    if ours.answers != ["accept"]:
         sys.exit(f"the history is valid, but the answers are {ours.answers}")
     peak = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
     print(f"{TRANSACTIONS.operations:,} transactions: {ours} of CPU, {peak / 2**20:.0f} MiB")
@@ -116,7 +119,7 @@ def measure_etcd(directory: Path) -> None:
         file = directory / "history.jsonl"
         file.write_bytes(b"".join(map(json_line, events)))
         ours = measure([*RAFTPROOF, file], 6 * MAX_CPU_SECONDS)
-        print(f"| {name} | {traffic.keys:,} | {''.join(ours.answers).lower()} | {ours} |", flush=True)
+        print(f"| {name} | {traffic.keys:,} | {''.join(ours.answers)} | {ours} |", flush=True)
 
 
 def json_line(event: ClientEvent) -> bytes:

@@ -4,6 +4,7 @@ Times are those of the whole command `raftproof check FILE`, with the start of P
 a mode that applies does not find that the example holds.
 """
 
+import json
 import subprocess
 import sys
 import time
@@ -13,6 +14,7 @@ from statistics import median
 from benchmarks.explore import ROOT, machine
 
 from raftproof.checking.engine import MODES
+from raftproof.cli.exit_codes import USAGE_ERROR
 
 RUNS = 5
 
@@ -29,11 +31,13 @@ def command(example: Path, choice: str) -> list[str]:
 
 def applies(example: Path, choice: str) -> bool:
     """Return whether the choice is accepted, and finishes in time. The check that this runs also fills the caches."""
-    limited = [*command(example, choice), "--max-seconds", str(MAX_SECONDS)]
+    limited = [*command(example, choice), "--max-seconds", str(MAX_SECONDS), "--json", "-"]
     done = subprocess.run(limited, capture_output=True, text=True, check=False)
-    if "\nINCONCLUSIVE" in done.stdout:
+    if done.returncode == USAGE_ERROR and choice != "default":  # the mode refuses this network or these properties
         return False
-    return not done.stderr.startswith((f"raftproof: {choice} mode needs ", f"raftproof: {choice} mode cannot decide "))
+    if not done.stdout:
+        sys.exit(done.stderr)
+    return json.loads(done.stdout)["verdict"] != "inconclusive"
 
 
 def measure(example: Path, choice: str) -> float:

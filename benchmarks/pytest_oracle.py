@@ -9,11 +9,11 @@ import argparse
 import os
 import subprocess
 import sys
-import traceback
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from unittest.mock import patch
 
 from hypothesis import Phase, given, seed, settings
 from hypothesis.strategies import SearchStrategy
@@ -21,7 +21,7 @@ from tests.checker.testing.planted import HANDLER_BUGS, handler
 
 from raftproof.checking.raft import MUTANTS
 from raftproof.kit.projects import write_project
-from raftproof.testing import Delivery, assert_allowed, assert_follows_raft, deliveries, schedules
+from raftproof.testing import Delivery, assert_allowed, assert_follows_raft, clusters, deliveries, schedules
 
 PLAIN_MUTANTS = (
     "vote-for-whoever-asks-first", "compare-index-only", "compare-term-only", "step-down-clears-vote",
@@ -34,8 +34,8 @@ PLAIN_MUTANTS = (
 SHORT_NARRATION = 30
 
 
-def find_failure(check: Callable[..., None], strategy: SearchStrategy[object], examples: int, number: int) -> str:
-    """Run a Hypothesis test with the seed `number`, and return the text of its failure, or "" if it passes."""
+def fails(check: Callable[..., None], strategy: SearchStrategy[object], examples: int, number: int) -> bool:
+    """Run a Hypothesis test with the seed `number`, and return whether it fails."""
 
     @seed(number)
     @settings(max_examples=examples, deadline=None, database=None, phases=[Phase.generate], report_multiple_bugs=False)
@@ -45,17 +45,21 @@ def find_failure(check: Callable[..., None], strategy: SearchStrategy[object], e
 
     try:
         test()
-    except Exception as error:
-        return "".join(traceback.format_exception_only(error))
-    return ""
+    except Exception:
+        return True
+    return False
 
 
 def measure_mutants(seeds: int) -> None:
     lengths = []
     for name in PLAIN_MUTANTS:
         check = partial(assert_follows_raft, MUTANTS[name].variant)
-        reports = [find_failure(check, schedules(servers=3), 100, number) for number in range(seeds)]
-        events = [report.partition("@example(")[2].count(";") + 1 for report in reports if report]
+        events = []
+        for number in range(seeds):
+            with patch.object(clusters, "narrate", wraps=clusters.narrate) as narrate:
+                if fails(check, schedules(servers=3), 100, number):
+                    narrated_run, _ = narrate.call_args.args
+                    events.append(len(narrated_run.schedule.events))
         print(f"{name}: found with {len(events)} of {seeds} seeds; events: {events}", flush=True)
         lengths += events
     short = sum(length <= SHORT_NARRATION for length in lengths)
@@ -71,7 +75,7 @@ def measure_handler_bugs(seeds: int) -> None:
         bug
         for bug in HANDLER_BUGS
         for number in range(seeds)
-        if not find_failure(partial(check_handler, bug), deliveries(), 1000, number)
+        if not fails(partial(check_handler, bug), deliveries(), 1000, number)
     ]
     total = seeds * len(HANDLER_BUGS)
     print(f"Handlers: {total - len(missed)} of {total} tests failed. Missed: {', '.join(missed)}\n")

@@ -1,11 +1,12 @@
-// Porcupine on the histories that benchmarks/histories.py measures: an answer for each file.
+// Porcupine on the histories that benchmarks/histories.py measures: a verdict for each file, in the JSON shape of
+// `raftproof judge history --json`.
 //
 //	porcupine FILE...    (*.log: a register; others: keys and values)
 package main
 
 import (
 	"bufio"
-	"fmt"
+	"encoding/json"
 	"os"
 	"regexp"
 	"strconv"
@@ -173,15 +174,17 @@ func kv(path string) []porcupine.Event {
 }
 
 func main() {
+	var histories []map[string]string
 	for _, path := range os.Args[1:] {
 		model, read := kvModel, kv
 		if strings.HasSuffix(path, ".log") {
 			model, read = registerModel, jepsen
 		}
+		verdict := "reject"
 		if porcupine.CheckEvents(model, read(path)) {
-			fmt.Println("ACCEPT:", path)
-		} else {
-			fmt.Println("REJECT:", path)
+			verdict = "accept"
 		}
+		histories = append(histories, map[string]string{"verdict": verdict})
 	}
+	json.NewEncoder(os.Stdout).Encode(map[string]any{"histories": histories})
 }
