@@ -116,7 +116,7 @@ $(VENV)/installed-dev: pyproject.toml server/pyproject.toml constraints.txt | $(
 	@touch $(VENV)/installed $@
 
 $(VENV)/installed-all: $(VENV)/installed-dev
-	$(PIP) --editable '.[distributed,docs]'
+	$(PIP) --editable '.[distributed,docs,mutation]'
 	@touch $(VENV)/installed-docs $@
 
 $(VENV)/installed-docs: pyproject.toml server/pyproject.toml constraints.txt | $(VENV)/python-is-new-enough

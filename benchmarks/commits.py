@@ -5,6 +5,7 @@ Each cluster has three nodes in this process. The two sides of a ratio take turn
     python -m benchmarks.commits
 """
 
+import argparse
 import asyncio
 import logging
 import time
@@ -23,7 +24,6 @@ from raftserver.node.bootstrap import configuration_for
 from raftserver.node.storage.data_dir import DataDir
 from raftserver.torture.processes.ports import free_ports
 
-TURNS = 40
 COMMITS_PER_TURN = 10
 
 
@@ -70,19 +70,22 @@ async def cpu_seconds(node: Node[Any], clients: int) -> float:
     return time.process_time() - began
 
 
-async def cost_ratio(node: Node[Any], baseline: Node[Any], clients: int) -> float:
+async def cost_ratio(node: Node[Any], baseline: Node[Any], clients: int, turns: int) -> float:
     """Return the median ratio between the costs of two clusters."""
-    return median([await cpu_seconds(node, clients) / await cpu_seconds(baseline, clients) for _ in range(TURNS)])
+    return median([await cpu_seconds(node, clients) / await cpu_seconds(baseline, clients) for _ in range(turns)])
 
 
 async def main() -> None:
     """Print the ratios."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--turns", type=int, default=40, help="the measurements of each ratio")
+    turns = parser.parse_args().turns
     async with leader_of(Counter, 200_000) as long, leader_of(Counter, 1_000) as short:
-        print(f"a commit at 200,000 entries costs {await cost_ratio(long, short, 1):.2f} times one at 1,000")
+        print(f"a commit at 200,000 entries costs {await cost_ratio(long, short, 1, turns):.2f} times one at 1,000")
     for machine, results in ((Counter, "numbers"), (RecordCounter, "dicts")):
         async with leader_of(machine) as compared, leader_of(machine, compares=False) as plain:
             for clients in (1, 64, 1_000):
-                lost = 1 - 1 / await cost_ratio(compared, plain, clients)
+                lost = 1 - 1 / await cost_ratio(compared, plain, clients, turns)
                 print(f"comparing {results} with {clients:,} clients costs {lost:.1%} of the throughput", flush=True)
 
 

@@ -4,7 +4,7 @@ Every figure is measured in a process of its own, so that its peak of memory is 
 interpreter and compiler. All rows of a model are measured one after the other; what counts is their ratio. Short
 explorations are repeated, and the median is told. Kernels are compiled before anything is measured.
 
-    python -m benchmarks.explore [--quick] [--markdown FILE]
+    python -m benchmarks.explore [--quick | --smallest] [--markdown FILE]
 """
 
 import argparse
@@ -117,25 +117,25 @@ def measure_here(model: Model, way: Way) -> Measurement:
     return Measurement(result.states, result.transitions, result.seconds, result.peak_memory)
 
 
-def measure(number: int, way: Way) -> Measurement:
+def measure(number: int, way: Way, max_runs: int) -> Measurement:
     """Explore in fresh processes, more than once if that is short; return the median."""
     command = [sys.executable, "-m", "benchmarks.explore", "--measure", json.dumps([number, asdict(way)])]
     runs: list[Measurement] = []
-    while not runs or (len(runs) < RUNS and runs[0].seconds < SHORT_SECONDS):
+    while not runs or (len(runs) < max_runs and runs[0].seconds < SHORT_SECONDS):
         output = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
         runs.append(Measurement(**json.loads(output)))
     middle = [statistics.median_low(getattr(run, name) for run in runs) for name in ("seconds", "memory")]
     return Measurement(runs[0].states, runs[0].transitions, *middle)
 
 
-def rows(quick: bool) -> Iterator[list[str]]:
+def rows(quick: bool, smallest: bool) -> Iterator[list[str]]:
     """Measure everything; yield the rows of the table."""
-    measure(0, ONE)  # compiles
-    for number, model in enumerate(MODELS):
+    measure(0, ONE, 1)  # compiles
+    for number, model in enumerate(MODELS[:1] if smallest else MODELS):
         reference: Measurement | None = None
         for way in () if quick and model.is_long else model.ways:
             print(f"{model.name}: {way.mode} {way.workers or ''}", file=sys.stderr)
-            measurement = measure(number, way)
+            measurement = measure(number, way, 1 if smallest else RUNS)
             reference = measurement if way.mode == "reference" else reference
             mode = f"{way.mode}, cut off" if way.max_states else way.mode
             yield [model.name, mode, str(way.workers or ""), *cells(measurement, reference, way)]
@@ -185,6 +185,7 @@ def main() -> None:
     """Print the table."""
     parser = argparse.ArgumentParser(description="Measure the explorers.")
     parser.add_argument("--quick", action="store_true", help="leave out what takes minutes")
+    parser.add_argument("--smallest", action="store_true", help="measure only the first model, once")
     parser.add_argument("--markdown", type=Path, metavar="FILE", help="write the table to a file, too")
     parser.add_argument("--measure", metavar="JSON", help=argparse.SUPPRESS)
     options = parser.parse_args()
@@ -192,7 +193,7 @@ def main() -> None:
         number, way = json.loads(options.measure)
         print(json.dumps(asdict(measure_here(MODELS[number], Way(**way)))))
         return
-    measured = list(rows(options.quick))
+    measured = list(rows(options.quick, options.smallest))
     table = Table(*COLUMNS)
     for row in measured:
         table.add_row(*row)

@@ -38,10 +38,10 @@ def rules_option(mutant: str, checkout: Path = ROOT) -> str:
     return f"--rules {package}.mutants:{MUTANTS[mutant].variant.__name__}"
 
 
-def measure_bounds(unit_s: float) -> None:
+def measure_bounds(unit_s: float, every: int) -> None:
     """Print a row for each short command."""
     print("| command | terms, writes, crashes | estimate | CPU seconds | units |\n|---|---|--:|--:|--:|")
-    for options in SHORT_COMMANDS:
+    for options in SHORT_COMMANDS[::every]:
         seconds, report = measure_check(ROOT, options)
         bounds = Bounds.from_dict(report["bounds"])
         sizes = f"{bounds.terms}, {bounds.writes}, {'any' if report['by_epochs'] else bounds.crashes}"
@@ -67,12 +67,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("checkout", type=Path)
     parser.add_argument("parts", nargs="+", choices=["bounds", "mutants", "suite"])
-    parser.add_argument("--every", type=int, default=1, metavar="N", help="take only every Nth mutant")
+    parser.add_argument("--every", type=int, default=1, metavar="N", help="take only every Nth command or mutant")
+    parser.add_argument("--unit", type=float, metavar="SECONDS", help="use this unit instead of measuring it")
     options = parser.parse_args()
-    unit_s, _ = measure_check(options.checkout, "--servers 3")
+    unit_s = options.unit or measure_check(options.checkout, "--servers 3")[0]
     print(f"one unit is {unit_s:.1f} CPU seconds", flush=True)
     if "bounds" in options.parts:
-        measure_bounds(unit_s)
+        measure_bounds(unit_s, options.every)
     if "mutants" in options.parts:
         measure_mutants(unit_s, options.every)
     if "suite" in options.parts:

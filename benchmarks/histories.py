@@ -9,6 +9,7 @@ Times include the start. A program gets MAX_CPU_SECONDS for a history of the gri
 Porcupine decides a history and raftproof does not.
 """
 
+import argparse
 import json
 import os
 import resource
@@ -34,12 +35,10 @@ MODULE = Path(__file__).parent / "porcupine"
 
 RAFTPROOF = [sys.executable, "-m", "raftproof", "judge", "history", "--json", "-"]
 
-ROWS = {"all": "*/*", "registers": "jepsen/*", "c50-ok": "kv/c50-ok.txt", "c01-ok": "kv/c01-ok.txt"}
+ROWS = {"all": "*/*", "registers": "jepsen/*", "c50-ok": "kv/c50-ok.txt", "c01": "kv/c01-*.txt"}
 
 GRID = list(product(("register", "unique", "keyvalue"), (1_000, 10_000), (5, 20), (0.0, 0.02), (None, 0.9)))
 """The fields of each `Shape`."""
-
-TRANSACTIONS = Shape("list-append", operations=100_000, clients=10)
 
 MAX_CPU_SECONDS = 10
 
@@ -71,12 +70,12 @@ def measure(command: Sequence[str | Path], max_seconds: int = resource.RLIM_INFI
     return Measurement([history["verdict"] for history in report.get("histories", [report])], seconds)
 
 
-def compare_on_test_data(porcupine: Path) -> None:
+def compare_on_test_data(porcupine: Path, rows: Sequence[str]) -> None:
     where = ["go", "list", "-m", "-f", "{{.Dir}}/test_data", "github.com/anishathalye/porcupine"]
     data = Path(subprocess.check_output(where, cwd=MODULE, text=True).strip())
     print("| histories | files | Porcupine | raftproof |\n|---|--:|--:|--:|")
-    for name, pattern in ROWS.items():
-        files = sorted(path for path in data.glob(pattern) if path.stat().st_size)
+    for name in rows:
+        files = sorted(path for path in data.glob(ROWS[name]) if path.stat().st_size)
         runs = [measure([*program, *files]) for program in [[str(porcupine)], RAFTPROOF] * 3]
         if any(answers != runs[0].answers or len(answers) != len(files) for answers, _ in runs):
             sys.exit(f"{name}: the answers differ")
@@ -84,10 +83,10 @@ def compare_on_test_data(porcupine: Path) -> None:
         print(f"| {name} | {len(files)} | {theirs:.2f} s | {ours:.2f} s |", flush=True)
 
 
-def compare_on_grid(porcupine: Path, directory: Path) -> None:
+def compare_on_grid(porcupine: Path, directory: Path, grid: Sequence[tuple]) -> None:
     print("| kind | operations | clients | timeouts | valid | Porcupine | raftproof |\n|---|--:|--:|--:|---|--:|--:|")
     failures = []
-    for fields in GRID:
+    for fields in grid:
         shape = Shape(*fields)
         file = directory / f"history{shape.suffix}"
         file.write_text(shape.text(), encoding="utf-8")
@@ -102,20 +101,21 @@ def compare_on_grid(porcupine: Path, directory: Path) -> None:
         sys.exit(f"the answers differ: {failures}")
 
 
-def measure_transactions(directory: Path) -> None:
-    file = directory / f"history{TRANSACTIONS.suffix}"
-    file.write_text(TRANSACTIONS.text(), encoding="utf-8")
-    ours = measure([*RAFTPROOF, "--model", TRANSACTIONS.model, file])
+def measure_transactions(directory: Path, operations: int) -> None:
+    shape = Shape("list-append", operations, clients=10)
+    file = directory / f"history{shape.suffix}"
+    file.write_text(shape.text(), encoding="utf-8")
+    ours = measure([*RAFTPROOF, "--model", shape.model, file])
     if ours.answers != ["accept"]:
         sys.exit(f"the history is valid, but the answers are {ours.answers}")
     peak = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
-    print(f"{TRANSACTIONS.operations:,} transactions: {ours} of CPU, {peak / 2**20:.0f} MiB")
+    print(f"{operations:,} transactions: {ours} of CPU, {peak / 2**20:.0f} MiB")
 
 
-def measure_etcd(directory: Path) -> None:
+def measure_etcd(directory: Path, operations: int) -> None:
     print("| traffic | keys | verdict | CPU |\n|---|--:|---|--:|")
     for name, traffic in LONG.items():
-        events = etcd_history(traffic._replace(operations=10_000, clients=8, timeouts=0.1), seed=1)
+        events = etcd_history(traffic._replace(operations=operations, clients=8, timeouts=0.1), seed=1)
         file = directory / "history.jsonl"
         file.write_bytes(b"".join(map(json_line, events)))
         ours = measure([*RAFTPROOF, file], 6 * MAX_CPU_SECONDS)
@@ -132,20 +132,21 @@ def json_line(event: ClientEvent) -> bytes:
 
 
 def main() -> None:
-    if sys.argv[1:] not in ([], ["grid"], ["transactions"], ["etcd"]):
-        sys.exit(__doc__)
-    if sys.argv[1:] in (["transactions"], ["etcd"]):
-        with TemporaryDirectory() as directory:
-            (measure_etcd if sys.argv[1] == "etcd" else measure_transactions)(Path(directory))
-        return
-    if shutil.which("go") is None:
-        sys.exit("this benchmark needs Go, which is not installed")
-    porcupine = go_program(MODULE, "porcupine")
-    if sys.argv[1:]:
-        with TemporaryDirectory() as directory:
-            compare_on_grid(porcupine, Path(directory))
-    else:
-        compare_on_test_data(porcupine)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("part", nargs="?", choices=["grid", "transactions", "etcd"])
+    parser.add_argument("--smallest", action="store_true", help="use only a few short histories")
+    options = parser.parse_args()
+    with TemporaryDirectory() as directory:
+        if options.part == "transactions":
+            measure_transactions(Path(directory), 100 if options.smallest else 100_000)
+        elif options.part == "etcd":
+            measure_etcd(Path(directory), 100 if options.smallest else 10_000)
+        elif shutil.which("go") is None:
+            sys.exit("this benchmark needs Go, which is not installed")
+        elif options.part == "grid":
+            compare_on_grid(go_program(MODULE, "porcupine"), Path(directory), GRID[:2] if options.smallest else GRID)
+        else:
+            compare_on_test_data(go_program(MODULE, "porcupine"), ["c01"] if options.smallest else list(ROWS))
 
 
 if __name__ == "__main__":

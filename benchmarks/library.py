@@ -5,6 +5,7 @@ The two do not promise the same. We fsync each command on a majority before its 
     python -m benchmarks.library
 """
 
+import argparse
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -17,10 +18,9 @@ from raftserver.torture.processes.ports import free_ports
 
 COUNTERS = Path(__file__).with_name("counters")
 CLIENTS = (1, 64, 1_000)
-SECONDS = 4
 
 
-def measured(command: Sequence[str]) -> list[float]:
+def measured(command: Sequence[str], seconds: int) -> list[float]:
     """Return the commands a second for each number of CLIENTS."""
     ports = list(map(str, free_ports(3)))
     with TemporaryDirectory() as directory, ExitStack() as stack:
@@ -36,13 +36,16 @@ def measured(command: Sequence[str]) -> list[float]:
         rates = []
         for clients in CLIENTS:
             for node in nodes:
-                print(clients, SECONDS, file=node.stdin, flush=True)
+                print(clients, seconds, file=node.stdin, flush=True)
             rates.append(sum(float(node.stdout.readline()) for node in nodes))
         return rates
 
 
 def main() -> None:
     """Print a table of both libraries."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seconds", type=int, default=4, help="the duration of each measurement")
+    seconds = parser.parse_args().seconds
     pysyncobj = python_command(COUNTERS / "with_pysyncobj.py")
     commands = {
         "raftserver, with fsync": [sys.executable, str(COUNTERS / "with_raftserver.py")],
@@ -51,7 +54,7 @@ def main() -> None:
     }
     print(f"{'clients':26}", *(f"{clients:8,}" for clients in CLIENTS))
     for name, command in commands.items():
-        print(f"{name:26}", *(f"{rate:8,.0f}" for rate in measured(command)), flush=True)
+        print(f"{name:26}", *(f"{rate:8,.0f}" for rate in measured(command, seconds)), flush=True)
 
 
 if __name__ == "__main__":

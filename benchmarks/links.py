@@ -12,6 +12,7 @@ import subprocess
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from math import ceil
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
@@ -127,13 +128,13 @@ def revision(member: Member) -> int:
     return 0
 
 
-def thin_link(system: str) -> dict[str, Cost]:
+def thin_link(system: str, scale: float) -> dict[str, Cost]:
     links = Links()
     with behind(links, system) as ((leader, _, far), servers):
         links.far = (far.peer, far.client)
         links.bytes_per_s = THIN_BYTES_PER_S
         subprocess.run(["kill", "-9", str(far.pid)], check=True)
-        load([leader], 16, MISSED_PUTS, VALUE_BYTES)
+        load([leader], 16, ceil(scale * MISSED_PUTS), VALUE_BYTES)
         before = links.bytes
         began = time.monotonic()
         with subprocess.Popen(servers[far.name].command, stderr=subprocess.DEVNULL) as again:
@@ -147,18 +148,18 @@ def thin_link(system: str) -> dict[str, Cost]:
                 again.kill()
 
 
-def delay(system: str) -> dict[str, Cost]:
+def delay(system: str, scale: float) -> dict[str, Cost]:
     links = Links()
     costs = {}
     with behind(links, system) as (members, _):
         for name, (servers, clients, puts) in LOADS.items():
             before = links.bytes
-            stats = load(members[:servers], clients, puts, 1_000)
-            costs[name] = Cost(puts / stats.puts_per_second, links.bytes - before)
+            stats = load(members[:servers], clients, ceil(scale * puts), 1_000)
+            costs[name] = Cost(stats.puts / stats.puts_per_second, links.bytes - before)
     return costs
 
 
-def slow_learner() -> str:
+def slow_learner(scale: float) -> str:
     """Return a line with the median time of a small put, before and while a new member catches up.
 
     etcd is not measured, because its learner fetches entries over its own connection, which would bypass the link.
@@ -173,7 +174,7 @@ def slow_learner() -> str:
         joiner = behind_link(links, systems.server_at(second, program, peers, Path(directory)))
         with systems.started([founder], Path(directory)) as cluster:
             [leader] = cluster.members
-            last_large = max(put(leader, LARGE_VALUE_BYTES) for _ in range(LARGE_PUTS))
+            last_large = max(put(leader, LARGE_VALUE_BYTES) for _ in range(ceil(scale * LARGE_PUTS)))
             alone = [small_put_s(leader) for _ in range(200)]
             post(leader.client, "/v3/cluster/member/add", {"peerURLs": [f"http://{joiner.peer}"]})
             began = time.monotonic()
@@ -207,11 +208,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     scenarios = {"thin-link": thin_link, "delay": delay}
     parser.add_argument("scenario", choices=[*scenarios, "slow-learner"])
-    scenario = parser.parse_args().scenario
-    if scenario == "slow-learner":
-        print(slow_learner())
+    parser.add_argument("--scale", type=float, default=1, help="a factor for the number of puts")
+    options = parser.parse_args()
+    if options.scenario == "slow-learner":
+        print(slow_learner(options.scale))
         return
-    etcd, ours = map(scenarios[scenario], SYSTEMS)
+    etcd, ours = (scenarios[options.scenario](system, options.scale) for system in SYSTEMS)
     for name, cost in ours.items():
         peer = etcd[name]
         print(

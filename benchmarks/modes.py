@@ -4,6 +4,7 @@ Times are those of the whole command `raftproof check FILE`, with the start of P
 a mode that applies does not find that the example holds.
 """
 
+import argparse
 import json
 import subprocess
 import sys
@@ -15,8 +16,6 @@ from benchmarks.explore import ROOT, machine
 
 from raftproof.checking.engine import MODES
 from raftproof.cli.exit_codes import USAGE_ERROR
-
-RUNS = 5
 
 MAX_SECONDS = 15
 """Some examples are too large for the exact modes, whose cells then stay empty."""
@@ -47,10 +46,10 @@ def measure(example: Path, choice: str) -> float:
     return time.monotonic() - start
 
 
-def row(example: Path) -> list[str]:
+def row(example: Path, repeats: int) -> list[str]:
     """Return the median seconds of each choice, and the ratio of the default to the fastest."""
     applying = [name for name in CHOICES if applies(example, name)]
-    runs = [{name: measure(example, name) for name in applying} for _ in range(RUNS)]
+    runs = [{name: measure(example, name) for name in applying} for _ in range(repeats)]
     seconds = {name: median(run[name] for run in runs) for name in applying}
     cells = [f"{seconds[name]:.2f}" if name in seconds else "" for name in CHOICES]
     return [example.stem, *cells, f"{seconds['default'] / min(seconds.values()):.1f}"]
@@ -58,11 +57,15 @@ def row(example: Path) -> list[str]:
 
 def main() -> None:
     """Print the table."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--examples", default="*.py", metavar="GLOB", help="the files in examples/ to check")
+    parser.add_argument("--runs", type=int, default=5)
+    options = parser.parse_args()
     print(f"| example | {' | '.join(CHOICES)} | times the best |\n| --- |{' --: |' * (len(CHOICES) + 1)}")
-    for example in sorted((ROOT / "examples").glob("*.py")):
+    for example in sorted((ROOT / "examples").glob(options.examples)):
         if "\nSYSTEM = " in example.read_text(encoding="utf-8"):
-            print(f"| {' | '.join(row(example))} |", flush=True)
-    print(f"\nSeconds, medians of {RUNS}, on: {machine()}.")
+            print(f"| {' | '.join(row(example, options.runs))} |", flush=True)
+    print(f"\nSeconds, medians of {options.runs}, on: {machine()}.")
 
 
 if __name__ == "__main__":

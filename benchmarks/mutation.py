@@ -79,7 +79,8 @@ CALLS: dict[tuple[str, str], list[tuple[Call, Any]]] = defaultdict(list)
 """The calls and their results, by exploration and by each function that they execute. Workers inherit them."""
 
 
-def mutations() -> Iterator[Mutation]:
+def mutations(rules: Collection[str]) -> Iterator[Mutation]:
+    """Yield the mutations of the functions with these names, or of all functions if there are no names."""
     from mutmut.mutation.file_mutation import create_mutations
 
     for module in (raft, flow, members, types):
@@ -90,7 +91,8 @@ def mutations() -> Iterator[Mutation]:
         seen: Counter[str] = Counter()
         for mutation in found:
             original = mutation.contained_by_top_level_function
-            if hasattr(original, "params"):  # mutmut changes only functions
+            is_function = hasattr(original, "params")  # mutmut changes only functions
+            if is_function and (not rules or original.name.value in rules):
                 mutated = original.deep_replace(mutation.original_node, mutation.mutated_node)
                 old, new = (ast.unparse(ast.parse(tree.code_for_node(each))) for each in (original, mutated))
                 name = f"{original.name.value}: {difference(old, new)}"
@@ -206,13 +208,13 @@ def not_proved(mutation: Mutation) -> list[str]:
     return [each.name for each in (LIVENESS, RECOVERY, *limits)]
 
 
-def finding_of(mutation: Mutation, seconds: float, without: Collection[str] = ()) -> Finding:
-    """Run the explorations in which the mutant takes another step, for at most `seconds` of CPU time."""
+def finding_of(mutation: Mutation, options: argparse.Namespace, without: Collection[str] = ()) -> Finding:
+    """Run the explorations in which the mutant takes another step, for at most `--seconds` of CPU time."""
     signal.signal(signal.SIGPROF, signal.default_int_handler)
-    signal.setitimer(signal.ITIMER_PROF, seconds)
+    signal.setitimer(signal.ITIMER_PROF, options.seconds)
     verdict = "same steps"
     try:
-        for part in SUITE:
+        for part in SUITE[: options.explorations]:
             if any(changed_calls(part, mutation.function)):
                 result = check_part(part, without)
                 verdict = result.verdict
@@ -241,10 +243,10 @@ def first_unproved(likely: Collection[str]) -> str | None:
 def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
     with TemporaryDirectory() as directory:
         install(mutation, Path(directory, "mutant.py"))
-        found = finding_of(mutation, options.seconds)
+        found = finding_of(mutation, options)
         row = {"name": mutation.name, "verdict": found.verdict, "where": f"{found.exploration}: {found.reason}"}
         if options.prove and found.reason in not_proved(mutation):
-            found = finding_of(mutation, options.seconds, without=not_proved(mutation))
+            found = finding_of(mutation, options, without=not_proved(mutation))
             row["without_progress"] = found.verdict
         if options.prove and found.is_unsafe:
             row |= {"violates": found.reason, "unproved": first_unproved(found.inputs)}
@@ -254,7 +256,7 @@ def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
 def run(waiting: list[Mutation], options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Yield a row for each mutant. Each gets a copy of this process."""
     gc.disable()
-    for part in SUITE:
+    for part in SUITE[: options.explorations]:
         record_calls(part)
     gc.freeze()
     with multiprocessing.get_context("fork").Pool(available_cores(), maxtasksperchild=1) as pool:
@@ -300,8 +302,9 @@ def main() -> int:
     parser.add_argument("--prove", action="store_true", help="also try to prove the unsafe mutants")
     parser.add_argument("--seconds", type=float, default=MAX_CPU_S, help="CPU time of one run of the suite")
     parser.add_argument("--sample", type=int, help="a number of random mutants, the same in every run")
+    parser.add_argument("--explorations", type=int, metavar="N", help="use only the first N explorations of the suite")
     options = parser.parse_args()
-    chosen = [each for each in mutations() if not options.rules or each.function.split(".")[-1] in options.rules]
+    chosen = list(mutations(options.rules))
     if not chosen:
         parser.error(f"no function of the core is named {' or '.join(options.rules)}")
     random.Random(0).shuffle(chosen)

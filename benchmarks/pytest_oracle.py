@@ -9,7 +9,7 @@ import argparse
 import os
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -31,6 +31,8 @@ PLAIN_MUTANTS = (
 )  # fmt: skip
 """The mutants that violate safety with nothing but elections, writes and crashes."""
 
+TEMPLATE_TESTS = {"steps": ["handler", "cluster"], "event-loop": ["cluster"]}
+
 SHORT_NARRATION = 30
 
 
@@ -50,9 +52,9 @@ def fails(check: Callable[..., None], strategy: SearchStrategy[object], examples
     return False
 
 
-def measure_mutants(seeds: int) -> None:
+def measure_mutants(names: Sequence[str], seeds: int) -> None:
     lengths = []
-    for name in PLAIN_MUTANTS:
+    for name in names:
         check = partial(assert_follows_raft, MUTANTS[name].variant)
         events = []
         for number in range(seeds):
@@ -63,21 +65,21 @@ def measure_mutants(seeds: int) -> None:
         print(f"{name}: found with {len(events)} of {seeds} seeds; events: {events}", flush=True)
         lengths += events
     short = sum(length <= SHORT_NARRATION for length in lengths)
-    print(f"Mutants: {len(lengths)} of {seeds * len(PLAIN_MUTANTS)} tests failed, {short} with a short narration.\n")
+    print(f"Mutants: {len(lengths)} of {seeds * len(names)} tests failed, {short} with a short narration.\n")
 
 
 def check_handler(bug: str, delivery: Delivery) -> None:
     assert_allowed(*delivery, *handler(HANDLER_BUGS[bug])(*delivery))
 
 
-def measure_handler_bugs(seeds: int) -> None:
+def measure_handler_bugs(bugs: Sequence[str], seeds: int) -> None:
     missed = [
         bug
-        for bug in HANDLER_BUGS
+        for bug in bugs
         for number in range(seeds)
         if not fails(partial(check_handler, bug), deliveries(), 1000, number)
     ]
-    total = seeds * len(HANDLER_BUGS)
+    total = seeds * len(bugs)
     print(f"Handlers: {total - len(missed)} of {total} tests failed. Missed: {', '.join(missed)}\n")
 
 
@@ -88,10 +90,10 @@ def cpu_seconds(folder: Path, *arguments: str) -> float:
     return after.children_user + after.children_system - before.children_user - before.children_system
 
 
-def measure_costs(folder: Path) -> None:
+def measure_costs(folder: Path, tests_by_style: dict[str, list[str]]) -> None:
     demo = cpu_seconds(folder, "raftproof", "demo")
     print(f"raftproof demo: {demo:.1f} s")
-    for style, tests in {"steps": ("handler", "cluster"), "event-loop": ("cluster",)}.items():
+    for style, tests in tests_by_style.items():
         write_project("python", folder / style, style)
         for test in tests:
             seconds = cpu_seconds(folder / style, "pytest", "-k", test)
@@ -101,11 +103,13 @@ def measure_costs(folder: Path) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seeds", type=int, default=3, help="the number of tests for each bug")
-    seeds = parser.parse_args().seeds
-    measure_mutants(seeds)
-    measure_handler_bugs(seeds)
+    parser.add_argument("--smallest", action="store_true", help="take only the first bug of each kind, and one test")
+    options = parser.parse_args()
+    count = 1 if options.smallest else None
+    measure_mutants(PLAIN_MUTANTS[:count], options.seeds)
+    measure_handler_bugs(list(HANDLER_BUGS)[:count], options.seeds)
     with TemporaryDirectory() as folder:
-        measure_costs(Path(folder))
+        measure_costs(Path(folder), {"steps": ["handler"]} if options.smallest else TEMPLATE_TESTS)
 
 
 if __name__ == "__main__":

@@ -12,7 +12,6 @@ import sys
 
 from coverage import Coverage
 
-TARGET_PERCENT = 95
 TARGET_PACKAGES = ("driver", "storage")
 
 
@@ -20,6 +19,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seed", type=int, default=1, help="the seed of the first run")
     parser.add_argument("--runs", type=int, default=40)
+    parser.add_argument("--target", type=float, default=95, metavar="PERCENT", help="the lowest coverage that passes")
     options = parser.parse_args()
 
     # Simulated threads are greenlets.
@@ -42,8 +42,8 @@ def main() -> int:
     for package in TARGET_PACKAGES:
         print(f"node/{package}: {percent_of(package):.1f}%")
     together = percent_of(*TARGET_PACKAGES)
-    print(f"together: {together:.1f}% (target: {TARGET_PERCENT}%)")
-    return int(has_problems or together < TARGET_PERCENT)
+    print(f"together: {together:.1f}% (target: {options.target:g}%)")
+    return int(has_problems or together < options.target)
 
 
 if __name__ == "__main__":
