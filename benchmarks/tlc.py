@@ -1,9 +1,9 @@
 """BFS mode against TLC on MonoRaft, with three servers and two terms. Needs Java.
 
-    python -m benchmarks.tlc TLA2TOOLS FOLDER [--log 2] [--workers 2]
+    python -m benchmarks.tlc TLA2TOOLS [--log 2] [--workers 2]
 
-TLA2TOOLS is the class path of TLC, such as tla2tools.jar. FOLDER contains MonoRaft.tla, the specification that
-tests/support/models/monoraft.py translates. The benchmark writes TLC's model file itself, so that both checkers get the
+TLA2TOOLS is the class path of TLC, such as tla2tools.jar. TLC checks tests/support/models/MonoRaft.tla, which
+monoraft.py in the same folder translates. The benchmark writes TLC's model file itself, so that both checkers get the
 same bounds, invariants, symmetry and number of workers. Times are those of whole processes, after our kernels have been
 compiled. Fails if the numbers of states differ.
 """
@@ -51,6 +51,8 @@ INVARIANTS = [
 ]
 """The invariants of MonoRaft.tla, under the same names."""
 
+SPECIFICATION = Path(__file__).parents[1] / "tests/support/models/MonoRaft.tla"
+
 TLC_MODEL = """SPECIFICATION Spec
 CONSTANTS Server = {{s1, s2, s3}} Nil = Nil MaxTerm = 2 MaxLog = {log} Restarts = FALSE
 INVARIANTS {invariants}
@@ -77,11 +79,11 @@ def run_timed(command: Sequence[str | Path]) -> tuple[str, float, float]:
     return done.stdout, time.monotonic() - began, sum(os.times()[2:4]) - before
 
 
-def measure_tlc(class_path: str, folder: Path, log: int, workers: int) -> Measurement:
+def measure_tlc(class_path: str, log: int, workers: int) -> Measurement:
     class_path = os.pathsep.join(map(os.path.abspath, class_path.split(os.pathsep)))
     with TemporaryDirectory() as scratch:
         specification = Path(scratch, "MonoRaft.tla")
-        specification.write_bytes((folder / specification.name).read_bytes())
+        specification.write_bytes(SPECIFICATION.read_bytes())
         model = TLC_MODEL.format(log=log, invariants=" ".join(invariant.name for invariant in INVARIANTS))
         specification.with_suffix(".cfg").write_text(model, encoding="utf-8")
         java = ["java", "-XX:+UseParallelGC", "-cp", class_path]  # TLC recommends this garbage collector
@@ -105,13 +107,12 @@ def print_bfs_states(log: int, workers: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("class_path", metavar="TLA2TOOLS")
-    parser.add_argument("folder", type=Path, metavar="FOLDER")
     parser.add_argument("--log", type=int, default=2, help="the greatest length of a log; 2 takes TLC minutes")
     parser.add_argument("--workers", type=int, default=2)
     options = parser.parse_args()
     measure_bfs(1, options.workers)  # compiles the kernels
     ours = measure_bfs(options.log, options.workers)
-    theirs = measure_tlc(options.class_path, options.folder, options.log, options.workers)
+    theirs = measure_tlc(options.class_path, options.log, options.workers)
     print("| checker | states | wall-clock time | CPU time |\n|---|--:|--:|--:|")
     for name, run in {"TLC": theirs, "bfs mode": ours}.items():
         print(f"| {name} | {run.states:,} | {run.wall_s:.1f} s | {run.cpu_s:.1f} s |")

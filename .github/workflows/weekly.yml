@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     env:
-      ALLOWED_SKIPS: MONORAFT_FOLDER|shared/data|only root|may not mount|of .make release
+      ALLOWED_SKIPS: shared/data|only root|may not mount|of .make release
       TLA2TOOLS: ${{ github.workspace }}/build/tla2tools.jar
     steps:
       - uses: actions/checkout@v4

@@ -34,7 +34,7 @@ SMALLEST_ARGUMENTS = {
     "simulation_coverage": ["--runs 1 --target 0"],
     "stateright": ["--smallest --runs 1"],
     "terms": ["--bounds 3,2,0"],
-    "tlc": ["{TLA2TOOLS} {MONORAFT_FOLDER} --log 1"],
+    "tlc": ["{TLA2TOOLS} --log 1"],
     "yardstick": [
         "{template} {template} --out {out} --files raft.go --size 1 --recording-effort 0.002 --judge-effort 0"
     ],

@@ -1,4 +1,4 @@
-"""A minimal Raft with a monotone message set, as specified in a TLA+ module whose states TLC has counted.
+"""A minimal Raft with a monotone message set, as specified in MonoRaft.tla, whose states TLC has counted.
 
 Servers start in term 1. A vote request is sent to every other server at once; learning of a newer term and
 stepping down are steps of their own, which leave the message where it is. There is no client value and no
