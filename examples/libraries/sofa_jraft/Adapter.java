@@ -8,6 +8,7 @@ import com.alipay.sofa.jraft.rpc.*;
 import com.alipay.sofa.jraft.rpc.RpcRequests.*;
 import com.alipay.sofa.jraft.rpc.impl.core.*;
 import com.alipay.sofa.jraft.storage.*;
+import com.alipay.sofa.jraft.storage.io.FileReader;
 import com.google.protobuf.Message;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -71,6 +72,9 @@ final class Adapter extends EventLoopServer {
 
     void crash() {
         NodeManager.getInstance().remove(node);
+        // All servers share one file service, which must forget the snapshots that the dead process was sending.
+        Map<Long, FileReader> readers = Fields.get(FileService.getInstance(), "fileReaderMap");
+        readers.values().removeIf(reader -> reader.getPath().startsWith(node.getOptions().getSnapshotUri() + "/"));
     }
 
     /** The duties that the library meets, or neglects only through a known bug. */
