@@ -4,7 +4,7 @@ import re
 from ast import literal_eval
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, get_args
 
 import msgspec
@@ -240,7 +240,7 @@ def as_script(adapter: Adapter, schedule: Schedule) -> WrittenSchedule:
         subject = f"{event.do} {event.server}"
         if event.do == "deliver":
             if message := cluster.messages.find(event):  # after shrinking, its source may send another type
-                event = replace(event, message_type=type(message).__name__)
+                event = msgspec.structs.replace(event, message_type=type(message).__name__)
             subject = f"{event.message_type} {event.sender}->{event.server}"
             if message is similar_message(cluster, event):
                 fields.pop("position", None)

@@ -100,7 +100,7 @@ def test_a_forked_process_is_refused(queue: BlockingNode[JobQueue]) -> None:
 
 
 def test_errors_reach_the_caller_and_a_stopped_node_keeps_nobody_waiting(tmp_path: Path) -> None:
-    with pytest.raises(ConfigurationError, match="no state machine"):
+    with pytest.raises(ConfigurationError, match="not a state machine"):
         started(dict, tmp_path)
     node = started(Superstitious, tmp_path)
     with pytest.raises(OutcomeUnknownError):

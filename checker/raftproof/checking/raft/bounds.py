@@ -80,7 +80,7 @@ class Bounds:
     Args:
         servers: Number of servers.
         terms: Highest term in which an election may start.
-        writes: Maximum number of client writes. Each is one log entry. The no-ops of new leaders do not count.
+        writes: Maximum number of client writes.
         crashes: Maximum number of server crashes. Each crash is followed by a restart.
         reads: Maximum number of linearizable reads.
         heartbeats: Maximum number of times that a leader's heartbeat timer fires. Leaders send entries and commit

@@ -48,7 +48,7 @@ REPLIES = {
     "Heartbeat": "HeartbeatResponse",
 }
 MESSAGE_TYPES = (*REPLIES, *REPLIES.values(), "Other")
-ROLES = ("follower", "candidate", "leader")
+ROLES = ("follower", "candidate", "leader", "pre-candidate")
 
 KEYS = (
     *STATE_FIELDS,
@@ -214,7 +214,9 @@ class LibraryServer(Record):
     def _role_of(self, value: Any) -> str:
         labels = labels_of(value)
         for role in ROLES:
-            if normalized(labels[0]) == role or any(label in labels for label in self.declared(role)):
+            if normalized(labels[0]) in (role, role.replace("-", "")) or any(
+                label in labels for label in self.declared(role)
+            ):
                 return role
         example = {"follower": labels[0], "candidate": "VALUE", "leader": "VALUE"}
         other_field = ', or {"role": "FIELD"} if another field holds the role'

@@ -436,7 +436,7 @@ def test_an_initial_state_may_be_at_fault() -> None:
         (lambda: simulate(chat(2), [], seed=1.5), "invalid seed 1.5"),  # type: ignore[arg-type]
         (lambda: simulate(chat(2), [], seed=1, max_seconds=-1), "max_seconds must be at least 0"),
         (lambda: simulate(chat(2), [PROPERTIES[0], PROPERTIES[0]], seed=1), "the same name"),
-        (lambda: simulate(token_ring(2, Network.FIFO, False), [TOKEN_RETURNS], seed=1), "liveness.; explore"),
+        (lambda: simulate(token_ring(2, Network.FIFO, False), [TOKEN_RETURNS], seed=1), "liveness.; use check"),
         (lambda: simulate(chat(2), [eventually("x", lambda s: True)], seed=1), "cannot decide 'x'"),
         (lambda: Faults(loss=2), "loss must be a probability from 0 to 1, not 2"),
     ],
