@@ -60,6 +60,8 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
     """
     state = step.state
     if state.term > sequence.now.current_term:
+        if sequence.now.leader and state.commit > sequence.now.commit_index and type(step.message) not in FROM_LEADER:
+            commit_before_new_term(sequence, step)
         change_term(sequence, step, log)
     if step.message is not None:
         receive(sequence, step, step.message, content)
@@ -69,6 +71,15 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
         step_down(sequence, step, log)
     if sequence.now.log.changes:
         apply_reported(sequence, step, log)
+
+
+def commit_before_new_term(sequence: ActionSequence, step: TraceStep) -> None:
+    """Commit if the leader may. It can read several replies at once, and only a later one may show the newer term."""
+    reply = step.message
+    if type(reply) is msg.AppendEntriesResponse and reply.success and reply.term == sequence.now.current_term:
+        sequence.count_acknowledgement(reply.sender, reply.term, reply.index)
+    if step.state.commit <= sequence.now.log.last and can_commit(sequence, step.state.commit):
+        sequence.commit(step.state.commit)
 
 
 def change_term(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:

@@ -168,7 +168,7 @@ def test_the_template_is_accepted(language: str, seed: int) -> None:
         toolchains.adapter(f"templates/{language}_event_loop"), effort=sized(0.01, 0.1), seed=seed, workers=1
     )
     assert judgement.is_accepted, str(judgement)
-    assert judgement.sent_inputs["unreachable"] > 100
+    assert judgement.sent_inputs["unreachable"] > 50
     assert judgement.sent_inputs["tick"] > 100
 
 

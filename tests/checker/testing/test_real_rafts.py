@@ -117,6 +117,27 @@ def test_what_was_revealed_must_survive(lost: dict[str, Any], events: str, serve
         assert_follows_raft(forgetful, script(events, servers=servers))
 
 
+class GathersItsReplies(PlainAdapter):
+    """Waits for the replies of both followers, and then reads the acknowledgement first."""
+
+    replies = ()
+
+    def receive(self, sender, message):
+        if message.type != "AppendEntriesResponse":
+            super().receive(sender, message)
+            return
+        self.replies += ((sender, message),)
+        for reply in sorted(self.replies) if len(self.replies) == 2 else ():
+            super().receive(*reply)
+
+
+@pytest.mark.parametrize("order", ["23", "32"])
+def test_a_leader_may_commit_and_then_see_a_newer_term_in_one_step(order: str) -> None:
+    replies = "".join(f"; AppendEntries 1->{peer}; AppendEntriesResponse {peer}->1" for peer in order)
+    events = script(f"{ELECT}; timeout 3; timeout 3; propose 1{replies}")
+    assert_follows_raft(GathersItsReplies, events, allow=["adopt-a-newer-term"])
+
+
 class SharesItsMatch(PlainAdapter):
     def state(self):
         return super().state() | {"match": self.raft.match if self.raft.role == "leader" else None}

@@ -78,7 +78,8 @@ def infer_timer(step: TraceStep, before: TraceState) -> TimerKind | None:
     after = step.state
     if before.role == "leader":
         if after.role != "leader":
-            return None if step.failed_call else "check_quorum"
+            has_read_newer_term = after.role == "follower" and after.term > before.term
+            return None if step.failed_call or has_read_newer_term else "check_quorum"
         return "heartbeat" if step.sends else None
     # A candidate can win at a timer, too, if it waits until all its calls have ended.
     is_new_role = after.role != before.role and (before.role, after.role) != ("candidate", "leader")

@@ -41,6 +41,8 @@ class TruncatesMatchingEntries:
 
 
 class StampsTheTermOnRelease:
+    """Only an unsafe deviation: the heartbeats of a deposed leader contain no entries, so they can do no harm."""
+
     def release(self, peer, message):
         super().release(peer, message._replace(term=self.term))
 

@@ -35,7 +35,7 @@ DESIGNS = {
     "fetch": Design(replication.Fetches, IntervalAdapter, bugs.CountsDivergingFetches, bugs.IgnoresDivergence),
     "quiet-leader": Design(replication.SpeaksWhenAsked, IntervalAdapter, bugs.CommitsAlone, bugs.NeverAsksAgain),
     "truncate": Design(replication.TruncatesOnRequest, safety_bug=bugs.TruncatesMatchingEntries),
-    "park": Design(replication.ParksHeartbeats, IntervalAdapter, bugs.StampsTheTermOnRelease),
+    "park": Design(replication.ParksHeartbeats, IntervalAdapter),
     "late-responses": Design(
         replication.DelaysResponses, safety_bug=bugs.VotesTwice, withdrawn=("acknowledge-all-entries", "back-off")
     ),

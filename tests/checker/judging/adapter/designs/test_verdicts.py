@@ -5,7 +5,9 @@ import pytest
 from raftproof import judge_adapter
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.kit import Cluster
+from raftproof.testing import assert_follows_raft, script
 from tests.checker.judging.adapter.adapters import random_run
+from tests.checker.judging.adapter.designs.bugs import StampsTheTermOnRelease
 from tests.checker.judging.adapter.designs.catalogue import DESIGNS
 from tests.support.seeds import SEED_OFFSET, discover
 from tests.support.sizes import sized
@@ -49,3 +51,12 @@ def test_a_safety_bug_is_rejected(name):
 def test_a_liveness_bug_is_rejected(name):
     design = DESIGNS[name]
     assert_rejected(design.build(design.liveness_bug), "stall")
+
+
+@pytest.mark.slow
+def test_a_parked_heartbeat_must_not_get_a_later_term():
+    events = (
+        "timeout 1; RequestVote 1->2; RequestVoteResponse 2->1; heartbeat 1; timeout 2; RequestVote 2->1; heartbeat 1"
+    )
+    with pytest.raises(AssertionError, match="unsafe deviation: append-entries-from-anyone"):
+        assert_follows_raft(DESIGNS["park"].build(StampsTheTermOnRelease), script(events))
