@@ -15,6 +15,7 @@ SHORT_RUNS = {
     **dict.fromkeys(("serve-reads", "serve-late-reads", "apply-changes-before-campaigning"), ("sweep", 0.1)),
     **dict.fromkeys(("hold-writes-during-a-transfer", "give-up-a-transfer", "finish-a-transfer"), ("sweep", 0.1)),
     **dict.fromkeys(("transfer-only-to-voters", "transfer-only-when-ready", "forward-transfers"), ("sweep", 0.1)),
+    **dict.fromkeys(("vote-as-a-learner", "answer-an-old-candidate"), ("sweep", 0.2)),
     "ask-before-a-new-term": ("sweep", 0.0001),
 }
 """The method and the effort for the duties that need more, or less, than a short sweep to fall due."""
