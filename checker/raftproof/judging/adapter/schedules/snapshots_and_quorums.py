@@ -72,6 +72,36 @@ def deliver_outdated_refusal(cluster: AdapterCluster) -> None:
     catch_up(cluster, LEADER, cluster.servers)
 
 
+# Requests that a leader must settle within a few rounds. The final liveness test waits for that.
+
+
+def request_removal(cluster: AdapterCluster) -> None:
+    cluster.execute_at("change", LEADER, member=THIRD, to="removed")
+    catch_up(cluster, LEADER, cluster.servers)
+
+
+def forward_read_into_next_term(cluster: AdapterCluster) -> None:
+    """Deliver a follower's forwarded read only after the same server has become the leader of a later term."""
+    cluster.execute_at("read", FOLLOWER)
+    forwarded = hold_messages(cluster, LEADER)
+    for leader in (THIRD, LEADER):
+        campaign(cluster, leader, cluster.servers)
+        commits_write(cluster, leader, cluster.servers)
+        catch_up(cluster, leader, cluster.servers)
+    deliver_all(cluster, forwarded)
+    catch_up(cluster, LEADER, cluster.servers)
+
+
+def lose_transfer(cluster: AdapterCluster) -> None:
+    """Ask for a transfer whose messages are lost, and send a write after the leader's election timeout."""
+    cluster.execute_at("transfer", LEADER, member=FOLLOWER)
+    cluster.messages.set_all_aside()
+    cluster.execute_at("timeout", LEADER)
+    for do in ("heartbeat", "propose"):
+        cluster.execute_at(do, LEADER)
+        complete(deliver_until_quiet(cluster, [LEADER, THIRD]))
+
+
 # Snapshots
 
 
@@ -247,6 +277,9 @@ class ExactOrderScript(NamedTuple):
 
 EXACT_ORDER_SCRIPTS = (
     ExactOrderScript(deliver_outdated_refusal, batch=1),
+    ExactOrderScript(request_removal, ("change",)),
+    ExactOrderScript(forward_read_into_next_term, ("read",)),
+    ExactOrderScript(lose_transfer, ("transfer",)),
     ExactOrderScript(overtake_snapshot, ("compact",)),
     ExactOrderScript(append_behind_snapshot, ("compact",)),
     ExactOrderScript(compact_unacknowledged, ("compact",)),

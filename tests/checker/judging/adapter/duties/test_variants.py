@@ -12,10 +12,11 @@ from tests.support.sizes import sized
 SHORT_RUNS = {
     **dict.fromkeys(("time-out", "wait-after-a-heartbeat", "wait-after-a-vote"), ("ticks", 0.002)),
     **dict.fromkeys(("wait-for-pre-votes", "keep-campaigning", "replicate-in-time"), ("random", 0.005)),
-    **dict.fromkeys(("serve-reads", "serve-late-reads", "apply-changes-before-campaigning"), ("sweep", 0.1)),
-    **dict.fromkeys(("hold-writes-during-a-transfer", "give-up-a-transfer", "finish-a-transfer"), ("sweep", 0.1)),
+    **dict.fromkeys(("serve-reads", "apply-changes-before-campaigning"), ("sweep", 0.1)),
+    **dict.fromkeys(("hold-writes-during-a-transfer", "finish-a-transfer"), ("sweep", 0.1)),
     **dict.fromkeys(("transfer-only-to-voters", "transfer-only-when-ready", "forward-transfers"), ("sweep", 0.1)),
     **dict.fromkeys(("vote-as-a-learner", "answer-an-old-candidate"), ("sweep", 0.2)),
+    **dict.fromkeys(("accept-a-change", "serve-late-reads", "give-up-a-transfer"), ("scripts", 0.02)),
     "ask-before-a-new-term": ("sweep", 0.0001),
 }
 """The method and the effort for the duties that need more, or less, than a short sweep to fall due."""
