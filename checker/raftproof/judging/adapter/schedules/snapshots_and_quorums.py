@@ -22,6 +22,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     pass_interval,
     replicate,
     split,
+    step_down,
 )
 from raftproof.oracle.trace_format import InstallSnapshot, Message
 
@@ -72,7 +73,7 @@ def deliver_outdated_refusal(cluster: AdapterCluster) -> None:
     catch_up(cluster, LEADER, cluster.servers)
 
 
-# Requests that a leader must settle within a few rounds. The final liveness test waits for that.
+# Duties that the sweep rarely makes due. The final liveness test gives the leader a few rounds to meet them.
 
 
 def request_removal(cluster: AdapterCluster) -> None:
@@ -100,6 +101,23 @@ def lose_transfer(cluster: AdapterCluster) -> None:
     for do in ("heartbeat", "propose"):
         cluster.execute_at(do, LEADER)
         complete(deliver_until_quiet(cluster, [LEADER, THIRD]))
+
+
+def transfer_to_lagging_follower(cluster: AdapterCluster) -> None:
+    commits_write(cluster, LEADER, [LEADER, THIRD])
+    cluster.messages.set_all_aside()
+    cluster.execute_at("transfer", LEADER, member=FOLLOWER)
+    catch_up(cluster, LEADER, cluster.servers)
+
+
+def ask_for_outdated_pre_votes(cluster: AdapterCluster) -> None:
+    """Cut the leader off while the others hold two elections, and then let it campaign with its old term."""
+    for candidate in (FOLLOWER, THIRD):
+        campaign(cluster, candidate, [FOLLOWER, THIRD])
+        catch_up(cluster, candidate, [FOLLOWER, THIRD])
+    step_down(cluster, LEADER)
+    cluster.execute_at("timeout", LEADER)
+    deliver_waiting(cluster)
 
 
 # Snapshots
@@ -280,6 +298,8 @@ EXACT_ORDER_SCRIPTS = (
     ExactOrderScript(request_removal, ("change",)),
     ExactOrderScript(forward_read_into_next_term, ("read",)),
     ExactOrderScript(lose_transfer, ("transfer",)),
+    ExactOrderScript(transfer_to_lagging_follower, ("transfer",)),
+    ExactOrderScript(ask_for_outdated_pre_votes, ("pre_vote",)),
     ExactOrderScript(overtake_snapshot, ("compact",)),
     ExactOrderScript(append_behind_snapshot, ("compact",)),
     ExactOrderScript(compact_unacknowledged, ("compact",)),

@@ -138,7 +138,8 @@ class BatchRunner:
 
     def _run_short_scripts(self, part: ShortScriptsPart) -> None:
         for script in takewhile(lambda _: self._runs.may_go_on(math.inf), part.short_scripts):
-            options = ClusterOptions(batch=script.batch if "batch" in part.capabilities.can else None)
+            batch = script.batch if "batch" in part.capabilities.can else None
+            options = ClusterOptions(batch=batch, pre_vote="pre_vote" in script.needs)
             setup = part.setup.resized(script.members, script.spares)
             if cluster := self._begin(setup._replace(seed=self._runs.rng.below(2**31), options=options)):
                 with suppress(*END_OF_RUN):

@@ -15,7 +15,8 @@ SHORT_RUNS = {
     **dict.fromkeys(("serve-reads", "apply-changes-before-campaigning"), ("sweep", 0.1)),
     **dict.fromkeys(("hold-writes-during-a-transfer", "finish-a-transfer"), ("sweep", 0.1)),
     **dict.fromkeys(("transfer-only-to-voters", "transfer-only-when-ready", "forward-transfers"), ("sweep", 0.1)),
-    **dict.fromkeys(("vote-as-a-learner", "answer-an-old-candidate"), ("sweep", 0.2)),
+    "vote-as-a-learner": ("sweep", 0.2),
+    "answer-an-old-candidate": ("scripts", 0.02),
     **dict.fromkeys(("accept-a-change", "serve-late-reads", "give-up-a-transfer"), ("scripts", 0.02)),
     "ask-before-a-new-term": ("sweep", 0.0001),
 }
@@ -42,6 +43,6 @@ def test_a_short_run_reports_the_neglect(name: str) -> None:
 
 
 @pytest.mark.slow
-def test_all_duties_fall_due_in_the_sweep_and_a_correct_server_meets_them() -> None:
-    judgement = judge_adapter(adapter_of(ConductsTransfers), only=["sweep"], effort=0.2)
+def test_all_duties_fall_due_without_random_runs_and_a_correct_server_meets_them() -> None:
+    judgement = judge_adapter(adapter_of(ConductsTransfers), only=["scripts", "sweep"], effort=0.2)
     assert (judgement.findings, judgement.idle_duties) == ((), ())
