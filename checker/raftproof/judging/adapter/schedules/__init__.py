@@ -4,5 +4,5 @@ Read `macro_steps` first: it defines the steps that scripts are made of, such as
 
 - `scripted`: the public class with which you can write your own scripts.
 - `figure_8`, `membership`, `pending_writes` and `stale_responses`: one script for each classic bug.
-- `snapshots_and_quorums`: short scripts for bugs that need an exact order of events.
+- `exact_order`: short scripts for bugs that need an exact order of events.
 """

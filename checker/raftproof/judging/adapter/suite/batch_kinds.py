@@ -10,8 +10,8 @@ from raftproof.judging.adapter.capabilities import Capabilities
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.schedules import figure_8, membership, pending_writes, stale_responses
+from raftproof.judging.adapter.schedules.exact_order import EXACT_ORDER_SCRIPTS, ExactOrderScript
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
-from raftproof.judging.adapter.schedules.snapshots_and_quorums import EXACT_ORDER_SCRIPTS, ExactOrderScript
 from raftproof.judging.adapter.suite.capability_checks import CapabilityCheck
 from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall
 from raftproof.judging.adapter.sweep.pairs import Pair, SweptRun

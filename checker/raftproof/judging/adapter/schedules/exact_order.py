@@ -1,4 +1,4 @@
-"""Short scripts for bugs in replication, snapshots and quorums, which appear only if events happen in an exact order.
+"""Short scripts for bugs in replication, duties, snapshots and quorums that need an exact order of events.
 
 An exhaustive search finds such an order, but random runs seldom do. These scripts assert nothing themselves: if a
 request is refused, or the network cannot reorder messages, they carry on. The suite checks each step, and ends each
