@@ -36,7 +36,7 @@ from raftproof.judging.adapter.verdict import NO_DATA_RACES
 from raftproof.judging.findings.symptoms import REPLAY, Symptom
 from raftproof.judging.report.adapters import shown_reproduction
 from raftproof.judging.report.text import narration_block
-from raftproof.kit import Cluster, Host, LibraryTiming, Server
+from raftproof.kit import Cluster, Host, Server
 from raftproof.narration.terminal_layout import SEE_THE_PAGE
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.testing.cluster_schedules import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
@@ -67,6 +67,7 @@ NO_READS = (
     "reads were not tested, so they may be stale: define the methods read and applied, as in "
     "`raftproof docs guides/python-threads`"
 )
+NO_TIME_OUT = "late elections were not checked (the duty time-out), because the timers were measured: define timing"
 OPTIONAL_FEATURES = {
     "applied": "the state machine (define applied)",
     "compact": "snapshots (define compact)",
@@ -120,7 +121,7 @@ def assert_follows_raft(
     allowed = entries_for(allow)
     adapter = cluster_of(server)
     run = checked_run(adapter, schedule)
-    if measured_timing(run) and time_out.name not in run.cluster.own_promises:  # a measurement may miss a back-off
+    if skips_time_out(adapter, run):
         allowed = entries_for([*allow, time_out.name])
     symptom = next(failures_of(run, allowed), None)
     if symptom is None:
@@ -141,10 +142,9 @@ def assert_follows_raft(
     raise AssertionError(report)
 
 
-def measured_timing(run: FinishedRun) -> LibraryTiming | None:
-    """Return the library's timers if the kit has measured them, and None if the adapter states them or has none."""
-    timing: LibraryTiming | None = vars(run.cluster.adapter).get("_timing")
-    return timing
+def skips_time_out(adapter: Cluster, run: FinishedRun) -> bool:
+    """Return whether the duty `time-out` goes unchecked, because measured timers may lack an election's back-off."""
+    return adapter.measured_timing is not None and time_out.name not in run.cluster.own_promises
 
 
 def checked_run(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule) -> FinishedRun:
@@ -187,7 +187,7 @@ def report_of(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: Ra
         return symptom.requirement
     with redirect_stdout(io.StringIO()):  # what the library prints in further runs would bury the report
         if isinstance(schedule, WrittenSchedule):
-            return narrate(run, symptom)
+            return narrate(adapter, run, symptom)
         return shrink_and_narrate(adapter, run, symptom, schedule)
 
 
@@ -219,6 +219,8 @@ def note_caveats(adapter: Cluster, run: FinishedRun) -> None:
         CAVEATS[NO_DATA_RACES] = None
     if "read" not in cluster.can:
         CAVEATS[NO_READS] = None
+    if skips_time_out(adapter, run):
+        CAVEATS[NO_TIME_OUT] = None
     if untested := [feature for method, feature in OPTIONAL_FEATURES.items() if method not in cluster.can]:
         CAVEATS[f"not tested: {listed(untested)}; see `raftproof docs reference/kits`"] = None
     for request, reason in cluster.unsupported.items():
@@ -264,7 +266,7 @@ def require_working_features(adapter: Cluster, run: FinishedRun, allowed: Sequen
     for schedule in run_capability_checks(adapter, cluster.setup, cluster.can, features):
         trial = replay(adapter, schedule)
         for symptom in failures_of(trial, allowed):
-            raise AssertionError(f"a declared feature has no effect: {narrate(trial, symptom)}")
+            raise AssertionError(f"a declared feature has no effect: {narrate(adapter, trial, symptom)}")
 
 
 def require_complete(run: FinishedRun) -> None:
@@ -308,10 +310,10 @@ def shrink_and_narrate(adapter: Cluster, run: FinishedRun, symptom: Symptom, sch
     if is_alike and schedule_showing(short_run, symptom):
         told = violation_symptom(short_run) or symptom  # shrinking a deviation may have turned it into a violation
         limit = ["Shrinking has reached its limit, so a shorter run may fail too."] if found.can_shrink else []
-        return "\n".join([narrate(short_run, told), *limit, *example_lines(repr(example), RandomSchedule)])
+        return "\n".join([narrate(adapter, short_run, told), *limit, *example_lines(repr(example), RandomSchedule)])
     adapter.error = error
     warning = [] if found.is_repeated else ["A replay did not fail in the same way. Is the server deterministic?"]
-    return "\n".join([narrate(run, symptom), *warning, *example_lines(repr(schedule), RandomSchedule)])
+    return "\n".join([narrate(adapter, run, symptom), *warning, *example_lines(repr(schedule), RandomSchedule)])
 
 
 def plainest_run(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> FinishedRun:
@@ -327,14 +329,14 @@ def plainest_run(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule:
     return with_default_seed if schedule_showing(with_default_seed, symptom) else run
 
 
-def narrate(run: FinishedRun, symptom: Symptom) -> str:
+def narrate(adapter: Cluster, run: FinishedRun, symptom: Symptom) -> str:
     """Describe a failure as `raftproof judge adapter` does, but without the traceback, which pytest shows itself."""
     threads = list(thread_rows(run))  # before further runs replace the servers
     found = reproduction_of(run, symptom, REPLAY, find_turning_point(run))
     shown = shown_reproduction(found, judgement_of_replay(run, ()))
     loop = [row for row in shown.rows if row.label in ("repeats", "and")]
     others = [row for row in shown.rows if row not in loop and row.label not in ROWS_OF_A_SUITE]
-    if (timing := measured_timing(run)) and (run.stall or symptom.requirement == campaign_at_timeout.name):
+    if (timing := adapter.measured_timing) and (run.stall or symptom.requirement == campaign_at_timeout.name):
         seconds = ", ".join(f"{value:.2g}" for value in timing)
         others.append(
             ReportRow("timers", f"were measured. If they are longer, correct timing = LibraryTiming({seconds})")

@@ -16,7 +16,10 @@ from raftproof import UsageError, judge_adapter
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.kit import LibraryTiming
 from raftproof.testing import RandomSchedule, assert_follows_raft, schedules, script
+from raftproof.testing.clusters import NO_TIME_OUT
+from raftproof.testing.integration import CAVEATS
 from tests.checker.testing.planted import CLUSTER_BUGS, EVENT_LOOP_BUGS, template_server
 from tests.checker.testing.test_handlers import pasted
 from tests.support.detectors import ADAPTER_JUDGE, mutants_detected_by, one_per_property
@@ -48,6 +51,22 @@ def first_report(server, examples: int = 100) -> str | None:
     return next(
         filter(None, (report_of(server, RandomSchedule(seed, SIZES[seed % len(SIZES)])) for seed in seeds)), None
     )
+
+
+@pytest.mark.slow
+def test_a_green_test_says_that_measured_timers_leave_late_elections_unchecked() -> None:
+    class PromisesNothing(CORRECT["python_event_loop"]):
+        def promises(self) -> list[str]:
+            return []
+
+    class StatesItsTimers(PromisesNothing):
+        timing = LibraryTiming(0.05, 0.15, 0.3)
+
+    CAVEATS.clear()
+    assert_follows_raft(StatesItsTimers, script("timeout 1"))
+    assert NO_TIME_OUT not in CAVEATS
+    assert_follows_raft(PromisesNothing, script("timeout 1"))
+    assert NO_TIME_OUT in CAVEATS
 
 
 @pytest.mark.slow

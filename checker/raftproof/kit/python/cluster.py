@@ -4,7 +4,7 @@ import random
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext, redirect_stdout
-from functools import cache, cached_property
+from functools import cache
 from typing import Any, NamedTuple
 
 import msgspec
@@ -56,6 +56,8 @@ class Cluster:
     Attributes:
         error: The last exception that a server has raised. The protocol reports only its text and its traceback.
         response: The last response.
+        measured_timing: The library's timers as the kit has measured them, or None if it has not needed to, because
+            the server states its `timing` or has no event loop.
     """
 
     _uses_random = True
@@ -69,6 +71,7 @@ class Cluster:
         self._may_have_event_loop = True  # a factory reveals the class of its servers only when it is called
         self._has_threads = isinstance(new_server, type) and issubclass(new_server, ThreadedServer)
         self.response: Json = {}
+        self.measured_timing: LibraryTiming | None = None
         self._random_state = random.Random(0).getstate()
         self._has_own_random_state = False
 
@@ -200,12 +203,15 @@ class Cluster:
     def _observe(self, server: Server, messages: Messages) -> ObservedServer:
         has_pending_writes = self._begun.get("pending_writes", False)
         if isinstance(server, EventLoopServer):
-            return self._runtime.observe(server, messages, server.timing or self._timing, has_pending_writes)
+            return self._runtime.observe(
+                server, messages, server.timing or self._measure_timing_once(), has_pending_writes
+            )
         return ObservedServer(server, messages, has_pending_writes)
 
-    @cached_property
-    def _timing(self) -> LibraryTiming:
-        return measure_timing(self.new_server, self._runtime.observe, self._runtime.patches)
+    def _measure_timing_once(self) -> LibraryTiming:
+        if self.measured_timing is None:
+            self.measured_timing = measure_timing(self.new_server, self._runtime.observe, self._runtime.patches)
+        return self.measured_timing
 
     def _run(self, request: Mapping[str, Any]) -> list[Json]:
         """Handle the model checker's request "run": rebuild a server from its past inputs, and give it new inputs.
