@@ -25,7 +25,6 @@ from raftproof.judging.report.text import report_text
 from raftproof.oracle.errors import NoResponseError
 from tests.checker.judging.adapter.adapters import (
     Changed,
-    by_scripts,
     mutant,
     replayed,
     responding,
@@ -318,8 +317,9 @@ def test_the_suite_neither_shrinks_a_known_finding_nor_stops_at_it(file: Path, m
 @pytest.mark.slow
 def test_the_suite_is_green_for_the_old_release_and_red_for_the_new_one(file: Path) -> None:
     old, new = ReferenceAdapter(LosesReadsOfTwoVoters), ReferenceAdapter(LosesAllReads)
-    assert write_baseline(old, by_scripts(old, 2, effort=0.05), file)
-    assert by_scripts(old, 2, effort=0.05, baseline=file).is_accepted
+    assert write_baseline(old, replayed(old, lost_read(old, "12")), file)
+    judgement = sampled(old, 10_000, servers=2, baseline=file)
+    assert (judgement.findings, judgement.entries[0].matches > 1) == ((), True)
     discover(
         lambda seed: sampled(new, 10_000, seed=seed, baseline=file),
         lambda judgement: any(finding.requirement == "serve-reads" for finding in judgement.findings),
