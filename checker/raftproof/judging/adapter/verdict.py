@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
@@ -28,6 +29,7 @@ from raftproof.judging.adapter.suite.run_statistics import (
 )
 from raftproof.judging.adapter.suite.save_folder_replay import EarlierFinding
 from raftproof.judging.adapter.suite.scheduler import METHODS, AdapterSuite, Method
+from raftproof.judging.adapter.sweep.ordinary_runs import ORDINARY_RUNS
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
 from raftproof.judging.findings.symptoms import VIOLATIONS, DeviationKind
@@ -282,7 +284,9 @@ def abandoned_runs(suite: AdapterSuite) -> int:
 def coverage_caveats(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     plan = suite.plan
     if plan.servers is not None:
-        yield f"all clusters began with {counted(plan.servers, 'server')}"
+        lacks_sweep = "sweep" in plan.methods and all(run.members != plan.servers for run in ORDINARY_RUNS.values())
+        consequence = ", for which the sweep has no runs" if lacks_sweep else ""
+        yield f"all clusters began with {counted(plan.servers, 'server')}{consequence}"
     if untested := [feature for name, feature in MAIN_FEATURES.items() if not judgement.statistics.get(name)]:
         yield f"no run had {listed(untested, 'or')}"
     yield from counted_caveats(suite, judgement)
@@ -384,10 +388,8 @@ def open_conditions(suite: AdapterSuite, judgement: AdapterJudgement, errors: Se
     if suite.early_end:
         return
     if not is_tested and suite.plan.methods != ("self-check",):
-        yield next(
-            (f"{result.part}: {result.skip_reason}" for result in suite.results if result.skip_reason),
-            "the adapter cannot run any part of the suite",
-        )
+        skipped = (f"{result.part}: {result.skip_reason}" for result in suite.results if result.skip_reason)
+        yield next(chain(skipped, unrun_methods(suite)), "the adapter cannot run any part of the suite")
     else:
         yield from unrun_methods(suite)
 

@@ -97,6 +97,13 @@ def test_the_report_says_how_many_pairs_were_tried() -> None:
     assert f"Swept: {tried} of {pairs} pairs of a step and a fault" in " ".join(adapter_report(judgement).overview)
 
 
+def test_the_verdict_says_that_the_sweep_has_no_runs_of_the_chosen_size() -> None:
+    judgement = swept(ReferenceAdapter(), servers=5)
+    assert judgement.verdict == "inconclusive"
+    assert "--only sweep tested nothing" in judgement.headline
+    assert "all clusters began with 5 servers, for which the sweep has no runs" in judgement.caveats
+
+
 @pytest.mark.slow
 def test_a_whole_sweep_accepts_the_reference_and_says_that_it_is_whole() -> None:
     judgement = swept(ReferenceAdapter(), servers=sized(1, None), effort=3)
