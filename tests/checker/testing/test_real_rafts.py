@@ -221,6 +221,7 @@ def test_an_invalid_value_is_named_with_its_method(method: str, change: Any, tex
     [
         ({"can": ("batches",)}, "`can` contains 'batches'"),
         ({"can": ("tick",), "tick": print}, "expected the method advance_clock"),
+        ({"tick": print}, r"never calls .*\.tick: expected advance_clock"),
         ({"unsupported": ["crash"]}, "expected a dict"),
         ({"unsupported": {"crashes": "no disk"}}, "did you mean 'crash'"),
     ],

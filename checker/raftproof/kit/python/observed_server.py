@@ -180,13 +180,19 @@ class ObservedServer:
         getattr(self.server, method)(*arguments)
 
     def _require_methods(self) -> None:
-        """Raise UsageError if a method that the kit calls is hidden by an attribute, or is wrongly declared async."""
+        """Raise UsageError if a method that the kit calls is hidden by an attribute, is async, or is misnamed."""
+        owner = type(self.server).__name__
         for name in CALLED_METHODS:
-            found, owner = getattr(self.server, name, len), type(self.server).__name__
+            found = getattr(self.server, name, len)
             if not callable(found):
                 raise UsageError(f"{owner}.{name} is {found!r}, but raftproof calls {name}(): rename your attribute")
             if iscoroutinefunction(found) and not isinstance(self.server, EventLoopServer):
                 raise UsageError(f"{owner}.{name} is async: expected a plain method, or a subclass of EventLoopServer")
+        adapter_classes = (base for base in type(self.server).__mro__ if issubclass(base, Server))
+        if any("tick" in vars(base) for base in adapter_classes) and not self.knows("tick"):
+            raise UsageError(
+                f"raftproof never calls {owner}.tick: expected advance_clock, or another name for a helper"
+            )
 
     def _require_empty_start(self) -> None:
         """Raise UsageError if a new server has entries or a commit index, which means that its indexes are misread."""
