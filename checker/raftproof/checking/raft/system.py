@@ -80,7 +80,7 @@ class AbstractionKey(core.Value, frozen=True):
     term: int
     log: core.Log
     past_terms: tuple[core.DurableState, ...]
-    """For each term in order, the server's log if it has led that term, or else any vote for another server."""
+    """What the server has done in each term: its log if it was the leader, or its vote if it voted for another."""
     reads: frozenset[tuple[int, int, int]]
     """The term, heartbeat round and request id of each read that the server has started as a leader."""
 

@@ -113,7 +113,7 @@ MORE_INVARIANTS = (
         [append_sent[m]],
     ),
     proposition(
-        "Strangers Are Not Ahead",
+        "Unlisted Servers Are Not Ahead",
         "A server that its own log does not list has no entry of a later term than the last commit.",
         [n],
         any_of(last_index[n] == 0, is_listed(n, configuration(n)), has_commit_from(last_term(n))),
@@ -123,7 +123,7 @@ MORE_INVARIANTS = (
 
 
 def steps_to_a_commit() -> tuple[Proposition, ...]:
-    """Return proof steps which show that HandleAppendEntries preserves "Strangers Are Not Ahead".
+    """Return proof steps which show that HandleAppendEntries preserves "Unlisted Servers Are Not Ahead".
 
     If the entries of a message do not list its receiver, then the sender's log contains a later membership change. The
     leader that appended that change had already committed an entry of its own term.

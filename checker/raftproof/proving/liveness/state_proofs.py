@@ -236,7 +236,7 @@ TO_THE_CANDIDATE: tuple[Lemma, ...] = (
                 then=log[BEST, last_change(ASKER)] == log[ASKER, last_change(ASKER)],
             ),
             step("so it has a later term", IS_BEFORE_CHANGE, then=last_term(BEST) > LAST_TERM),
-            step("and is no stranger", IS_BEFORE_CHANGE, then=is_listed(BEST, COMMITTED)),
+            step("and is listed", IS_BEFORE_CHANGE, then=is_listed(BEST, COMMITTED)),
             step("no server commits more", then=for_all([v], commit_index[v] <= LAST_INDEX, [commit_index[v]])),
             step(
                 "the asker's change",

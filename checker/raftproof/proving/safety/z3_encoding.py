@@ -79,7 +79,7 @@ class Symbolic:
         return {**scope.state, **changed}
 
     def _assigned(self, assignment: Assignment, action: Action, scope: SymbolicScope) -> Callable[..., Any]:
-        """Return a function as it is after an assignment. Where the assignment does not apply, it keeps its values."""
+        """Return the new value of the state function that `assignment` changes. Other arguments keep their results."""
         old = scope.state[assignment.function.name]
 
         def new(*arguments: Any) -> Any:

@@ -20,8 +20,10 @@ from raftserver.node.replica import NewMachine, Replica, from_snapshot
 from raftserver.node.storage.snapshots import snapshot_index
 
 COPIED_BYTES_PER_ENTRY = 16 << 10
-"""The bytes of a disk machine's state per log entry between its snapshots, so a large machine gets fewer snapshots. The
-log that accumulates in the meantime takes about 2% of the machine's size in memory."""
+"""A state machine on disk waits for its next snapshot until the log has one new entry per this many bytes of its state.
+
+So a large one is copied less often, and the log that accumulates meanwhile takes about 2% of its size in memory.
+"""
 
 OVERDUE_USAGE = 2
 """The log size at startup, as a multiple of the usual size, from which the log is compacted right after a snapshot."""

@@ -61,8 +61,8 @@ def test_the_invariants_need_each_new_guard(action: str, monkeypatch: pytest.Mon
 
 
 @pytest.mark.slow
-def test_the_candidate_needs_that_strangers_are_not_ahead(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_candidate_needs_that_unlisted_servers_are_not_ahead(monkeypatch: pytest.MonkeyPatch) -> None:
     restricted = specification.RESTRICTED
-    others = tuple(each for each in restricted.invariants if each.name != "Strangers Are Not Ahead")
+    others = tuple(each for each in restricted.invariants if each.name != "Unlisted Servers Are Not Ahead")
     monkeypatch.setattr(state_proofs, "RESTRICTED", replace(restricted, invariants=others))
     assert first_failure(state_lemmas.candidate_exists)

@@ -242,9 +242,10 @@ def span_key(state, pid, networks, tables):
 
 @inline
 def prefetch_steps(span, state, networks, tables):
-    """Prefetch the table entries that `take_step` will read for the list of choices at `span`.
+    """Load into the CPU's cache what `take_step` will look up for each step that is enabled in `state`.
 
-    For each step, these entries are its move and the operations that add its messages to their receivers' inboxes.
+    That is the next vector of local states, and the next inbox of each message's receiver. `span` packs the start and
+    the length of the list of these steps in `tables.choices`.
     """
     local = tables.local
     vector = state >> 32

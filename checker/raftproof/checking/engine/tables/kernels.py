@@ -70,7 +70,7 @@ class LocalArrays(NamedTuple):
     input_starts: np.ndarray
     """[local state] -> where the steps of its inputs start in `input_steps`, or UNKNOWN (MISS_INPUTS)."""
     input_counts: np.ndarray
-    """[local state] -> the number of its inputs' steps. Inputs are all events but deliveries, such as timeouts."""
+    """[local state] -> how many steps it can take without receiving a message, such as at a timeout."""
     input_steps: np.ndarray
     """The lists of steps of all local states, one after another."""
     deliveries: np.ndarray

@@ -21,7 +21,7 @@ from raftproof.checking.raft.term_by_term import UNCOUNTED
 from raftproof.model import Network
 
 CHOSEN = ("terms", "writes", "crashes")
-"""If the user names all of these bounds, nothing is chosen."""
+"""The bounds whose values `check` chooses so that it ends soon, unless the user has set them."""
 
 QUICK_S = 30
 """The largest estimate of a quick check. It leaves room for the smaller levels, and for a machine half as fast.

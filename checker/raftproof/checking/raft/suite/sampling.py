@@ -37,10 +37,10 @@ from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitEr
 from raftproof.model import DEFER, Deferral, Deliver, Property, Step
 
 MAX_SERVERS_FOR_ANY_JOINT_CHANGE = 6
-"""With n servers there are about 3^n joint changes, so larger clusters only replace a voter."""
+"""The largest cluster in which a run may try any of the about 3^n joint changes. Larger ones only replace a voter."""
 
 PHASES = 15
-"""After each phase of a run, the cluster must be able to elect a leader and bring every member up to date."""
+"""How many phases a run has. After each, the cluster must be able to elect a leader and update every member."""
 
 MACRO_STEPS_PER_PHASE = 5
 

@@ -75,7 +75,7 @@ MAX_ITERATION_REQUESTS = 1_000_000
 
 BATCH_REQUESTS = 10_000
 TICKS_EVERY = 4
-"""One in this many batches of random runs uses the library's own timers. Its steps are cheaper, but do less."""
+"""One in this many batches of random runs uses the library's own timers. In such a run, most steps only pass time."""
 
 MAX_HANGS = 3
 """How many batches the adapter may hang in before the suite gives up, because each hang costs several timeouts."""
@@ -94,8 +94,10 @@ SCRIPT_REQUESTS = 600
 """The budget for liveness tests from the states that a script has reached."""
 
 SWEEP_PAIRS = 4_000
+"""The most pairs of a step and a fault that the sweep tries at effort 1."""
+
 PAIRS_PER_KIND = 10
-"""How many (step, fault) pairs the sweep tries for each kind of pair at effort 1, up to SWEEP_PAIRS in total."""
+"""At how many similar steps the sweep tries each fault at effort 1."""
 
 SWEEP_SHARE = 0.5
 """The share of the suite's budget after which the sweep starts no further iteration."""

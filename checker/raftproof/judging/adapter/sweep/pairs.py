@@ -27,7 +27,7 @@ from raftproof.judging.adapter.sweep.ordinary_runs import ORDINARY_RUNS, write
 from raftproof.oracle.trace_format import Message
 
 FAILING_WRITES = 3
-"""How many consecutive seeds a run is swept with. The seed selects which of the next three blocking writes fails."""
+"""How many of a step's blocking writes the sweep fails in turn. Each needs a run, because the seed picks the write."""
 
 
 class SweptRun(NamedTuple):

@@ -63,7 +63,7 @@ def step_invariants_hold(k: State, p: Server, index: Number) -> Claim:
         by=[
             step_lemmas.commits_in_time,
             step_lemmas.restarts_as_follower,
-            step_lemmas.strangers_only_follow,
+            step_lemmas.unlisted_servers_only_follow,
             step_lemmas.leaders_know_themselves,
             step_lemmas.keeps_only_current_reads,
         ],
@@ -159,7 +159,7 @@ def core_is_restricted(k: Step, p: Server) -> Claim:
             step_invariants_hold,
             step_lemmas.members_move_forward,
             step_lemmas.restarts_with_its_members,
-            step_lemmas.strangers_only_follow,
+            step_lemmas.unlisted_servers_only_follow,
         ],
     )
 

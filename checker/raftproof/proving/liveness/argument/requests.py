@@ -309,7 +309,7 @@ def after_round(j: State) -> Term:
 
 @Lemma
 def rounds_are_answered(j: State, p: Server) -> Claim:
-    """Each live member answers the round with the next heartbeat."""
+    """By answering the next heartbeat, each live member acknowledges the leader's current round of reads."""
     h = next_beat(j)
     y = arrival_of(Append, h, p)
     return Claim(

@@ -238,7 +238,7 @@ def appends_while_unlisted(step: StepView) -> Term:
 
 
 @step_lemma()
-def strangers_only_follow(step: StepView) -> Term:
+def unlisted_servers_only_follow(step: StepView) -> Term:
     """A server that its own configuration does not list neither campaigns nor leads."""
     is_kept = all_of(follows_or_is_listed(step.after), negation(appends_while_unlisted(step)))
     return implies(follows_or_is_listed(step.before), is_kept)

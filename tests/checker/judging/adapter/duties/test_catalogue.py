@@ -17,7 +17,7 @@ STEP_LEMMAS_WITHOUT_DUTY = {
         "tells_its_term",
         "keeps_its_entries",
         "only_leaders_append",
-        "strangers_only_follow",
+        "unlisted_servers_only_follow",
         "learners_wait_until_asked",
         "requests_describe_the_log",
         "refuses_hopeless_pre_votes",
