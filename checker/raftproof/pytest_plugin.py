@@ -191,16 +191,17 @@ def pytest_runtest_makereport(item: pytest.Item) -> None:
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """List the caveats of passed tests, because pytest shows no report for a test that passes."""
-    lines = [
-        f"{report.nodeid}: {line}"
-        for report in terminalreporter.stats.get("passed", ())
-        for name, line in report.user_properties
-        if name == CAVEATS_PROPERTY
-    ]
-    if lines:
+    """List each caveat of the passed tests once, because pytest shows no report for a test that passes."""
+    tests_with: dict[str, list[str]] = {}
+    for report in terminalreporter.stats.get("passed", ()):
+        for name, caveat in report.user_properties:
+            if name == CAVEATS_PROPERTY:
+                tests_with.setdefault(caveat, []).append(report.nodeid)
+    if tests_with:
         terminalreporter.section("raftproof: passed with caveats")
-        terminalreporter.line("\n".join(lines))
+    for caveat, (first, *others) in tests_with.items():
+        tests = f"{first} and {len(others)} more" if others else first
+        terminalreporter.line(f"{tests}: {caveat}")
 
 
 @pytest.fixture(name="judge", scope="session")

@@ -139,3 +139,12 @@ def test_pytest_lists_the_caveats_of_passed_tests(pytester: pytest.Pytester) -> 
     result.assert_outcomes(passed=2)
     result.stdout.fnmatch_lines(["*passed with caveats*", "*::test_store: ACCEPT: *but nothing was written*"])
     result.stdout.no_fnmatch_line("*::test_other*")
+
+
+@pytest.mark.slow
+def test_pytest_lists_a_common_caveat_once(pytester: pytest.Pytester) -> None:
+    write_run(pytester.path, "ok read nil")
+    pytester.makepyfile("\n".join(f"def test_{name}(judge): judge.history('history.edn')" for name in "abc"))
+    lines = [line for line in pytester.runpytest_subprocess().outlines if "nothing was written" in line]
+    assert len(lines) == 1
+    assert "::test_a and 2 more: ACCEPT" in lines[0]
