@@ -189,3 +189,17 @@ def test_a_refused_pre_vote_tells_the_commit_index_of_a_later_term(flags: tuple[
         cluster.ask("timeout", "3")
         cluster.pass_on("3", "1")
         assert list(cluster.validator.deviations) == guards
+
+
+@pytest.mark.parametrize(("flags", "learners_term"), [((), 2), (("--workarounds",), 1)])
+def test_a_sole_voter_sends_in_a_term_that_it_has_not_written(flags: tuple[str, ...], learners_term: int) -> None:
+    with scripted(adapter("raft_rs", *flags), "1", "2", judged=False) as cluster:
+        cluster.elect("1", "1")
+        cluster.ask("change", "1", member="2", to="learner")
+        cluster.replicate("1", "12")
+        cluster.reboot("1")
+        cluster.ask("timeout", "1", crash_after=1)
+        cluster.pass_on("1", "2")
+        cluster.ask("restart", "1")
+        assert cluster.states["2"].term == learners_term
+        assert (cluster.states["1"].term < learners_term) == (not flags)
