@@ -13,7 +13,7 @@ from contextlib import suppress
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness import FULL_PATIENCE, LEADER_TEST_CHANCE, run_liveness_test
 from raftproof.judging.adapter.protocol import UnsupportedSetupError
-from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, impossible_events, replay
+from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, impossible_events, replay
 from raftproof.judging.adapter.reproductions.reproduction import ObservedFailure, failures_in
 from raftproof.judging.adapter.suite.batch_kinds import TapePart
 from raftproof.judging.adapter.suite.escalation import SEARCH_SHARE
@@ -275,7 +275,7 @@ class TapeSearch:
         self._runs.add_run(run)
         found = next(failures_in(run)) if run.cluster.violation else None
         if played.is_panic:  # a monitor may be wrong, but a panic has happened
-            is_explained = self._explains_failure(found)
+            is_explained = self._explains_failure(found) or (found is not None and self._has_known_panic(schedule))
         else:
             is_explained = found is not None or not (impossible_events(schedule, run) or run.cluster.abandoned_because)
         if not is_explained:
@@ -293,6 +293,11 @@ class TapeSearch:
         if found is None or found.symptom.kind == "stall":
             return False
         return (found.symptom.kind == "panic" and not is_hang) or self._runs.is_new(found)
+
+    def _has_known_panic(self, schedule: Schedule) -> bool:
+        """Return whether a schedule ends in a panic that the baseline lists, if no check stops the run before that."""
+        found = next(failures_in(replay(self._runs.adapter, schedule._replace(down=None), "nothing")), None)
+        return found is not None and found.symptom.kind == "panic" and not self._runs.is_new(found)
 
     def _trace_failure(self, failure: PlayFailure) -> None:
         """Investigate a tape that has crashed or hung the adapter, by playing it again one request at a time."""

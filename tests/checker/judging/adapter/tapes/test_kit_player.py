@@ -7,9 +7,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from raftimpl.core.raft import Raft
+from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.judging.adapter import child_process, write_baseline
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
@@ -110,6 +112,25 @@ def test_a_frequent_bug_does_not_hide_a_rare_one_with_the_same_symptom(has_basel
 
     expected = {"transfer"} if has_baseline else {"read", "transfer"}
     discover(last_requests, lambda requests: requests >= expected, of=3)
+
+
+@pytest.mark.parametrize("is_known", [True, False])
+def test_a_panic_behind_a_known_violation_is_inconclusive_unless_it_is_known(is_known: bool, tmp_path: Path) -> None:
+    """The kit plays on after two servers have become leaders, whereas the replay ends there."""
+    elections = (ClusterEvent(1, "timeout", "1"), ClusterEvent(2, "timeout", "2"))
+    read = (ClusterEvent(3, "crash", "1"), ClusterEvent(4, "restart", "1"), ClusterEvent(5, "read", "1"))
+
+    class AlwaysPanics(PlayingAdapter):
+        def _play(self, fields: Mapping[str, Any], patience: int, with_events: bool) -> Any:
+            events = msgspec.to_builtins(elections + read if with_events else ())
+            return {"steps": 5, "suspicion": "panic: the same symptom", "events": events}
+
+    adapter = AlwaysPanics(partial(TwoBugs, MUTANTS["half-rounded-up"].variant))
+    baseline = tmp_path / "baseline.toml"
+    for events in [elections, read] if is_known else [elections]:
+        assert write_baseline(adapter, replayed(adapter, Schedule(ClusterSetup().resized(2), events)), baseline)
+    open_conditions = sampled(adapter, 20, servers=2, baseline=baseline).open_conditions
+    assert any("not with single requests" in condition for condition in open_conditions) != is_known
 
 
 def test_a_reduced_tape_has_only_the_ingredients_that_its_suspicion_needs() -> None:
