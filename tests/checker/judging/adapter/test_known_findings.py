@@ -319,7 +319,8 @@ def test_the_suite_is_green_for_the_old_release_and_red_for_the_new_one(file: Pa
     old, new = ReferenceAdapter(LosesReadsOfTwoVoters), ReferenceAdapter(LosesAllReads)
     assert write_baseline(old, replayed(old, lost_read(old, "12")), file)
     judgement = sampled(old, 10_000, servers=2, baseline=file)
-    assert (judgement.findings, judgement.entries[0].matches > 1) == ((), True)
+    assert judgement.is_accepted, str(judgement)
+    assert judgement.entries[0].matches > 1
     discover(
         lambda seed: sampled(new, 10_000, seed=seed, baseline=file),
         lambda judgement: any(finding.requirement == "serve-reads" for finding in judgement.findings),
