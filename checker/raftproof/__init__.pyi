@@ -27,9 +27,7 @@ from .common.verdict import Conclusion as Conclusion, Verdict as Verdict, Verifi
 from .common.version import __version__ as __version__
 from .judging.adapter import (
     AdapterJudgement as AdapterJudgement,
-    AdapterResult as AdapterResult,
     ScriptedCluster as ScriptedCluster,
-    check_adapter as check_adapter,
     judge_adapter as judge_adapter,
     replay_schedule as replay_schedule,
     scripted as scripted,

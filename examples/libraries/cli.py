@@ -13,7 +13,7 @@ from raftproof.cli.main import main as raftproof
 from raftproof.common.errors import RaftproofError, UsageError
 
 USAGE = """\
-python -m examples.libraries [NAME] [--build] [--check] [--fault FAULT]
+python -m examples.libraries [NAME] [--build] [--fault FAULT]
        [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"""
 
 DESCRIPTION = """\
@@ -21,22 +21,21 @@ Build the adapter for a Raft library, and test the library.
 Without NAME, list the libraries.
 
 JUDGE OPTIONS are passed to `raftproof judge adapter` (see its --help), or to
-`raftproof judge threads` for a library that uses goroutines. With --check, they
-are passed to `raftproof check`. ADAPTER OPTIONS replace the `options` in
-NAME/adapter.toml; NAME/README.md or docs/findings lists them.
+`raftproof judge threads` for a library that uses goroutines.
+ADAPTER OPTIONS replace the `options` in NAME/adapter.toml; NAME/README.md or
+docs/findings lists them.
 """
 
 EPILOG = """\
 examples:
   python -m examples.libraries etcd_raft
   python -m examples.libraries etcd_raft --servers 5 -- -check-quorum
-  python -m examples.libraries etcd_raft --check --terms 2 --writes 1 --crashes 1
   python -m examples.libraries etcd_raft --fault forget-vote --fail-fast
   python -m examples.libraries liferaft --only scripts
   python -m examples.libraries templates/go --only self-check
 
-exit codes: 0 accept or holds, 1 reject or violated, 2 invalid arguments or a
-  failed build, 3 inconclusive, 4 vacuous, 5 deviates
+exit codes: 0 accept, 1 reject, 2 invalid arguments or a failed build,
+  3 inconclusive, 4 vacuous, 5 deviates
 """
 
 
@@ -51,7 +50,6 @@ def argument_parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("name", nargs="?", metavar="NAME", help="the library's directory in examples/libraries/")
     parser.add_argument("--build", action="store_true", help="build the adapter, and print the command that starts it")
-    parser.add_argument("--check", action="store_true", help="explore small clusters with `raftproof check --adapter`")
     parser.add_argument(
         "--fault",
         choices=faulty.FAULTS,
@@ -77,7 +75,7 @@ def main(arguments: Sequence[str]) -> int:
             print_libraries()
             return 0
         if describe(chosen.name).mode == "threads":
-            if chosen.build or chosen.check or chosen.fault or adapter_options is not None:
+            if chosen.build or chosen.fault or adapter_options is not None:
                 raise UsageError(
                     f"{chosen.name} has no adapter to build or configure: `raftproof judge threads` runs it directly"
                 )
@@ -86,8 +84,7 @@ def main(arguments: Sequence[str]) -> int:
         if chosen.build:
             print(shlex.join(command))
             return 0
-        tool = ["check", "--adapter"] if chosen.check else ["judge", "adapter"]
-        return run_raftproof([*tool, shlex.join(command), *judge_options])
+        return run_raftproof(["judge", "adapter", shlex.join(command), *judge_options])
     except RaftproofError as error:
         print(f"libraries: {error}", file=sys.stderr)
         return USAGE_ERROR

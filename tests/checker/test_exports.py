@@ -16,7 +16,7 @@ def modules_loaded_by(name: str) -> list[str]:
     return subprocess.check_output([sys.executable, "-c", program], text=True).split()
 
 
-@pytest.mark.parametrize("name", sized(["Result", "AdapterResult", "ThreadsJudgement"], raftproof.__all__))
+@pytest.mark.parametrize("name", sized(["Result", "AdapterJudgement", "ThreadsJudgement"], raftproof.__all__))
 def test_a_name_can_be_the_first_import(name: str) -> None:
     assert "raftproof" in modules_loaded_by(name)
 

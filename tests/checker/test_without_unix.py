@@ -95,7 +95,7 @@ for command in ("prove quorum-overlap", "judge history --workers 2" + 2 * " test
     with redirect_stdout(sys.stderr):
         code = main(command.split())
     print(code)
-commands = dict.fromkeys(("judge adapter x", "check --adapter x", "judge lab x"), main)
+commands = dict.fromkeys(("judge adapter x", "judge lab x"), main)
 commands |= dict.fromkeys(("cluster", "serve", "torture", "data inspect x"), server_main)
 for command, program in commands.items():
     with redirect_stderr(StringIO()) as errors:

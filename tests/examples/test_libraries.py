@@ -45,12 +45,8 @@ def test_a_new_directory_is_built_and_judged(mine: Path, capsys: pytest.CaptureF
 
 
 @pytest.mark.slow
-def test_an_injected_fault_is_rejected_and_prevents_explorations(
-    mine: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_an_injected_fault_is_rejected(mine: Path) -> None:
     assert main(["mine", *QUICK, "--fail-fast", "--fault", "drop-vote"]) == 1
-    assert main(["mine", "--check", "--terms", "1", "--fault", "drop-vote"]) == 2
-    assert 'expected "run"' in capsys.readouterr().err
 
 
 @pytest.mark.slow

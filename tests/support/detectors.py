@@ -17,17 +17,11 @@ TERMS = frozenset({"terms"})
 ABSTRACTION = frozenset({"abstraction"})
 """The abstraction search, which raises an alarm for any safety property."""
 
-ADAPTER_SEARCH = frozenset({"adapter search"})
-"""An exploration of the reference adapter, which checks safety.
-
-An adapter does not expose timers, limits or next_index. The reference adapter also writes before it sends, so no crash
-loses entries; WRITE_MUTANTS covers such bugs.
-"""
 
 ADAPTER_JUDGE = frozenset({"adapter judge"})
 """The default suite of `judge adapter`, which also finds liveness violations."""
 
-ALL = TERMS | ABSTRACTION | ADAPTER_SEARCH | ADAPTER_JUDGE
+ALL = TERMS | ABSTRACTION | ADAPTER_JUDGE
 
 
 class Detectors(NamedTuple):

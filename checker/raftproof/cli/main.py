@@ -193,6 +193,9 @@ def build_parser(program: Program, name: str, function: Callable[..., int]) -> C
 OTHER_OPTIONS = {"--nodes": "--servers", "--members": "--servers", "--health": "--down", "--timeout": "--max-seconds"}
 """Maps nonexistent options that users are likely to try to the option that the error message suggests."""
 
+ADAPTER_OPTIONS = {"check": ("--adapter", "--allow"), "explorer": ("--adapter",)}
+"""For each command, the options with which it explored another Raft library up to version 0.2.0."""
+
 
 def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
     """Convert one of Typer's errors for invalid arguments into a UsageError that is worded like our own."""
@@ -202,22 +205,16 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
         advice = f"{parser.program.name} {parser.name} --help lists all options"
         if (meant := OTHER_OPTIONS.get(error.option_name)) in options:
             return UsageError(f"unknown option {error.option_name!r}: did you mean {meant!r}?")
-        if parser.name == "judge adapter" and is_exploration_option(option := error.option_name):
+        if error.option_name in ADAPTER_OPTIONS.get(str(parser.name), ()):
             return UsageError(
-                f"{option} applies only to model checking: use `raftproof check --adapter COMMAND {option} ...`"
+                f"{parser.name} no longer has the option {error.option_name}: to test another Raft library, use "
+                "`raftproof judge adapter COMMAND`"
             )
         if error.option_name == "--adapter":
             advice = "for another library, use raftproof judge adapter COMMAND"
         return unknown_name("option", error.option_name, [*options, "--help"], advice)
     message = error.format_message().removesuffix(".")
     return UsageError(message[:1].lower() + message[1:])
-
-
-def is_exploration_option(option: str) -> bool:
-    from raftproof.cli.check.cluster_options import BOUND_NAMES  # it loads the model, which most commands do not need
-
-    name = option.removeprefix("--").removeprefix("no-").replace("-", "_")
-    return name in (*BOUND_NAMES, "candidates", "cut", "exploration", "max_states")
 
 
 def prepare_own_process(arguments: Sequence[str]) -> None:

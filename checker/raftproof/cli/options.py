@@ -137,9 +137,7 @@ def parse_server(option: str, name: str, names: Sequence[str]) -> int:
     for spelling in (name, f"s{name}"):
         if spelling in names:
             return names.index(spelling)
-    # An adapter's servers do not accept "s1", which could mean the first server or, as in `check`, the second.
-    numbering = "; an adapter's servers are numbered from 1, so s0 of raftproof check is 1" if names[0] == "1" else ""
-    raise UsageError(f"invalid server {name} in {option}: expected {names[0]} to {names[-1]}{numbering}")
+    raise UsageError(f"invalid server {name} in {option}: expected {names[0]} to {names[-1]}")
 
 
 def parse_weights(text: str) -> tuple[int, ...]:

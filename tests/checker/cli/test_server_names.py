@@ -5,9 +5,7 @@ import shlex
 import pytest
 
 from raftproof.cli.main import main
-from tests.checker.judging.adapter.adapters import REFERENCE
 
-ADAPTER = shlex.join(["check", "--adapter", REFERENCE])
 TINY = "--terms 1 --writes 0 --crashes 0 --max-states 1 --workers 1"
 
 
@@ -16,7 +14,6 @@ TINY = "--terms 1 --writes 0 --crashes 0 --max-states 1 --workers 1"
     [
         ("check --mode reference --candidates 1:s2 --cut s0-s2", "s0", "s2"),
         ("check --mode reference --candidates 1:2 --cut 0-2", "s0", "s2"),
-        (f"{ADAPTER} --candidates 1:3 --cut 1-3", "server 1", "server 3"),
     ],
 )
 def test_the_report_repeats_the_names(command: str, first: str, last: str, capsys: pytest.CaptureFixture[str]) -> None:
@@ -29,9 +26,6 @@ def test_the_report_repeats_the_names(command: str, first: str, last: str, capsy
     ("command", "error"),
     [
         ("check --cut s0-s3", "invalid server s3 in --cut: expected s0 to s2"),
-        (f"{ADAPTER} --cut 0-1", "expected 1 to 3; an adapter's servers are numbered from 1"),
-        (f"{ADAPTER} --cut 2-2", "invalid --cut 2-2: expected two different servers"),
-        (f"{ADAPTER} --candidates 1:s1 --changes 1 --spares 1", "invalid server s1 in --candidates: expected 1 to 4"),
     ],
 )
 def test_errors_use_the_same_names(command: str, error: str, capsys: pytest.CaptureFixture[str]) -> None:

@@ -25,14 +25,11 @@ from raftproof.cli.exit_codes import exit_code
 from raftproof.common.report.junit import junit_outcome
 from raftproof.common.resource_limits import INTERRUPTED
 from raftproof.common.verdict import NEGATIVE, POSITIVE, BaseResult, Conclusion, Verdict
-from raftproof.judging.adapter import AdapterResult
-from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.findings.suite_judgement import SuiteJudgement
 from raftproof.judging.history import ClientEvent, judge_history
 from raftproof.judging.history.result import HistoryJudgement
 from raftproof.judging.judgement import Judgement, document_of
-from raftproof.judging.report import explorations
 from raftproof.judging.report.history_files import HistoriesReport, judged_file, unfinished_file
 from raftproof.judging.threads.lab import CourseJudgement
 from raftproof.judging.threads.verdict import ThreadsJudgement
@@ -63,7 +60,6 @@ from raftserver.report.torture import TortureSeries, run_document, torture_docum
 from raftserver.torture.runs import TorturePlan, TortureRun
 from raftserver.torture.state_machine import MachineResult
 from raftspec.proof import RAFT
-from tests.checker.judging.adapter.model_checking.support import checked
 from tests.structure.test_source_conventions import sources
 from tests.support.programs import COMMANDS, program_of
 
@@ -157,9 +153,6 @@ EXAMPLES: dict[type, Example] = {
         lambda: SmallestResult((Loss(servers=1),), (Placement(1, "proved", 3),), ()),
         {"placements": (Placement(1, "proved", 3), Placement(2, "inconclusive"))},
         lambda result: smallest_report(result, verbose=False).document,
-    ),
-    AdapterResult: Example(
-        lambda: checked(ReferenceAdapter()), {"early_end": "interrupted"}, explorations.result_document
     ),
     Judgement: judgement_example(Judgement),
     SuiteJudgement: judgement_example(SuiteJudgement),

@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.checking.raft import Bounds
-from raftproof.judging.adapter import check_adapter, judge_adapter
+from raftproof.judging.adapter import judge_adapter
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.duties.catalogue import COMMON_DUTIES
 from raftproof.judging.adapter.protocol import ask_adapter
@@ -27,14 +26,6 @@ def test_a_template_is_accepted(language: str) -> None:
     assert not [reason for reason in map(str, judgement.skipped) if "figure-8" in reason]
     answers = {question.name: question.answer for question in judgement.questions}
     assert answers["unsynced"] == "yes"
-
-
-@pytest.mark.parametrize("language", sized(["go"], LANGUAGES))
-def test_a_kit_can_be_explored(language: str) -> None:
-    bounds = Bounds(terms=1, writes=0, crashes=1, crash_points=True)
-    result = check_adapter(toolchains.adapter(f"templates/{language}"), bounds)
-    assert result, str(result)
-    assert [(each.ending, each.deviations) for each in result.explorations] == [("complete", ())]
 
 
 @pytest.mark.parametrize("language", sized(["go", "rust", "c"], LANGUAGES))
@@ -61,23 +52,8 @@ def built_without(directory: Path, template: str, code: str, file: str = "raft.g
     return str(source.with_name("adapter"))
 
 
-def test_refusals_do_not_change_an_exploration(tmp_path: Path) -> None:
-    silent = [built_without(tmp_path, "go", "s.host.Refuse(value)", "adapter.go")]
-    bounds = Bounds(servers=2, terms=1, writes=1, forwarding=True)  # with forwarding, followers get writes, too
-    states = []
-    for adapter in (toolchains.adapter("templates/go"), silent):
-        result = check_adapter(adapter, bounds)
-        assert result, str(result)
-        [exploration] = result.explorations
-        assert exploration.ending == "complete"
-        states.append(exploration.states)
-    assert states[0] == states[1]
-
-
-def test_a_script_and_an_exploration_find_a_commit_of_an_old_term(tmp_path: Path) -> None:
+def test_a_script_finds_a_commit_of_an_old_term(tmp_path: Path) -> None:
     buggy = [built_without(tmp_path, "go", " && r.termAt(index) == r.Term")]
     scripts = judge_adapter(buggy, only=["scripts"], fail_fast=True, workers=1)
-    exploration = check_adapter(buggy, explorations=["Figure 8"])
-    assert (scripts.verdict, exploration.verdict) == ("reject", "violated")
-    for result in (scripts, exploration):
-        assert "commit-of-old-terms" in result.findings[0].main.guards
+    assert scripts.verdict == "reject"
+    assert "commit-of-old-terms" in scripts.findings[0].main.guards

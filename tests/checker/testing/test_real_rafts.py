@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 from hypothesis import find, given, settings
 
-from raftproof import Bounds, UsageError, check_adapter
+from raftproof import UsageError, judge_adapter
 from raftproof.judging.adapter.self_check import LOST_WRITE_ADVICE
+from raftproof.kit import Cluster
 from raftproof.testing import (
     HarmlessDeviationWarning,
     RandomSchedule,
@@ -65,8 +66,8 @@ def test_an_early_answer_is_unsafe_and_its_loss_is_a_violation() -> None:
 
 @pytest.mark.slow
 def test_the_self_check_does_not_blame_a_lost_write_on_the_reported_log() -> None:
-    result = check_adapter(AnswersAtOnce, Bounds(servers=2, terms=1, writes=1, crashes=0))
-    assert result.verdict == "inconclusive"
+    result = judge_adapter(AnswersAtOnce, only=["self-check"], workers=1)
+    assert not result.is_accepted
     assert {question.advice for question in result.questions if question.answer == "no"} == {LOST_WRITE_ADVICE}
 
 
@@ -162,9 +163,12 @@ def test_a_harmless_deviation_is_one_warning() -> None:
             assert_follows_raft(TrustsTheLatestReply, events)
 
 
-@pytest.mark.slow
 def test_a_reported_state_is_copied() -> None:
-    assert check_adapter(SharesItsMatch, Bounds(servers=2, terms=1, writes=1, crashes=0))
+    cluster = Cluster("shares its match", SharesItsMatch)
+    cluster.ask({"do": "begin", "servers": ["1"], "seed": 1})
+    [step] = cluster.ask({"do": "timeout", "server": "1"})["steps"]
+    cluster.members["1"].server.raft.match["2"] = 7
+    assert "2" not in step["state"]["match"]
 
 
 class KeepsItsClocks(LoopAdapter):

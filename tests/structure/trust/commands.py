@@ -118,10 +118,6 @@ RUNS = {
         Run("adapter-rejected", 1, f"judge adapter {FAULTY} --only scripts --fail-fast --workers 2 {SAVE} {JUNIT}"),
         Run("adapter-replay", 1, f"judge adapter {FAULTY} --replay tests/data/schedules/two-leaders.json"),
     ),
-    "HOLDS, for adapters": (
-        Run("explored-holds", 0, f"check --adapter {CORRECT} {TINY}"),
-        Run("explored-violated", 1, f"check --adapter {FAULTY} {TINY} {SAVE}"),
-    ),
     "ACCEPT, for threads": (
         Run("threads", 0, f"judge threads checker/raftproof/kit/templates/go_threads --runs 3 {ALONE}"),
         Run("lab-rejected", 1, f"judge lab {{out}}/lab --fail-fast {ALONE} {SAVE} {JUNIT}", write_faulty_lab),

@@ -5,8 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from examples.libraries.faulty import with_fault
-from raftproof.checking.raft import Bounds
-from raftproof.judging.adapter import AdapterJudgement, AdapterResult, ScriptedCluster, judge_adapter, scripted
+from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, scripted
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import Adapter
 from tests.support.seeds import discover
@@ -33,8 +32,6 @@ KNOWN_NEGLECTS = {
     "microraft": ("keep-leading",),
 }
 """The neglected duties that docs/findings/README.md traces to a library's source. A test may allow only these."""
-
-REMOVED_LEADER = Bounds(servers=2, writes=0, changes=1, reads=1, candidates={1: 0, 2: 1})
 
 
 class FixedMembers(AdapterProcess):
@@ -69,7 +66,7 @@ def self_check_answers(command: Sequence[str]) -> set[str]:
     return {question.answer for question in questions} - {"not_applicable"}
 
 
-def violated(judgement: AdapterJudgement | AdapterResult) -> set[str]:
+def violated(judgement: AdapterJudgement) -> set[str]:
     """Return the violated safety properties."""
     symptoms = (each.symptom for finding in judgement.findings for each in finding.reproductions)
     return {symptom.requirement for symptom in symptoms if symptom.kind == "safety"}
@@ -171,6 +168,16 @@ def is_one_write_accepted(command: Sequence[str], fault: str | None = None) -> b
 def answered_reads(cluster: ScriptedCluster) -> dict[str, int]:
     """Return the number of applied entries from which each read was answered."""
     return {answer.read: answer.applied for step in cluster.steps for answer in step.answers}
+
+
+def read_at_a_removed_leader(cluster: ScriptedCluster) -> None:
+    """Remove the leader 1 of two servers, let server 2 commit a write alone, and then give server 1 the read r1."""
+    ask_among(cluster, "12", "timeout")
+    ask_among(cluster, "12", "change", member="1", to="removed")
+    ask_among(cluster, "2", "timeout")
+    ask_among(cluster, "2", "propose", value="a")
+    assert "a" in cluster.committed("2")
+    cluster.ask("read", "1", read="r1")
 
 
 def repeat_a_read_at_a_deposed_leader(cluster: ScriptedCluster) -> None:

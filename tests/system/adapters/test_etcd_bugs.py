@@ -1,10 +1,14 @@
 """The bugs of etcd's raft in docs/findings/README.md, each with its workaround."""
 
+import subprocess
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
-from examples.libraries.catalogue import describe
+from examples.libraries.catalogue import CASE_STUDIES, describe
+from examples.libraries.toolchains import go_program
+from raftproof import scripted
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
@@ -15,6 +19,7 @@ from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     answered_reads,
     ask_among,
+    read_at_a_removed_leader,
     repeat_a_read_at_a_deposed_leader,
 )
 
@@ -189,3 +194,20 @@ def tick_until_elected(cluster: AdapterCluster, group: str) -> str:
         if leaders := set(cluster.running_leaders()) & set(group):
             return leaders.pop()
     pytest.fail(f"{group} elect no leader")
+
+
+@pytest.mark.parametrize("workaround", [(), ("-step-down-on-removal",)])
+def test_a_removed_leader_answers_a_stale_read(workaround: tuple[str, ...]) -> None:
+    with scripted(adapter("etcd_raft", *workaround), "12", judged=False) as cluster:
+        read_at_a_removed_leader(cluster)
+        assert ("r1" in answered_reads(cluster)) == (not workaround)
+
+
+def test_the_stale_read_without_raftproof(etcd_raft: Path) -> None:
+    program = go_program(CASE_STUDIES / "etcd_raft", "etcd_stale_read", "./stale_read", ("build", "-tags", "with_tla"))
+
+    def output(*options: str) -> list[str]:
+        return subprocess.run([program, *options], capture_output=True, text=True, check=True).stdout.splitlines()
+
+    assert output() == ["server 2 has committed a write at index 5", "server 1 answers a later read at index 3"]
+    assert output("-step-down-on-removal")[1] == "server 1 answers no read"

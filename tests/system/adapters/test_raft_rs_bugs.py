@@ -1,13 +1,19 @@
 """The bugs of raft-rs 0.7.0, confirmed without the judge: see docs/findings/raft-rs.md."""
 
+import os
+import subprocess
 from contextlib import nullcontext
 
 import pytest
 
+from examples.libraries.catalogue import CASE_STUDIES
+from examples.libraries.toolchains import BUILD
+from raftproof import scripted
 from raftproof.judging.adapter.protocol import ClusterOptions, StoppedError
 from raftproof.oracle.trace_format import InstallSnapshot
+from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
-from tests.system.adapters.support import ask_among
+from tests.system.adapters.support import answered_reads, ask_among, read_at_a_removed_leader
 
 pytestmark = pytest.mark.external
 
@@ -170,3 +176,20 @@ def test_a_demoted_leader_of_an_older_term_blocks_all_elections(
         for servers in ["321", "231", "123"] * 7:
             ask_among(cluster, servers, "timeout")
         assert bool(cluster.leaders()) != has_older_term
+
+
+@pytest.mark.parametrize("workaround", [(), ("--step-down-on-removal",)])
+def test_a_removed_leader_answers_a_stale_read(workaround: tuple[str, ...]) -> None:
+    with scripted(adapter("raft_rs", *workaround), "12", judged=False) as cluster:
+        read_at_a_removed_leader(cluster)
+        assert ("r1" in answered_reads(cluster)) == (not workaround)
+
+
+def test_the_stale_read_without_raftproof() -> None:
+    adapter("raft_rs")
+    command = ["cargo", "run", "--quiet", "--locked", "--example", "stale_read"]
+    environment = os.environ | {"CARGO_TARGET_DIR": str(BUILD / "cargo")}
+    done = subprocess.run(
+        command, cwd=CASE_STUDIES / "raft_rs", env=environment, capture_output=True, text=True, check=True
+    )
+    assert done.stdout == "server 2 has committed a write at index 4\nserver 1 answers a later read at index 2\n"

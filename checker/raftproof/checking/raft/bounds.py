@@ -9,7 +9,7 @@ To add a bound:
    of the same name to `Counts` in `system.py`, and count the events in `BoundsConstraint.observe`.
 3. Run `pytest --rewrite tests/structure`, which updates the reference of the commands.
 
-Until you declare otherwise, a check with the new bound does not go term by term, and `check --adapter` refuses it.
+Until you declare otherwise, a check with the new bound does not go term by term.
 """
 
 import re

@@ -1,7 +1,7 @@
 """The options for the bounds of a cluster, which `check`, `simulate` and `explorer` share."""
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, fields, make_dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -79,8 +79,9 @@ def bound_defaults(**changes: int | None) -> dict[str, Any]:
     return {name: getattr(bounds, name) for name in BOUND_NAMES} | {"network": bounds.network.value} | changes
 
 
-def restrict_bounds(bounds: Bounds, candidates: str | None, cut: str | None, names: Sequence[str]) -> Bounds:
-    """Add --candidates and --cut to the bounds. `names` lists the servers as the command's report names them."""
+def restrict_bounds(bounds: Bounds, candidates: str | None, cut: str | None) -> Bounds:
+    """Add --candidates and --cut to the bounds."""
+    names = [f"s{server}" for server in range(bounds.all_servers)]
     return replace(bounds, candidates=parse_candidates(candidates, names), cut=parse_cut(cut, names))
 
 

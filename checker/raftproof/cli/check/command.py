@@ -105,9 +105,7 @@ def check(options: CheckOptions) -> int:
     To check your own protocol, pass a Python file that defines SYSTEM and PROPERTIES; see `raftproof docs
     guides/protocols`.
 
-    To check another Raft library, pass --adapter. The command then explores your bounds without levels, or else a few
-    small clusters, in one process. It checks only safety, so begin with `raftproof judge adapter`. The adapter runs
-    with your user's rights, without a sandbox.
+    To test another Raft library, use `raftproof judge adapter`.
 
     Exit codes:
       0  holds
@@ -123,7 +121,6 @@ def check(options: CheckOptions) -> int:
       raftproof check
       raftproof check --rules my_rules:MyRaft
       raftproof check my_model.py --set N=4
-      raftproof check --adapter ./adapter --terms 2 --writes 1 --crashes 0
       raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness
       raftproof check --servers 5 --writes 2 --max-seconds 60
       raftproof check --servers 2 --network fifo
@@ -132,14 +129,8 @@ def check(options: CheckOptions) -> int:
       raftproof check --terms 3 --writes 2 --max-memory 10G --checkpoint cases
     """
     bounds = options.parse_bounds()
-    names = [f"s{server}" if options.adapter is None else str(server + 1) for server in range(bounds.all_servers)]
-    bounds = restrict_bounds(bounds, options.candidates, options.cut, names)
+    bounds = restrict_bounds(bounds, options.candidates, options.cut)
     options.validate()
-    if options.adapter is not None:
-        from raftproof.cli.check.adapter import check_library  # the other checks need not load the oracle
-
-        return check_library(options.adapter, bounds, options)
-    refuse_given({"--allow": options.allow}, "applies only to another library: add --adapter COMMAND")
     if options.model is not None:
         return check_model(options.model, options)
     refuse_given({"--set": options.settings}, "needs a user-defined model: give the model's file")

@@ -15,7 +15,6 @@ from raftproof.common.resource_limits import SearchLimits
 from raftproof.common.worker_pool import require_valid_workers
 
 SEARCH = o.OptionGroup("Search")
-LIBRARY = o.OptionGroup("Another Raft library")
 
 
 @dataclass(frozen=True)
@@ -37,15 +36,6 @@ class CheckOptions(BoundOptions):
     mutant: str | None = o.MUTANT
     properties: list[str] | None = o.PROPERTY
     settings: list[str] | None = o.SET
-    adapter: str | None = LIBRARY.option(
-        "COMMAND",
-        "Check the safety of the library behind this adapter, which must hash its states; see `raftproof docs "
-        "guides/adapter`. Its servers are named 1, 2 and so on, and --network defaults to the network that it "
-        "declares.",
-    )
-    allow: list[str] | None = LIBRARY.option(
-        "GUARD", "With --adapter, accept steps that break this guard of the specification (repeatable)."
-    )
     exploration: list[str] | None = SEARCH.option(
         "NAME", "Run only this search from the built-in suite. Use --list to see the names. May be repeated."
     )

@@ -101,7 +101,7 @@ def adapter(options: AdapterOptions) -> int:
 
     An adapter is a small program that runs your library's servers, and lets raftproof control them through requests on
     stdin. raftproof first checks the adapter itself. Then raftproof runs classic Raft scenarios and random schedules of
-    events. To explore small clusters exhaustively instead, use `raftproof check --adapter COMMAND`.
+    events.
 
     The cluster must also recover when the faults stop. To test this, raftproof ends each random schedule by letting at
     least a majority of the servers run without faults. These servers must elect a leader, commit an entry, and catch up

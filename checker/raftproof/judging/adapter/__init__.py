@@ -21,8 +21,7 @@ Talking to an adapter:
 - `protocol` defines the requests and responses, and `capabilities` asks which of them an adapter supports.
 - `startup` starts an adapter, and `child_process` manages its child process.
 
-Two packages are not part of the judge. `reference` contains the adapters for our own Raft, and `model_checking`
-searches small clusters exhaustively, for `raftproof check --adapter`.
+`reference` is not part of the judge: it contains the adapters for our own Raft.
 """
 
 import lazy_loader

@@ -1,5 +1,3 @@
 from .api import judge_adapter as judge_adapter, replay_schedule as replay_schedule, write_baseline as write_baseline
-from .model_checking.api import check_adapter as check_adapter
-from .model_checking.result import AdapterResult as AdapterResult
 from .schedules.scripted import ScriptedCluster as ScriptedCluster, scripted as scripted
 from .verdict import AdapterJudgement as AdapterJudgement

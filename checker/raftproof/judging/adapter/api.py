@@ -138,8 +138,6 @@ def judge_adapter(
     started = time.monotonic()
     require_valid_budget(effort, seed, max_seconds)
     require_valid_servers(servers)
-    if "explorations" in only:
-        raise UsageError("'explorations' is not a test method: use `raftproof check --adapter COMMAND` instead")
     only = [known_name("method", method, METHODS) for method in only]
     setup = ClusterSetup(seed=seed, network=network_named(network))
     methods = tuple(method for method in METHODS if method in only or not only)

@@ -4,6 +4,5 @@ Read `content` first. It defines `FindingsReport`, which `adapters`, `threads` a
 of their judges, and which `text`, `html_page` and `json_and_junit` render. `duties_section`, `recheck_sections` and
 `coverage_sections` add sections to the report on an adapter. `narrators` describes the steps that lead to a finding.
 
-Histories and traces have shorter reports: see `judgements`, `history_files` and `history_picture`. `explorations` is
-the report of `raftproof check --adapter`, and `library_explorer` lets a user step through a library in the browser.
+Histories and traces have shorter reports: see `judgements`, `history_files` and `history_picture`.
 """

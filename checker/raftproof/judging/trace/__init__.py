@@ -8,6 +8,5 @@ the traces of etcd's raft library. Both ask three independent questions about a 
    are in `pending_writes`, `late_messages`, `read_quorums` and `voters`.
 3. Do the safety properties still hold? See `properties` and `linearizable_reads`.
 
-`safety_only_validator` asks only the third question. `single_server_validator` judges one server at a time, for model
-checking.
+`safety_only_validator` asks only the third question.
 """

@@ -136,9 +136,6 @@ class ServerPast(msgspec.Struct, frozen=True):
         return index is not None and index <= origin.log.last
 
 
-NO_PAST = ServerPast()
-
-
 def fits(message: msg.Message, server: SpecServer) -> bool:
     """Return whether a server in this state could have built `message`.
 

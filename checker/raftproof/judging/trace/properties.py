@@ -116,12 +116,6 @@ class SafetyProperties:
             servers = "servers" if len(silent_servers) > 1 else "server"
             yield f"nothing was recorded for {servers} {', '.join(sorted(silent_servers))}"
 
-    def state_of(self, server: str) -> SafetyMonitorState:
-        acknowledged = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
-        return SafetyMonitorState(
-            self._votes.get(server), acknowledged, self._must_keep.get(server, 0), self.applied_by(server)
-        )
-
     def restore(self, server: str, safety: SafetyMonitorState) -> None:
         """Load what was remembered about `server`, such as its last vote, to start checking in the middle of a run."""
         if safety.vote is not None:

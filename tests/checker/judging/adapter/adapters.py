@@ -3,6 +3,7 @@
 import shlex
 import sys
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 from examples.libraries.faulty import FAULTS
@@ -12,7 +13,7 @@ from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.api import AdapterOrCommand, judge_adapter, judgement_of_replay
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
-from raftproof.judging.adapter.reference import ReferenceAdapter
+from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.judging.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction, reproduction_of, shrunk_reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
@@ -23,6 +24,7 @@ from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.judging.adapter.tapes.operations import Tape
 from raftproof.judging.adapter.verdict import AdapterJudgement
 from raftproof.judging.findings.symptoms import Symptom
+from raftproof.kit import Cluster
 from raftproof.model import Network
 from tests.support.seeds import discover
 
@@ -67,6 +69,11 @@ def responding(do: str, response: dict[str, Any]) -> Changed:
 
 def mutant(name: str) -> ReferenceAdapter:
     return ReferenceAdapter(MUTANTS[name].variant, name)
+
+
+def adapter_of(server: type[ReferenceServer]) -> Cluster:
+    """Return the reference implementation behind a changed server."""
+    return Cluster(server.__name__, partial(server, Raft))
 
 
 def sampled(adapter: AdapterOrCommand, requests: int = 500, **options: Any) -> AdapterJudgement:

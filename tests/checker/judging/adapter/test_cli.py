@@ -139,9 +139,6 @@ def test_a_bad_file_gets_one_line(text: str | None, complaint: str, tmp_path: Pa
         ("--replay x --effort 2", "--replay cannot be combined with --effort"),
         ("--replay x --only random", "--replay cannot be combined with --only"),
         ("--replay x --seed 0", "--replay cannot be combined with --seed"),
-        ("--terms 2", "use `raftproof check --adapter COMMAND --terms ...`"),
-        ("--max-states=9", "use `raftproof check --adapter COMMAND --max-states ...`"),
-        ("--only explorations", "use `raftproof check --adapter COMMAND`"),
     ],
 )
 def test_invalid_options_get_one_line(options: str, complaint: str, capsys: Capture) -> None:

@@ -24,8 +24,7 @@ from raftproof.judging.report.json_and_junit import report_document
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.text import report_text
 from raftproof.kit import Cluster, Json, Server
-from tests.checker.judging.adapter.adapters import by_scripts, mutant, replayed, responding, schedule_of
-from tests.checker.judging.adapter.model_checking.support import adapter_of
+from tests.checker.judging.adapter.adapters import adapter_of, by_scripts, mutant, replayed, responding, schedule_of
 from tests.conftest import ROOT
 
 

@@ -7,8 +7,7 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftproof.checking.raft import Bounds
-from raftproof.judging.adapter import ScriptedCluster, check_adapter
+from raftproof.judging.adapter import ScriptedCluster
 from raftproof.judging.adapter.reference import ReferenceServer
 from raftproof.judging.trace.deviations import is_partly_stored
 from raftproof.kit import Cluster
@@ -105,10 +104,9 @@ def test_an_entry_that_nobody_sent_is_still_unsafe(tmp_path):
 
 
 @pytest.mark.slow
-def test_random_runs_and_explorations_accept_separate_writes():
-    bounds = Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, heartbeats=1, batch=2)
-    for result in (sampled(one_by_one(), sized(3_000, 30_000)), check_adapter(one_by_one(), bounds)):
-        assert result, str(result)
+def test_random_runs_accept_separate_writes():
+    judgement = sampled(one_by_one(), sized(3_000, 30_000))
+    assert judgement, str(judgement)
 
 
 def test_a_follower_need_not_commit_a_snapshot_whose_entries_it_has(tmp_path):
@@ -165,14 +163,6 @@ def test_a_new_leader_may_crash_between_its_first_entries():
     cluster.ask("timeout", "1")
     cluster.deliver(*cluster.take("1", "2"))
     assert crash_within_next_message(cluster, "2", "1", 1) == [1]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("servers", [1, 2])
-def test_explorations_accept_a_crash_between_the_first_entries_of_a_leader(servers):
-    bounds = Bounds(servers=servers, terms=1, writes=0, crashes=1, crash_points=True)
-    result = check_adapter(wins_with_two_entries(), bounds)
-    assert (result.findings, result.explorations[0].deviations) == ((), ()), str(result)
 
 
 @pytest.mark.parametrize("role", ["follower", "candidate"])

@@ -1,6 +1,6 @@
 """`raftproof explorer`: step through a cluster, or through a saved file, in the browser."""
 
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -22,7 +22,6 @@ from raftproof.cli.check.explorer.pages import (
     ExplorerPage,
     cluster_page,
     counterexample_page,
-    library_page,
     recording_page,
 )
 from raftproof.cli.exit_codes import SUCCESS
@@ -30,7 +29,6 @@ from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable, write_file
 from raftproof.common.saved_files import FileKind, identify_file, wrong_kind
 from raftproof.common.wording import printable
-from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.model.model_loader import blaming, is_model_file, load_model
 from raftproof.narration.html_page import html
 
@@ -52,9 +50,6 @@ class ExplorerOptions(BoundOptions):
     )
     rules: str | None = o.RULES
     mutant: str | None = o.MUTANT
-    adapter: str | None = o.SUBJECT.option(
-        "COMMAND", "Explore another Raft library through its adapter; see `raftproof docs guides/adapter`."
-    )
     settings: list[str] | None = o.SET
     at: str | None = PAGE.option(
         "ADDRESS",
@@ -79,16 +74,14 @@ def explorer(options: ExplorerOptions) -> int:
     limits shown below. A limit that you set, such as --terms 3, applies in both cases. Some events must be enabled
     first: for example, reads need --reads.
 
-    In a saved counterexample, you can go back to any step and try a different one. If the counterexample comes from
-    another Raft library, pass --adapter so that the explorer can run that library. You can also view a trace (a log of
-    the servers' steps), but you cannot change its steps.
+    In a saved counterexample, you can go back to any step and try a different one. You can also view a run that
+    `judge adapter` has saved, or a trace (a log of the servers' steps), but you cannot change their steps.
 
     Examples:
       raftproof explorer
       raftproof explorer --servers 5 --mutant commit-old-terms
       raftproof explorer found/count-old-votes-election-safety.json
       raftproof explorer my_model.py
-      raftproof explorer --adapter ./adapter
       raftproof explorer cluster.jsonl --html cluster.html
     """
     require_writable(options.html_file)
@@ -100,8 +93,6 @@ def explorer(options: ExplorerOptions) -> int:
         options.refuse_for_model({"file", "settings", "at", "html_file", "port", "browser"})
     elif options.settings:
         raise UsageError("--set needs a user-defined model: give the model's file")
-    if options.adapter is not None and (options.rules or options.mutant):
-        raise UsageError("--rules and --mutant cannot be combined with --adapter")
     if options.file is not None and (options.mutant or bounds != Bounds(**DEFAULT_BOUNDS)):
         raise UsageError(f"{options.file} has its own rules and bounds: omit these options")
     with ExitStack() as running:
@@ -110,9 +101,6 @@ def explorer(options: ExplorerOptions) -> int:
             running.enter_context(blaming(model))
             narrator = narrator_for(model.system, model.properties)
             shown = cluster_page(Explorer(model.system, model.properties, narrator), options.at, is_live)
-        elif options.adapter is not None:
-            process = running.enter_context(closing(AdapterProcess(options.adapter)))
-            shown = library_page(process, options.file or bounds, options.at, is_live, named)
         elif options.file is None:
             variant = variant_name(options.mutant, options.rules)
             shown = cluster_page(RaftExplorer(bounds, variant, named=named), options.at, is_live)

@@ -1,7 +1,6 @@
 """The page of `raftproof explorer`, for a new cluster or for a saved file of any kind."""
 
 import re
-from collections.abc import Collection
 from pathlib import Path
 from typing import NamedTuple
 
@@ -11,9 +10,7 @@ from raftproof.checking.raft import Bounds
 from raftproof.checking.report import counterexample_file
 from raftproof.common.errors import UsageError
 from raftproof.common.saved_files import FileKind
-from raftproof.judging.adapter.protocol import MODES, Adapter
 from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule
-from raftproof.judging.report.library_explorer import LibraryExplorer, bounds_around
 from raftproof.judging.report.narrators.schedules import narrate_schedule
 from raftproof.judging.report.narrators.traces import narrate_trace
 from raftproof.narration.html_page import Page
@@ -39,26 +36,6 @@ def counterexample_page(file: Path, rules: str | None, address: str | None, is_l
     variant = counterexample_file.variant_of(saved, rules)
     explorer = RaftExplorer(Bounds.from_dict(saved.bounds), variant, saved.property)
     return cluster_page(explorer, address or explorer.address(counterexample_file.events_of(saved, rules)), is_live)
-
-
-def library_page(
-    adapter: Adapter, start: Bounds | Path, address: str | None, is_live: bool, named: Collection[str] = ()
-) -> ExplorerPage:
-    """Return the explorer's page for an adapter's library, starting from a new cluster or a saved schedule.
-
-    Only the bounds that the user has set (`named`) limit which steps can be taken.
-    """
-    schedule = read_schedule(start) if isinstance(start, Path) else None
-    for mode in ("pending_writes", "ticks"):  # its model has neither disk queues nor a bound on clock drift
-        if schedule and getattr(schedule.options, mode):
-            title = MODES[mode].title
-            raise UsageError(f"{start} has {title}, which the explorer cannot step through: omit --adapter to view it")
-    bounds = bounds_around(schedule) if schedule else start
-    assert isinstance(bounds, Bounds)
-    explorer = LibraryExplorer(adapter, bounds, schedule, named)
-    if schedule and not address:
-        address = explorer.address_of_schedule(schedule)
-    return cluster_page(explorer, address, is_live)
 
 
 def recording_page(file: Path, kind: FileKind, step: str | None) -> ExplorerPage:

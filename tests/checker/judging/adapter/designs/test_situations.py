@@ -4,8 +4,6 @@ import pytest
 from msgspec.structs import replace
 
 from raftproof import judge_adapter, scripted
-from raftproof.checking.raft.bounds import Bounds
-from raftproof.judging.adapter import check_adapter
 from raftproof.judging.adapter.reproductions.numbered_steps import number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
 from raftproof.judging.adapter.schedule_labels import describe_difference
@@ -14,7 +12,6 @@ from raftproof.oracle.trace_format import Other
 from tests.checker.judging.adapter.designs.catalogue import DESIGNS, Design
 from tests.checker.judging.adapter.designs.clients import ForwardsReads, ReadAdapter, ReadsFromAQuorum
 from tests.checker.judging.adapter.designs.templates import Durable, PlainAdapter
-from tests.support.sizes import sized
 
 
 @pytest.mark.parametrize("name", ["async-log", "term-1"])
@@ -93,18 +90,3 @@ def test_a_write_that_undoes_an_acknowledgement_is_the_cause_of_its_loss():
         cluster.reboot("2")
         causes = causes_of(cluster.violation.requirement, number_steps(cluster, len(cluster.executed)))
     assert [cause.deviation.guard for cause in causes] == ["overwrite-a-promise"]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("name", "bounds"),
-    sized(
-        [("resume", Bounds(servers=2, terms=1, writes=0, crashes=1)), ("term-1", Bounds(servers=1, terms=1, writes=1))],
-        plus=[
-            ("park", Bounds(servers=2, terms=2, writes=0, heartbeats=2)),
-            ("term-1", Bounds(servers=2, terms=1, writes=1)),
-        ],
-    ),
-)
-def test_an_exploration_accepts(name, bounds):
-    assert check_adapter(DESIGNS[name].build(), bounds)
