@@ -85,8 +85,6 @@ class LimitKind(enum.Enum):
     MEMORY = "max_memory"
     GROWING_NETWORK = "growing network"
     INTERRUPTED = "interrupted"
-    ABORTED = "aborted"
-    """The search gave up, because the model failed or gave unreliable results."""
 
 
 @dataclass(frozen=True)

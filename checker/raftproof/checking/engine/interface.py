@@ -47,14 +47,6 @@ class SearchOptions:
     """The exact systems in which to confirm an alarm from a relaxed search. They are tried in order."""
 
 
-class SearchAborted(BaseException):
-    """Raised by a model that cannot answer, such as one that asks another program. The verdict is "inconclusive".
-
-    Any `Exception` in a step is a violation. Like `asyncio.CancelledError`, this is not one, so no handler in an
-    engine, a property or a constraint can take it for an answer.
-    """
-
-
 class Engine(Protocol):
     """One search of one system, built as `SomeSearch(system, properties, options)`. Call `run` once, then read it.
 

@@ -15,7 +15,7 @@ from raftproof.checking.engine.audit.determinism import verify_deterministic
 from raftproof.checking.engine.audit.hidden_state import Variables
 from raftproof.checking.engine.audit.unused_inputs import Usage
 from raftproof.checking.engine.counterexamples import counterexample, explained
-from raftproof.checking.engine.interface import Engine, SearchAborted, SearchOptions
+from raftproof.checking.engine.interface import Engine, SearchOptions
 from raftproof.checking.engine.liveness import Behaviours, EventGraph
 from raftproof.checking.engine.modes import ENGINES, MODES, Mode, SearchAttempt, attempts_for
 from raftproof.checking.engine.property_monitor import require_distinct_names
@@ -30,7 +30,6 @@ from raftproof.common.resource_limits import (
     OUT_OF_MEMORY,
     Limit,
     LimitError,
-    LimitKind,
     SearchLimits,
     SearchProgress,
 )
@@ -233,8 +232,6 @@ def _limit_of(search: Callable[[], None]) -> Limit | None:
         return INTERRUPTED
     except LimitError as error:
         return error.limit
-    except SearchAborted as error:
-        return Limit(LimitKind.ABORTED, str(error))
     except MemoryError:
         return OUT_OF_MEMORY
     return None

@@ -1,7 +1,7 @@
 """Shows behaviours in the browser, either in the live explorer or as a report in one HTML file.
 
-Read `system_explorer` first, which builds the page for a behaviour of any system. `cluster_explorer` extends it for
-all Raft implementations, and `raft_explorer` for our own.
+Read `system_explorer` first, which builds the page for a behaviour of any system. `raft_explorer` extends it for
+our Raft.
 
 - `url_replay`: encodes a behaviour in the page's URL. `behaviour_cache` avoids executing the same steps again.
 - `goal_search`: searches for a path to a state that the user describes.

@@ -111,7 +111,7 @@ def find(
     searched = f" The search was bounded: {bounds}." if bounds else ""
     if result.complete:
         during = f" while {cursor.outage.describe(explorer.names)}" if any(cursor.outage) else ""
-        remarks = "".join(part.remark() for part in condition.comparisons) + explorer.assumption()
+        remarks = "".join(part.remark() for part in condition.comparisons)
         return GoalResult(f"{name}: no path leads there from this state{during}.{searched}{remarks}")
     return GoalResult(
         f"{name}: not decided after {counted_states(result.states, result.is_abstract)} ({result.limit}).{searched} "

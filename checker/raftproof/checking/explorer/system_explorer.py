@@ -172,10 +172,6 @@ class Explorer:
         """Return a part of a condition in the form `p0.field == value`."""
         return phrase
 
-    def assumption(self) -> str:
-        """Return a sentence that qualifies the answer "no path", if that answer rests on an assumption."""
-        return ""
-
     def check_value(self, field: str, value: Any) -> None:
         """Raise UsageError if a field can never have a value, so that a typing error is not answered with "no path"."""
 

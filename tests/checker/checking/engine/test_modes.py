@@ -29,12 +29,11 @@ from raftproof import (
 )
 from raftproof.checking.engine import Mode, modes
 from raftproof.checking.engine.bfs.search import ANNOUNCEMENT
-from raftproof.checking.engine.interface import SearchAborted
 from raftproof.checking.engine.jit.cache import cache_directory, claim_first_use
 from raftproof.checking.engine.reference_search import STATES_PER_BUDGET_CHECK
 from tests.conftest import ROOT
 from tests.support.models import tables
-from tests.support.models.small import PROCESS_MODES, FunctionConstraint, LookupProcess, run
+from tests.support.models.small import PROCESS_MODES, LookupProcess
 from tests.support.sizes import sized
 
 CLOCK = shared_variables(0, {"tick": lambda hour: (hour + 1) % 12})
@@ -137,21 +136,6 @@ class Remembers:
 def test_variables_that_the_first_search_changes_are_audited() -> None:
     with patch.object(modes, "MAX_REFERENCE_EVENTS", 2), pytest.raises(ModelError, match="has_counted"):
         check(System([Remembers()]), [])
-
-
-@pytest.mark.parametrize("mode", PROCESS_MODES)
-@pytest.mark.parametrize("place", ["step", "constraint", "property"])
-def test_an_aborted_search_is_inconclusive(place: str, mode: Mode) -> None:
-    def answer(asked: str, value: Any) -> Any:
-        if asked == place:
-            raise SearchAborted("no answer")
-        return value
-
-    process = LookupProcess(0, {0: {"go": Step(1)}})
-    process.step = lambda *_: answer("step", Step(1))  # type: ignore[method-assign]
-    system = System([process], constraint=FunctionConstraint(lambda *_: answer("constraint", 0)))
-    result = run(mode, system, [always("Any", lambda _: answer("property", True))])
-    assert (result.verdict, result.limit.kind, result.limit.text) == ("inconclusive", LimitKind.ABORTED, "no answer")
 
 
 def test_a_cache_has_one_first_use(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from examples import lease_lock
-from raftproof.checking.explorer import behaviour_cache, cluster_explorer
+from raftproof.checking.explorer import behaviour_cache, raft_explorer
 from raftproof.checking.explorer.goal_search import find
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.explorer.system_explorer import Explorer
@@ -15,8 +15,6 @@ from raftproof.checking.report import counterexample_file
 from raftproof.cli.check.explorer.pages import counterexample_page
 from raftproof.common.errors import UsageError
 from raftproof.common.report.json_text import json_text
-from raftproof.judging.adapter.reference import ReferenceAdapter
-from raftproof.judging.report.library_explorer import LibraryExplorer
 from raftproof.narration.html_page import Page, to_json
 from raftproof.narration.sequence_diagram import LANE_STYLES, Diagram
 from tests.checker.narration.counterexamples import BOUNDS, WRONG_VOTE, lost_entry
@@ -52,10 +50,6 @@ def test_play_elects_a_leader_and_commits_writes_while_the_old_leader_is_down(se
     page = play(RaftExplorer(BOUNDS), f"{FIRST_COMMIT}.d0", 150, seed, commits=4)
     assert committed(page) >= 4
     assert not page.notices
-
-
-def test_play_commits_writes_in_another_library_while_a_server_is_down() -> None:
-    assert committed(play(LibraryExplorer(ReferenceAdapter(), BOUNDS), "d0", 150, commits=3)) >= 3
 
 
 def test_terms_writes_crashes_and_heartbeats_are_unlimited() -> None:
@@ -132,7 +126,7 @@ def test_an_impossible_address_is_refused(address: str) -> None:
 def test_a_long_behaviour_needs_no_more_work_per_step(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(behaviour_cache, "MAX_SHOWN_STEPS", 5)
     monkeypatch.setattr(behaviour_cache, "MAX_SHOWN_ENTRIES", 2)
-    monkeypatch.setattr(cluster_explorer, "MESSAGES_PER_SERVER", 2)
+    monkeypatch.setattr(raft_explorer, "MESSAGES_PER_SERVER", 2)
     explorer = RaftExplorer(BOUNDS)
     before = play(explorer, FIRST_COMMIT, 50)
     narrated = []

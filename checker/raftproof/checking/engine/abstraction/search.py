@@ -14,7 +14,7 @@ from raftproof.checking.engine.abstraction.symmetry_check import verify_symmetry
 from raftproof.checking.engine.abstraction.voting import no_prediction, voting_cases
 from raftproof.checking.engine.audit.determinism import Answers
 from raftproof.checking.engine.counterexamples import witness_depth
-from raftproof.checking.engine.interface import SearchAborted, SearchOptions
+from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import (
     ONLY_AUDITS_REMAIN,
@@ -95,7 +95,7 @@ class AbstractionSearch:
         self.budget.activity = "verifying the symmetry"
         try:
             verify_symmetry(self._steps, self.monitor.steps_tell_names_apart)
-        except (LimitError, SearchAborted):
+        except LimitError:
             self.warning = ONLY_AUDITS_REMAIN  # so the user knows that a higher limit will do
             raise
 
