@@ -19,9 +19,7 @@ SAME_RULE = {"HandleRequestVote": "vote-changes-without-a-request"}
 
 
 class ForgetsMatches(LeaseFreeServer):
-    """A leader's reported match indexes go back to 0 whenever its log has an even length. It never explores."""
-
-    can = tuple(name for name in LeaseFreeServer.can if name != "run")  # type: ignore[assignment]
+    """A leader's reported match indexes go back to 0 whenever its log has an even length."""
 
     def state(self) -> Json:
         state = super().state()

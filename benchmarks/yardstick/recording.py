@@ -92,7 +92,7 @@ def events_of(requests: Sequence[Mapping[str, Any]], responses: Sequence[Any]) -
         fields |= {"number": number, "data": request.get("value", request.get("read"))}
         if request["do"] == "deliver":
             fields |= deliveries.get(request["message"], {})
-        if "server" in fields and request["do"] not in ("begin", "run"):
+        if "server" in fields and request["do"] != "begin":
             yield msgspec.convert(fields, ClusterEvent)
         sent_to: Counter[str] = Counter()
         for message in sent_messages(response):

@@ -128,8 +128,8 @@ def falsified(answers: Iterator[str], fault: str) -> Iterator[str]:
     as_sent: dict[int | str, Json] = {}
     for line in answers:
         answer = json.loads(line)
-        if "can" in answer:  # the results of these requests are not falsified, so they would show no fault
-            answer["can"] = [name for name in answer["can"] if name not in ("run", "play")]
+        if "can" in answer:  # the results of this request are not falsified, so they would show no fault
+            answer["can"] = [name for name in answer["can"] if name != "play"]
         for step in answer.get("steps", ()):
             if "message" in step:
                 step["message"] = as_sent[step["message"]["id"]]

@@ -8,7 +8,7 @@ import msgspec
 
 from raftproof.common.errors import UsageError
 from raftproof.common.wording import listed
-from raftproof.judging.adapter.protocol import Capability
+from raftproof.judging.adapter.protocol import DeclaredCapability
 from raftproof.oracle import trace_format as msg
 
 MESSAGES = {kind.__name__: kind for kind in get_args(msg.Message)}
@@ -33,8 +33,8 @@ NUMBER = "a whole number of at least 0 (the first entry has the index 1)"
 
 def find_mistakes(response: Mapping[str, Any]) -> Iterator[Exception]:
     """Yield an error for each invalid value that the servers have reported for one input."""
-    if unknown := [name for name in response.get("can", ()) if name not in get_args(Capability)]:
-        yield UsageError(f'`can` contains {unknown[0]!r}: expected a tuple of capabilities, such as ("run", "batch")')
+    if unknown := [name for name in response.get("can", ()) if name not in get_args(DeclaredCapability)]:
+        yield UsageError(f'`can` contains {unknown[0]!r}: expected a tuple of capabilities, such as ("batch",)')
     for step in response.get("steps", ()):
         server = f"of server {step['server']}"
         yield from mistakes_in(step["state"], msg.TraceState, f"state() {server} returned")

@@ -99,7 +99,7 @@ class State:
         """Return a copy of this state with other values for some fields."""
         if unknown := changes.keys() - FIELD_TYPES.keys():
             raise UsageError(f"a State has no field {min(unknown)!r}: expected one of {', '.join(FIELD_TYPES)}")
-        changed = copy(self)  # converting only the changed fields makes an exploration much faster
+        changed = copy(self)  # converting only the changed fields is much faster
         changed._set(changes)
         return changed
 

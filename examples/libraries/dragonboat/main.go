@@ -15,20 +15,13 @@ var (
 	observers   = flag.Bool("observers", false, "spares join as observers, and can be promoted")
 )
 
-// No step depends on these fields. The inputs that read electionTick set it first.
-// The rest are constants and scratch space.
-var ignoredFields = []string{
-	"raft.tickCount", "raft.electionTick", "raft.randomizedElectionTimeout", "raft.handlers", "raft.matched",
-	"raft.rl", "inMemory.rl", "inMemory.shrunk",
-}
-
 func main() {
 	flag.Parse()
 	logger.GetLogger("raft").SetLevel(logger.CRITICAL)
 	logger.GetLogger("config").SetLevel(logger.CRITICAL)
 	// No "pending_writes": the core gets no input during a write, and never learns of a failed write.
 	can := []string{
-		"run", "applied", "batch", "change", "compact", "read", "lease_free_reads", "transfer", "tick", "unreachable",
+		"applied", "batch", "change", "compact", "read", "lease_free_reads", "transfer", "tick", "unreachable",
 		"crash_after",
 	}
 	if *checkQuorum {
@@ -38,7 +31,7 @@ func main() {
 		can = append(can, "learners")
 	}
 	kit.Serve(kit.Library[pb.Message]{
-		Name: "dragonboat v3.3.8", New: newServer, Can: can, Clock: &clock, IgnoredFields: ignoredFields,
+		Name: "dragonboat v3.3.8", New: newServer, Can: can, Clock: &clock,
 	})
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/json"
 	"maps"
-	"reflect"
 	"runtime/debug"
 	"slices"
 
@@ -14,20 +13,12 @@ import (
 	"raftproof/kit"
 )
 
-// No step of an exploration depends on these fields: followers are not ticked there, and electionElapsed is set before
-// it is read. The configuration never changes.
-var ignoredFields = []string{
-	"raft.logger", "raftLog.logger", "unstable.logger", "MemoryStorage.callStats",
-	"raft.randomizedElectionTimeout", "raft.electionElapsed", "server.config", "adapter.workarounds",
-	"raft.tick", // a method of the raft itself
-}
-
 // workarounds are ways in which an application can avoid the library's known bugs.
 type workarounds struct{ holdsVoteRequests, refusesEarlyReads, dropsRepeatedReads, refusesDemotions bool }
 
-func library(config raft.Config, chosen workarounds, injected fault, moreIgnoredFields []string) kit.Library[raftMessage] {
+func library(config raft.Config, chosen workarounds, injected fault) kit.Library[raftMessage] {
 	can := []string{
-		"run", "applied", "pre_vote", "batch", "change", "change_voters", "learners", "compact", "read", "transfer",
+		"applied", "pre_vote", "batch", "change", "change_voters", "learners", "compact", "read", "transfer",
 		"apply", "tick",
 	}
 	if config.CheckQuorum {
@@ -41,31 +32,11 @@ func library(config raft.Config, chosen workarounds, injected fault, moreIgnored
 	}
 	return kit.Library[raftMessage]{
 		Name: nameOf(config, chosen), Can: can, Options: options, Clock: &clock,
-		IgnoredFields: slices.Concat(ignoredFields, moreIgnoredFields),
-		Essence:       map[string]func(reflect.Value) any{"Inflights": usedInflights},
 		New: func(host *kit.Host[raftMessage]) kit.Server[raftMessage] {
 			s := &server{id: host.ID, config: configFor(host, config), fault: injected, disk: newDisk(host.FirstMembers)}
 			return &adapter{server: s, workarounds: chosen, host: host}
 		},
 	}
-}
-
-// inflights is the content of a tracker.Inflights. Its limits never change.
-type inflights struct {
-	bytes             uint64
-	indexes, payloads []uint64
-}
-
-// usedInflights leaves out the free slots of the ring buffer, whose old values would multiply the states.
-func usedInflights(ring reflect.Value) any {
-	number := func(name string) int { return int(ring.FieldByName(name).Int()) }
-	used := inflights{bytes: ring.FieldByName("bytes").Uint()}
-	for i := range number("count") {
-		slot := ring.FieldByName("buffer").Index((number("start") + i) % number("size"))
-		used.indexes = append(used.indexes, slot.FieldByName("index").Uint())
-		used.payloads = append(used.payloads, slot.FieldByName("bytes").Uint())
-	}
-	return used
 }
 
 // nameOf names the library, its version and the options that are set.

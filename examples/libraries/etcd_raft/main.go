@@ -74,7 +74,6 @@ func serve(arguments []string) {
 	flags.BoolVar(&chosen.dropsRepeatedReads, "drop-repeated-reads", false, "drop a forwarded read that has arrived before")
 	flags.BoolVar(&chosen.refusesDemotions, "refuse-demotions", false, "never make a voter a learner")
 	lie := flags.String("fault", "", "something wrong that is to be found")
-	leaveOut := flags.String("leave-out", "", "more fields that the hash leaves out, as Type.field, separated by commas")
 	must(flags.Parse(arguments))
 	raft.SetLogger(silent())
 	if *leaseReads {
@@ -83,7 +82,7 @@ func serve(arguments []string) {
 		}
 		config.ReadOnlyOption = raft.ReadOnlyLeaseBased
 	}
-	kit.Serve(library(config, chosen, faultNamed(*lie), strings.Split(*leaveOut, ",")))
+	kit.Serve(library(config, chosen, faultNamed(*lie)))
 }
 
 // setOf reads a list of features.

@@ -55,7 +55,7 @@ final class Adapter extends TestedServer implements StateMachine {
 
     public static void main(String[] arguments) throws Exception {
         var can = List.of("change", "learners");
-        serve(new Cluster.Library("jgroups-raft 1.1.4", "fifo", "applied", can, List.of(), Adapter::new), arguments);
+        serve(new Cluster.Library("jgroups-raft 1.1.4", "fifo", "applied", can, Adapter::new), arguments);
     }
 
     Adapter(Cluster cluster, String name) {

@@ -55,7 +55,7 @@ final class Adapter extends Server implements NetworkChannel {
                         "unknown option " + option + ": expected --workarounds, --bootstrap-founders or --commit-old-terms");
             }
         }
-        var library = new Cluster.Library("Kafka 4.1.1", "unordered", "appended", CAN, List.of(), Adapter::new);
+        var library = new Cluster.Library("Kafka 4.1.1", "unordered", "appended", CAN, Adapter::new);
         new Cluster(library.withClock(CLOCK)).serve();
     }
 

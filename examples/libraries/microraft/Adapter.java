@@ -25,12 +25,8 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
     private static final Cluster.Clock CLOCK = new Cluster.Clock(4, 20, 25, 0.5);
 
     private static final List<String> CAN = List.of(
-            "run", "applied", "batch", "change", "learners", "compact", "read", "lease_free_reads", "transfer", "pre_vote",
+            "applied", "batch", "change", "learners", "compact", "read", "lease_free_reads", "transfer", "pre_vote",
             "hears_leader", "tick", "crash_after", "pending_writes", "blocking_writes");
-    /** Constants, and the sources of time and of timeouts. For the stored times, see `hashed`. */
-    private static final List<String> IGNORED_FIELDS = List.of(
-            "Adapter.now", "Disk.server", "Adapter.wasRemoved", "RaftNodeImpl.random", "RaftNodeImpl.clock",
-            "RaftNodeImpl.config", "RaftNodeImpl.raftNodeReportListener", "RaftNodeImpl.terminalReport");
 
     private static Throwable logged;
 
@@ -55,7 +51,7 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
                 if (line instanceof Throwable failure) logged = failure;
             }
         });
-        var library = new Cluster.Library("MicroRaft 0.9", "duplicating", "appended", CAN, IGNORED_FIELDS, Adapter::new)
+        var library = new Cluster.Library("MicroRaft 0.9", "duplicating", "appended", CAN, Adapter::new)
                 .withOption("appendEntriesRequestBatchSize", 1000, 1)
                 .withOption("transferSnapshotsFromFollowers", 1, 0);
         new Cluster(library.withClock(CLOCK)).serve();
@@ -163,17 +159,11 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
         report("transfer", node.transferLeadership(new Endpoint(member)), () -> {});
     }
 
-    /** An exploration cannot hash a future's callbacks, and does not check the answers either. */
     private void report(String request, CompletableFuture<?> result, Runnable onSuccess) {
-        if (isExplored()) return;
         result.whenComplete((value, failure) -> {
             if (failure == null) onSuccess.run();
             else refuse(request);
         });
-    }
-
-    private boolean isExplored() {
-        return cluster.servers.get(name) != this;
     }
 
     void change(String member, String to) {
@@ -182,14 +172,13 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
             case "learner" -> MembershipChangeMode.ADD_LEARNER;
             default -> MembershipChangeMode.REMOVE_MEMBER;
         };
-        // An exploration never adds a removed server again, and its servers must share nothing.
-        var peer = isExplored() ? this : (Adapter) cluster.servers.get(member);
+        var peer = (Adapter) cluster.servers.get(member);
         boolean removes = mode == MembershipChangeMode.REMOVE_MEMBER;
-        if (peer.name.equals(member) && peer.wasRemoved && !removes) return; // a removed node terminates for good
+        if (peer.wasRemoved && !removes) return; // a removed node terminates for good
         var result = node.changeMembership(new Endpoint(member), mode, node.getCommittedMembers().getLogIndex());
         report("change", result, () -> {});
         settle();
-        peer.wasRemoved |= peer.name.equals(member) && removes && !result.isCompletedExceptionally();
+        peer.wasRemoved |= removes && !result.isCompletedExceptionally();
     }
 
     void receive(Object message) {
@@ -255,11 +244,6 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
         while (machine.size() < last && entry(machine.size() + 1, 0).containsKey("configuration")) {
             machine.add(entry(machine.size() + 1, 0));
         }
-    }
-
-    /** The clock moves only by whole leases, so a time is either now or expired. */
-    Object hashed(String field, Object value) {
-        return field.endsWith("Timestamp") ? value.equals(now.toEpochMilli()) : value;
     }
 
     private boolean isLeader() {

@@ -86,7 +86,6 @@ class PySyncObjServer(Server):
     """
 
     header: ClassVar[Mapping[str, str]] = {"network": "fifo"}
-    can = ()  # not "run": steps depend on absolute times, so the state never repeats
     unsupported: ClassVar[Mapping[str, str]] = {"crash": "without a journal a server has nothing on its disk"}
 
     def __init__(self, host: Host, cluster: dict[str, "PySyncObjServer"], discards_late_answers: bool) -> None:

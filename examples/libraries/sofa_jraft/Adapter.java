@@ -38,7 +38,7 @@ final class Adapter extends EventLoopServer {
         RewritingLoader.restartProgram();
         failAtPrintedExceptions();
         OneThread.install(GROUP);
-        serve(new Cluster.Library("SOFAJRaft 1.4.1", "unordered", "appended", CAPABILITIES, List.of(), Adapter::new)
+        serve(new Cluster.Library("SOFAJRaft 1.4.1", "unordered", "appended", CAPABILITIES, Adapter::new)
                 .withOption("maxEntriesSize", 1024, 2).withOption("leaseReads", 0, 1)
                 .withOption("instantReconnect", 0, 1), TIMING);
     }

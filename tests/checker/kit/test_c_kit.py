@@ -21,7 +21,6 @@ Json = dict[str, Any]
 
 STUB = ROOT / "tests/data/c_kit/stub.c"
 BEGIN: Json = {"do": "begin", "servers": ["1", "2", "3"], "spares": ["4"], "seed": 1}
-RESTART = {"do": "restart"}
 DISTURBANCES = ["timeout", "change"] * 3 + ["change_voters", "heartbeat", "compact", "transfer", "crash"]
 
 
@@ -40,9 +39,6 @@ class Program:
     def step(self, do: str, **fields: Any) -> Any:
         [step] = self.ask(do, **fields)["steps"]
         return step
-
-    def run(self, *inputs: Json, server: str = "1", **fields: Any) -> Any:
-        return self.ask("run", server=server, history=[RESTART], inputs=inputs, **fields)["results"]
 
 
 @contextmanager
@@ -103,15 +99,9 @@ def lines_of(*requests: Json) -> str:
 )
 def test_a_failure_is_an_error_and_loses_nothing(stub: Program, value: str, error: str) -> None:
     [sent] = stub.step("propose", server="1", value="a")["sends"]
-    [before] = stub.run(proposal("b"))
 
     assert error in stub.ask("propose", server="1", value=value)["error"]
-    first, failed = stub.run(proposal("b"), proposal(value), proposal("c"))
-    assert first == before
-    assert error in failed["error"]
 
-    [delivered] = stub.run({"do": "deliver", "message": before["steps"][0]["sends"][0]["id"]}, server="2")
-    assert delivered["steps"][0]["log"]["entries"] == [{"term": 1, "data": "b"}]
     assert stub.step("deliver", message=sent["id"])["log"]["entries"] == [{"term": 1, "data": "a"}]
     assert stub.step("propose", server="1", value="d")["state"]["last"] == 2
 
@@ -126,7 +116,7 @@ def test_the_output_of_a_library_goes_to_stderr_and_not_into_later_errors(stub_p
     assert done.stderr.startswith("to stdout\nto stderr\n")
 
 
-@pytest.mark.parametrize("line", ["", "[", '{"do"', '{"do": "run", "server": "99"}', '{"do": "deliver", "message": 5}'])
+@pytest.mark.parametrize("line", ["", "[", '{"do"', '{"do": "tick", "server": "0"}', '{"do": "deliver", "message": 5}'])
 def test_an_invalid_request_is_an_error(stub_path: Path, line: str) -> None:
     requests = lines_of(BEGIN) + line + "\n"
     done = subprocess.run([stub_path], input=requests, capture_output=True, text=True, check=True)
@@ -137,20 +127,20 @@ def test_leaks_of_a_library_are_bounded(stub_path: Path) -> None:
     def limit_heap() -> None:
         resource.setrlimit(resource.RLIMIT_DATA, (100 << 20, 100 << 20))
 
-    leak_1_mib = {"do": "run", "server": "1", "history": [RESTART], "inputs": [proposal("leak")]}
-    requests = lines_of(BEGIN, *[leak_1_mib] * 200)
+    leak_1_mib = proposal("leak") | {"server": "1"}
+    requests = lines_of(*[BEGIN, leak_1_mib] * 200)
     done = subprocess.run(
         [stub_path], input=requests, capture_output=True, text=True, check=True, preexec_fn=limit_heap
     )
-    responses = done.stdout.splitlines()[1:]
+    responses = done.stdout.splitlines()[1::2]
     assert responses == [responses[0]] * 200
-    assert "hash" in responses[0]
+    assert "steps" in responses[0]
 
 
 @pytest.mark.slow
 def test_an_adapter_in_cpp(tmp_path: Path) -> None:
     with running(build_stub(tmp_path, "stub.cpp", "-std=c++17")) as program:
-        assert "thrown" in program.run(proposal("throw"))[0]["error"]
+        assert "thrown" in program.ask("propose", server="1", value="throw")["error"]
         assert program.step("propose", server="1", value="a")
 
 
@@ -213,17 +203,9 @@ def test_a_server_that_has_shut_down_takes_no_steps(stub: Program) -> None:
 @pytest.mark.slow
 def test_the_template_has_most_capabilities(template: Program) -> None:
     can = set(template.ask("begin", servers=["1"])["can"])
-    requests = {"run", "read", "compact", "transfer", "check_quorum", "change", "change_voters"}
+    requests = {"read", "compact", "transfer", "check_quorum", "change", "change_voters"}
     others = {"applied", "learners", "pre_vote", "batch", "hears_leader", "crash_after", "lease_free_reads"}
     assert can == requests | others
-
-
-def test_equal_states_and_messages_are_equal_in_run(template: Program) -> None:
-    once = template.run({"do": "timeout"}, {"do": "heartbeat"}, {"do": "timeout"}, dump=True)
-    assert once == template.run({"do": "timeout"}, {"do": "heartbeat"}, {"do": "timeout"}, dump=True)
-    assert once[0]["hash"] == once[1]["hash"] != once[2]["hash"]
-    assert once[0]["dump"]["library"]["r->votes"] == 1 << 1
-    assert len({message["id"] for result in once for step in result["steps"] for message in step["sends"]}) == 4
 
 
 def test_a_crash_within_a_step(template: Program) -> None:

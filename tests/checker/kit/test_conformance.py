@@ -88,10 +88,6 @@ class Stub(AdapterProcess):
         assert self.steps("crash") == []
         return self.step("restart")
 
-    def explore(self, *inputs: Any, history: Sequence[Any] = (), **fields: Any) -> Any:
-        request = {"do": "run", "server": "1", "history": [{"do": "restart"}, *history], "inputs": inputs, **fields}
-        return self.ask(request)["results"]
-
 
 @pytest.fixture(
     scope="module",
@@ -151,8 +147,6 @@ def test_a_kit_declares_everything(stub: Stub, language: str) -> None:
 def test_the_setup_reaches_the_library(stub: Stub, fields: dict[str, Any], seen: str) -> None:
     stub.begin(**fields)
     assert stub.step("propose", value="setup").log == appended(0, seen)
-    [result] = stub.explore(proposal("setup"))
-    assert result["steps"][0]["log"]["entries"][0]["data"] == seen
 
 
 def test_promises_depend_on_the_settings_of_each_run(stub: Stub) -> None:
@@ -272,7 +266,7 @@ def test_a_refusal_is_reported_once_even_if_it_is_the_only_effect(stub: Stub) ->
     assert (step.event, step.refused, step.log, step.sends) == ("propose", ("refuse",), None, ())
     step = stub.step("read", read="r13")
     assert (step.read, step.refused, step.answers) == ("r13", ("r13",), ())
-    assert stub.steps("propose", value="statistic") == []
+    assert stub.steps("tick") == []  # without ticks, the stub ignores this request
 
 
 @pytest.mark.parametrize(
@@ -297,14 +291,6 @@ def test_a_crash_within_a_step_drops_refusals(
 def test_a_refusal_during_a_crash_reaches_nobody(stub: Stub) -> None:
     stub.begin()
     assert stub.reboot().refused == ()
-
-
-def test_an_exploration_reports_a_refusal_but_does_not_hash_it(stub: Stub) -> None:
-    stub.begin()
-    before, refusal, after = stub.explore(*map(proposal, ("a", "refuse", "statistic")))
-    assert [step["refused"] for step in refusal["steps"]] == [["refuse"]]
-    assert before["hash"] == refusal["hash"] == after["hash"]
-    assert stub.explore(proposal("statistic"), history=[proposal("a"), proposal("refuse")]) == [after]
 
 
 @covers("pending_writes", "sync", "complete")
@@ -342,42 +328,12 @@ def test_a_disk_error_may_come_while_no_write_is_pending(stub: Stub, language: s
         assert (step.event, step.pending) == ("fail", 0)
 
 
-@covers("run")
-def test_a_hash_covers_hidden_state_but_not_statistics(stub: Stub) -> None:
-    stub.begin()
-    first, counted, hidden = stub.explore(*map(proposal, ("a", "statistic", "hidden")), dump=True)
-    assert counted["steps"] == hidden["steps"] == []
-    assert first["hash"] == counted["hash"] != hidden["hash"]
-    assert first["dump"] == counted["dump"] != hidden["dump"]
-    assert stub.explore(proposal("hidden"), history=[proposal("a")], dump=True) == [hidden]
-
-
-@pytest.mark.parametrize("effects", range(4))
-def test_a_history_has_the_same_effect_as_its_inputs(stub: Stub, effects: int) -> None:
-    stub.begin()
-    inputs = [proposal("a"), {"do": "timeout", "crash_after": effects}, {"do": "restart"}, proposal("b")]
-    results = stub.explore(*inputs)
-    for length in (1, 3):  # a history never ends with a crashed server
-        assert stub.explore(*inputs[length:], history=inputs[:length]) == results[length:]
-
-
-def test_an_exploration_gives_equal_messages_the_same_id(stub: Stub) -> None:
-    stub.begin()
-    results = stub.explore({"do": "heartbeat"}, {"do": "heartbeat"}, proposal("a"))
-    first, again, other = (result["steps"][0]["sends"][0]["id"] for result in results)
-    assert first == again != other
-    [result] = stub.explore({"do": "deliver", "message": other}, server="2")
-    assert result["steps"][0]["log"]["entries"][0]["data"] == "receive 1 false"
-
-
 def test_a_kit_survives_failures_and_unknown_requests(stub: Stub) -> None:
     stub.begin()
     assert "unsupported" in stub.ask({"do": "a_future_request", "server": "1"})
     assert "the stub stops" in stub.ask({"server": "1", **proposal("panic")})["error"]
     stub.begin()
-    before, failure = stub.explore(*map(proposal, ("a", "panic", "b")))
-    assert "the stub stops" in failure["error"]
-    assert stub.explore(proposal("a")) == [before]
+    assert stub.step("propose", value="a").log == appended(0, "a")
 
 
 def test_a_failure_has_its_traceback(stub: Stub, language: str) -> None:
@@ -387,10 +343,3 @@ def test_a_failure_has_its_traceback(stub: Stub, language: str) -> None:
         source = next((ROOT / f"tests/data/kits/stub_{language}").rglob(traceback[-1].place.partition(":")[0]))
         assert "the stub stops" in source.read_text().splitlines()[traceback[-1].line - 1]
         assert traceback[-1].in_adapter
-
-
-def test_a_value_that_cannot_be_hashed_is_an_error_that_names_its_field(stub: Stub, language: str) -> None:
-    if language != "c":  # whose adapter lists the values itself
-        stub.begin()
-        request = {"do": "run", "server": "1", "history": [{"do": "restart"}], "inputs": [proposal("opaque")]}
-        assert re.match(r"cannot read .* (Stub|stub)\.opaque\b", stub.ask(request)["error"])

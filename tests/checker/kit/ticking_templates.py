@@ -66,7 +66,7 @@ EDITS = {
     "go": [
         ("adapter.go", r"(?m)^func \(s \*server\) Timeout.*\n.*\n.*\n", GO_TIMERS),
         ("adapter.go", r"disk Durable", "disk Durable; elapsed int; hasLeader bool"),
-        ("adapter.go", r'"run", "crash_after", "batch"},', f'"crash_after", "batch"}}, Clock: {GO_CLOCK},'),
+        ("adapter.go", r'"crash_after", "batch"},', f'"crash_after", "batch"}}, Clock: {GO_CLOCK},'),
         ("adapter.go", r'"adopt-a-newer-term",', ""),
     ],
     "rust": [
@@ -74,7 +74,7 @@ EDITS = {
         ("src/main.rs", r"(?s)\n    fn receive\(.*?\n    }", RUST_TIMERS),
         ("src/main.rs", r"disk: Durable,", "disk: Durable, elapsed: u64, has_leader: bool,"),
         ("src/main.rs", r"serve\(library", f"serve(library.with_own_timers({RUST_CLOCK})"),
-        ("src/main.rs", r'"run", |"adopt-a-newer-term",', ""),
+        ("src/main.rs", r'"adopt-a-newer-term",', ""),
         # Cargo names a program after its package, so the copy needs another name.
         ("Cargo.toml", r'name = "adapter"', 'name = "ticking"'),
         ("Cargo.lock", r'name = "adapter"', 'name = "ticking"'),

@@ -92,7 +92,6 @@ static KitEntry entry(KitHost *host, uint64_t index) {
 
 static void start(KitHost *host) { kit_restore(host, host->disk.snapshot); }
 static void timeout(KitHost *host) { kit_save_vote(host, host->disk.term + 1, host->id); }
-static void dump(KitHost *host) { KIT_DUMP(host->id); }
 
 int main(void) {
     static KitLibrary library;
@@ -104,7 +103,6 @@ int main(void) {
     library.receive = receive;
     library.state = state;
     library.entry = entry;
-    library.dump = dump;
     library.compact = compact;
     library.change = change;
     return kit_main(&library);

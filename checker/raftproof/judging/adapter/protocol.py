@@ -23,9 +23,12 @@ EventKind = Literal[
     "timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart", OptionalKind, WriteEvent, PauseKind
 ]
 Capability = Literal[
-    "crash_after", "hears_leader", "pre_vote", "batch", "change", "learners", "applied", "run", "pending_writes",
+    "crash_after", "hears_leader", "pre_vote", "batch", "change", "learners", "applied", "pending_writes",
     "lease_free_reads", "play", "own_timers", "play_own_timers", "threads", "blocking_writes", OptionalKind,
 ]  # fmt: skip
+DeclaredCapability = Literal[Capability, "run"]
+"""The names that an adapter may list in `can`. The kits of 0.2.0 and earlier declare "run", which is ignored."""
+
 Membership = Literal["voter", "learner", "removed"]
 
 MAX_PANIC_CHARACTERS = 200
@@ -268,7 +271,7 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     unsupported: str | None = None
     implementation: str | None = msgspec.field(default=None, name="peer")
     header: TraceHeader | None = None
-    can: tuple[Capability, ...] = ()
+    can: tuple[DeclaredCapability, ...] = ()
     cannot: Mapping[Capability, str] = {}
     """The capabilities that the kit could not provide although the user may expect them, each with the reason."""
     promises: tuple[str, ...] = ()

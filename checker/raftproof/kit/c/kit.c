@@ -1,82 +1,43 @@
 // The protocol of an adapter: requests become calls of a KitLibrary, and their effects become steps.
 #include "kit_internal.h"
 
-enum { STEP_BYTES = 64 << 20, TABLE_BYTES = 1 << 30, BUCKETS = 1 << 16 };
+enum { STEP_BYTES = 64 << 20, TABLE_BYTES = 1 << 30 };
 
 // The event of the step for each RequestKind.
 static const char *const EVENTS[] = {
-    "",      "",      "start",   "",     "receive",  "timeout",      "heartbeat", "propose",  "propose", "propose",
-    "other", "other", "compact", "read", "transfer", "check_quorum", "sync",      "complete", "fail",
+    "",      "start",   "",     "receive",  "timeout",      "heartbeat", "propose",  "propose", "propose", "other",
+    "other", "compact", "read", "transfer", "check_quorum", "sync",      "complete", "fail",
 };
-
-typedef struct {
-    Packet *packet;
-    uint32_t next; // in its bucket: an id + 1, or 0 at the end
-} MessageSlot;
-
-// Sent messages, by id. With `buckets`, equal messages have the same id.
-typedef struct {
-    Buffer *packets, *slots;
-    uint32_t *buckets;
-} MessageTable;
 
 static const KitLibrary *library;
 
 // These survive the worker.
 static Request *begun;
 static int64_t *option_values; // in the order of library->options
-static MessageTable cluster_messages, run_messages;
+static Buffer *sent_packets, *packets_by_id; // the sent messages, and a pointer to each
 static Buffer *journal; // the cluster's requests since "begin", from which a new worker rebuilds the cluster
 
 static TestedServer cluster[KIT_MAX_SERVERS + 1];
 static bool has_cluster;
-static bool has_dump_group;
 static Buffer *promised; // the names from kit_promise, for put_names
-
-// Each call of the mixer (that of SplitMix64) is a bijection, so inputs that differ in one word never collide.
-static uint64_t hash_of(const char *bytes, size_t size) {
-    uint64_t hash = size;
-    for (size_t i = 0; i < size; i += sizeof hash) {
-        uint64_t word = 0;
-        memcpy(&word, bytes + i, size - i < sizeof word ? size - i : sizeof word);
-        hash = (hash ^ word) + 0x9e3779b97f4a7c15u;
-        hash = (hash ^ hash >> 30) * 0xbf58476d1ce4e5b9u;
-        hash = (hash ^ hash >> 27) * 0x94d049bb133111ebu;
-        hash ^= hash >> 31;
-    }
-    return hash;
-}
 
 // Messages
 
-static size_t message_count(const MessageTable *table) { return table->slots->size / sizeof(MessageSlot); }
+static size_t message_count(void) { return packets_by_id->size / sizeof(Packet *); }
 
-static MessageSlot *slot_of(const MessageTable *table, uint64_t id) {
-    if (id >= message_count(table)) kit_fail("kit: unknown message %zu", (size_t)id);
-    return (MessageSlot *)table->slots->at + id;
+static Packet *packet_of(uint64_t id) {
+    if (id >= message_count()) kit_fail("kit: unknown message %zu", (size_t)id);
+    return ((Packet **)packets_by_id->at)[id];
 }
 
-static uint64_t add_message(const MessageTable *table, const Packet *packet) {
-    uint32_t *bucket = table->buckets ? &table->buckets[hash_of((const char *)packet, packet->size) % BUCKETS] : NULL;
-    MessageSlot slot = {NULL, bucket ? *bucket : 0};
-    for (uint32_t link = slot.next; link; link = slot_of(table, link - 1)->next) {
-        const Packet *known = slot_of(table, link - 1)->packet;
-        if (known->size == packet->size && memcmp(known, packet, packet->size) == 0) return link - 1;
-    }
-    slot.packet = (Packet *)memcpy(kit_extend(table->packets, packet->size), packet, packet->size);
-    kit_put_bytes(table->slots, &slot, sizeof slot);
-    if (bucket) *bucket = (uint32_t)message_count(table);
-    return message_count(table) - 1;
+static uint64_t add_message(const Packet *packet) {
+    Packet *stored = (Packet *)memcpy(kit_extend(sent_packets, packet->size), packet, packet->size);
+    kit_put_bytes(packets_by_id, &stored, sizeof stored);
+    return message_count() - 1;
 }
 
-static void clear_messages(const MessageTable *table) {
-    if (table->buckets && message_count(table)) memset(table->buckets, 0, BUCKETS * sizeof *table->buckets);
-    table->packets->size = 0;
-    table->slots->size = 0;
-}
-
-static void put_message(const MessageTable *table, uint64_t id) {
-    Packet *packet = slot_of(table, id)->packet;
+static void put_message(uint64_t id) {
+    Packet *packet = packet_of(id);
     KitMessage message = kit_unpack(packet);
     kit_put_message(&message, packet->members_before, id);
 }
@@ -130,7 +91,6 @@ static void reset_server(TestedServer *server, int id) {
 
 static bool is_supported(RequestKind kind) {
     switch (kind) {
-    case DO_RUN: return library->dump;
     case DO_CHANGE: return library->change;
     case DO_CHANGE_VOTERS: return library->change_voters;
     case DO_APPLY: return library->apply;
@@ -191,11 +151,11 @@ static void fail_writes(TestedServer *server) {
     library->failed(&server->host, (void **)memcpy(kit_scratch(size), server->writes, size), count);
 }
 
-static void give_input(TestedServer *server, const Request *request, const MessageTable *messages) {
+static void give_input(TestedServer *server, const Request *request) {
     KitHost *host = &server->host;
     switch (request->kind) {
     case DO_RESTART: start(server); break;
-    case DO_DELIVER: deliver(host, slot_of(messages, request->message)->packet); break;
+    case DO_DELIVER: deliver(host, packet_of(request->message)); break;
     case DO_TIMEOUT: library->timeout(host); break;
     case DO_HEARTBEAT: library->heartbeat(host); break;
     case DO_PROPOSE: library->propose(host, request->value); break;
@@ -300,14 +260,14 @@ static void put_names(const char *prefix, const Buffer *names) {
     kit_put("]");
 }
 
-static void put_sends(const TestedServer *server, KitEntries log, const MessageTable *messages) {
+static void put_sends(const TestedServer *server, KitEntries log) {
     kit_put(",\"sends\":[");
     for (size_t offset = 0; offset < kit_effects.packets->size;) {
         Packet *packet = (Packet *)(kit_effects.packets->at + offset);
         if (packet->type == KIT_APPEND_ENTRIES && packet->entry_count)
             packet->members_before = members_at(server, log, packet->index);
         kit_put_comma();
-        put_message(messages, add_message(messages, packet));
+        put_message(add_message(packet));
         offset += packet->size;
     }
     kit_put("]");
@@ -337,14 +297,13 @@ static bool has_effect(const TestedServer *server, const Observation *seen) {
            !are_equal(server->applied, server->host.applied);
 }
 
-static void put_step(const TestedServer *server, const Request *request, const Observation *seen,
-                     const MessageTable *messages) {
+static void put_step(const TestedServer *server, const Request *request, const Observation *seen) {
     bool needs_effect = request->kind >= DO_TIMEOUT && request->kind <= DO_TICK;
     if (needs_effect && !has_effect(server, seen)) return;
     open_step(server, EVENTS[request->kind], seen);
     if (request->kind == DO_DELIVER) {
         kit_put(",\"message\":");
-        put_message(messages, request->message);
+        put_message(request->message);
     }
     if (request->kind == DO_READ) {
         kit_put_number(",\"read\":\"r", request->read);
@@ -355,7 +314,7 @@ static void put_step(const TestedServer *server, const Request *request, const O
     put_names(",\"refused\":", kit_effects.refused);
     put_names(",\"acknowledged\":", kit_effects.acknowledged);
     if (begun->pending_writes) put_writes(server);
-    put_sends(server, seen->log, messages);
+    put_sends(server, seen->log);
     kit_put("}");
 }
 
@@ -391,17 +350,16 @@ static const Observation *correct_unseen_step(TestedServer *server, const Observ
     return &disk;
 }
 
-static void take_step(TestedServer *server, const Request *request, const MessageTable *messages, bool reports) {
+static void take_step(TestedServer *server, const Request *request) {
     static Observation memory;
     const Observation *seen = &memory;
     size_t step_start = kit_response->size;
     prepare(server, request);
-    give_input(server, request, messages);
+    give_input(server, request);
     observe(server, &memory);
-    if (reports) put_step(server, request, seen, messages);
+    put_step(server, request, seen);
     bool is_revealed = kit_effects.packets->size || kit_effects.acknowledged->size;
     if (kit_effects.has_lost_write && !is_revealed) seen = correct_unseen_step(server, seen, step_start);
-    if (!reports) kit_response->size = step_start;
     server->state = seen->state;
     kit_copy(&server->log, seen->log);
     kit_copy(&server->applied, server->host.applied);
@@ -410,112 +368,26 @@ static void take_step(TestedServer *server, const Request *request, const Messag
     if (begun->pending_writes) kit_copy(&server->disk.log, server->host.disk.log);
 }
 
-// Execute a request for one server. If `reports`, append its steps to the open list in the response.
-static void execute(TestedServer *server, const Request *request, const MessageTable *messages, bool reports) {
-    if (request->kind != DO_CRASH && !ignores(server, request->kind)) take_step(server, request, messages, reports);
+// Execute a request for one server, and append its steps to the open list in the response.
+static void execute(TestedServer *server, const Request *request) {
+    if (request->kind != DO_CRASH && !ignores(server, request->kind)) take_step(server, request);
     if (request->kind == DO_CRASH || request->crashes) crash(server);
-}
-
-// Dumps
-
-static void put_key(const char *name) {
-    kit_put_comma();
-    kit_put_string("", name, strlen(name));
-    kit_put(":");
-}
-
-void kit_dump_number(const char *name, int64_t value) {
-    put_key(name);
-    kit_put_integer(value);
-}
-
-void kit_dump_bytes(const char *name, const void *bytes, size_t size) {
-    put_key(name);
-    kit_put_string("", (const char *)bytes, size);
-}
-
-void kit_dump_group(const char *name, int64_t number) {
-    char key[64];
-    snprintf(key, sizeof key, "%.40s %lld", name, (long long)number);
-    if (has_dump_group) kit_put("}");
-    has_dump_group = true;
-    put_key(key);
-    kit_put("{");
-}
-
-static void put_dump(TestedServer *server) {
-    KitHost *host = &server->host;
-    KitMembers first = members_at(server, server->log, 0);
-    kit_put_number("{\"disk\":{\"saved term\":", host->disk.term);
-    kit_dump_number("saved vote", host->disk.vote);
-    kit_dump_number("saved snapshot", (int64_t)host->disk.snapshot.count);
-    kit_put_entries(",\"saved log\":", host->disk.log, 0, first);
-    kit_put_number("},\"has shut down\":", server->has_shut_down);
-    if (server->is_running) {
-        kit_put(",");
-        kit_put_state(&server->state);
-        kit_dump_number("snapshot index", (int64_t)server->state.snapshot_index);
-        kit_put_entries(",\"log\":", server->log, 0, first);
-        kit_put_entries(",\"applied\":", host->applied, 0, first);
-        kit_put(",\"library\":{");
-        has_dump_group = false;
-        library->dump(host);
-        kit_put(has_dump_group ? "}}" : "}");
-    }
-    kit_put("}");
-}
-
-static void put_hash(TestedServer *server, bool with_dump) {
-    size_t start = kit_response->size;
-    kit_put(",\"dump\":");
-    put_dump(server);
-    uint64_t hash = hash_of(kit_response->at + start, kit_response->size - start);
-    if (!with_dump) kit_response->size = start;
-    kit_put_number(",\"hash\":\"", hash);
-    kit_put("\"");
 }
 
 // Requests
 
 static void put_unsupported(void) { kit_put("{\"unsupported\":\"the adapter has no function for this request\"}"); }
 
-static void run(const Request *request) {
-    static TestedServer server;
-    kit_put("{\"results\":[");
-    kit_keep_results();
-    srand((unsigned)begun->seed);
-    reset_server(&server, request->server);
-    for (const char *json = kit_first_element(request->history); json; json = kit_next_element(json)) {
-        Request earlier = kit_parse_request(json);
-        if (is_supported(earlier.kind)) execute(&server, &earlier, &run_messages, false);
-    }
-    for (const char *json = kit_first_element(request->inputs); json; json = kit_next_element(json)) {
-        Request input = kit_parse_request(json);
-        kit_put_comma();
-        if (!is_supported(input.kind)) {
-            put_unsupported();
-            break;
-        }
-        kit_put("{\"steps\":[");
-        execute(&server, &input, &run_messages, true);
-        kit_put("]");
-        put_hash(&server, request->dump);
-        kit_put("}");
-        kit_keep_results();
-    }
-    kit_put("]}");
-}
-
 static bool is_in_cluster(int id) { return (begun->servers | begun->spares) >> id & 1; }
 
 static void start_cluster(void) {
     Request restart = kit_parse_request("{\"do\":\"restart\"}");
     srand((unsigned)begun->seed);
-    clear_messages(&cluster_messages);
+    sent_packets->size = packets_by_id->size = 0;
     kit_put("\"steps\":[");
     for (int id = 1; id <= KIT_MAX_SERVERS; id++) {
         reset_server(&cluster[id], id);
-        if (is_in_cluster(id)) execute(&cluster[id], &restart, &cluster_messages, true);
+        if (is_in_cluster(id)) execute(&cluster[id], &restart);
     }
     kit_put("]");
     has_cluster = true;
@@ -552,7 +424,6 @@ static void begin(const Request *request) {
     for (size_t i = 0; i < kit_option_count(library); i++)
         option_values[i] = kit_integer_field(request->options, library->options[i].name, library->options[i].values[0]);
     journal->size = 0;
-    clear_messages(&run_messages);
     kit_put_declarations(library, request);
     kit_put(",");
     start_cluster();
@@ -562,10 +433,10 @@ static void begin(const Request *request) {
 
 static void step_cluster(const Request *request) {
     bool delivers = request->kind == DO_DELIVER;
-    int id = delivers ? slot_of(&cluster_messages, request->message)->packet->to : request->server;
+    int id = delivers ? packet_of(request->message)->to : request->server;
     if (!is_in_cluster(id)) kit_fail("kit: unknown server %d", id);
     kit_put("{\"steps\":[");
-    execute(&cluster[id], request, &cluster_messages, true);
+    execute(&cluster[id], request);
     kit_put("]}");
 }
 
@@ -582,25 +453,18 @@ static void rebuild_cluster(void) {
 
 static void respond(const char *json) {
     Request request = kit_parse_request(json);
-    if (request.kind == DO_BEGIN || request.kind == DO_RUN) kit_replace_worker_if_large();
     if (request.kind == DO_BEGIN) {
+        kit_replace_worker_if_large();
         begin(&request);
     } else if (!begun->servers) {
         kit_fail("kit: invalid request: expected begin first");
     } else if (!is_supported(request.kind)) {
         put_unsupported();
-    } else if (request.kind == DO_RUN) {
-        run(&request);
     } else {
         if (!has_cluster) rebuild_cluster();
         step_cluster(&request);
         kit_put_bytes(journal, json, strlen(json) + 1);
     }
-}
-
-static MessageTable new_message_table(void) {
-    MessageTable table = {kit_new_buffer(TABLE_BYTES), kit_new_buffer(TABLE_BYTES / 4), NULL};
-    return table;
 }
 
 int kit_main(const KitLibrary *calls) {
@@ -613,9 +477,8 @@ int kit_main(const KitLibrary *calls) {
     begun = (Request *)kit_shared_memory(sizeof *begun);
     option_values = (int64_t *)kit_shared_memory(KIT_MAX_OPTIONS * sizeof *option_values);
     journal = kit_new_buffer(TABLE_BYTES);
-    cluster_messages = new_message_table();
-    run_messages = new_message_table();
-    run_messages.buckets = (uint32_t *)kit_shared_memory(BUCKETS * sizeof *run_messages.buckets);
+    sent_packets = kit_new_buffer(TABLE_BYTES);
+    packets_by_id = kit_new_buffer(TABLE_BYTES / 4);
     kit_effects.packets = kit_new_buffer(STEP_BYTES);
     kit_effects.answers = kit_new_buffer(STEP_BYTES);
     kit_effects.refused = kit_new_buffer(STEP_BYTES);

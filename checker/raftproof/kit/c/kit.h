@@ -162,8 +162,7 @@ typedef struct {
     KitState (*state)(KitHost *host);
     KitEntry (*entry)(KitHost *host, uint64_t index); // from the log in memory
 
-    // The rest is optional. Each declares the capability of its name, and `dump` declares "run".
-    void (*dump)(KitHost *host);
+    // The rest is optional. Each declares the capability of its name.
     void (*compact)(KitHost *host);
     void (*read)(KitHost *host, uint64_t read);
     void (*transfer)(KitHost *host, int member);
@@ -259,21 +258,6 @@ void kit_refuse_read(KitHost *host, uint64_t read);
 
 // Stop a server for good, for example after its removal. It gets no more inputs, and a restart only shows its disk.
 void kit_shut_down(KitHost *host);
-
-// The hash of a state, for `dump`. The kit adds KitState, the log, KitDisk and the state machine by itself.
-//
-// Add every other field on which a later step can depend: the progress of each follower, votes, the known leader,
-// pending reads and changes, flags, host->storage. Leave out pointers, padding, unused slots, statistics, random
-// timeouts, and clocks that the adapter sets before each input.
-
-void kit_dump_number(const char *name, int64_t value);
-void kit_dump_bytes(const char *name, const void *bytes, size_t size);
-
-// Put the next fields into a group such as "follower 2", up to the next group. Names must be unique within a group.
-void kit_dump_group(const char *name, int64_t number);
-
-// Dump a number, under the text of its expression.
-#define KIT_DUMP(expression) kit_dump_number(#expression, (int64_t)(expression))
 
 #ifdef __cplusplus
 }

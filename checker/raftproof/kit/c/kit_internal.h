@@ -33,9 +33,6 @@ void kit_put_bytes(Buffer *buffer, const void *bytes, size_t size);
 int kit_supervise(void (*respond)(const char *request));
 extern Buffer *kit_response;
 
-// Keep the response so far if the worker fails. The error then becomes the last element of its open list.
-void kit_keep_results(void);
-
 // Let a new worker take the present request if this one has leaked much memory.
 void kit_replace_worker_if_large(void);
 
@@ -43,7 +40,6 @@ void kit_replace_worker_if_large(void);
 
 typedef enum {
     DO_BEGIN,
-    DO_RUN,
     DO_RESTART,
     DO_CRASH,
     DO_DELIVER,
@@ -70,14 +66,12 @@ typedef struct {
     KitChange to;
     KitSet servers, spares, add, remove;
     uint64_t message, read, seed, batch, crash_after;
-    bool crashes, hears_leader, pre_vote, pending_writes, lagging_apply, ticks, dump;
+    bool crashes, hears_leader, pre_vote, pending_writes, lagging_apply, ticks;
     char value[KIT_MAX_DATA_BYTES];
-    const char *server_list, *history, *inputs, *options; // JSON values in the text of the request
+    const char *server_list, *options; // JSON values in the text of the request
 } Request;
 
 Request kit_parse_request(const char *object);
-const char *kit_first_element(const char *array); // NULL if there is none
-const char *kit_next_element(const char *element);
 int64_t kit_integer_field(const char *object, const char *name, int64_t fallback); // `object` may be NULL
 
 // The kit_put functions append to kit_response. `prefix` is JSON text, usually a comma and a key.

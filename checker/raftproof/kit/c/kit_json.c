@@ -3,8 +3,8 @@
 
 // In the order of their enums.
 static const char *const REQUEST_KINDS[] = {
-    "begin", "run",  "restart", "crash", "deliver",  "timeout",      "heartbeat", "propose",  "change", "change_voters",
-    "apply", "tick", "compact", "read",  "transfer", "check_quorum", "sync",      "complete", "fail",
+    "begin", "restart", "crash", "deliver", "timeout", "heartbeat", "propose", "change", "change_voters",
+    "apply", "tick", "compact", "read", "transfer", "check_quorum", "sync", "complete", "fail",
 };
 static const char *const CHANGES[] = {"", "voter", "learner", "removed"};
 static const char *const ROLES[] = {"follower", "pre-candidate", "candidate", "leader"};
@@ -52,9 +52,9 @@ static const char *element_at(const char *text) {
     return *text == ']' || *text == '}' ? NULL : text;
 }
 
-const char *kit_first_element(const char *array) { return array ? element_at(array + 1) : NULL; }
+static const char *first_element(const char *array) { return array ? element_at(array + 1) : NULL; }
 
-const char *kit_next_element(const char *element) { return element_at(skip_value(element)); }
+static const char *next_element(const char *element) { return element_at(skip_value(element)); }
 
 static bool is_string(const char *json, const char *text) {
     if (*json++ != '"') return false;
@@ -80,7 +80,7 @@ static int server_of(const char *json) {
 
 static KitSet servers_of(const char *array) {
     KitSet servers = 0;
-    for (const char *name = kit_first_element(array); name; name = kit_next_element(name))
+    for (const char *name = first_element(array); name; name = next_element(name))
         servers |= 1u << server_of(name);
     return servers;
 }
@@ -102,9 +102,6 @@ static void parse_field(Request *request, const char *key, const char *json) {
     else if (is_string(key, "remove")) request->remove = servers_of(json);
     else if (is_string(key, "read")) request->read = number_of(json);
     else if (is_string(key, "hears_leader")) request->hears_leader = *json == 't';
-    else if (is_string(key, "history")) request->history = json;
-    else if (is_string(key, "inputs")) request->inputs = json;
-    else if (is_string(key, "dump")) request->dump = *json == 't';
     else if (is_string(key, "spares")) request->spares = servers_of(json);
     else if (is_string(key, "seed")) request->seed = number_of(json);
     else if (is_string(key, "pre_vote")) request->pre_vote = *json == 't';
@@ -127,19 +124,19 @@ Request kit_parse_request(const char *object) {
     Request request;
     memset(&request, 0, sizeof request);
     request.kind = DO_UNKNOWN;
-    for (const char *key = kit_first_element(object); key;) {
+    for (const char *key = first_element(object); key;) {
         const char *json = skip_separators(skip_value(key));
         parse_field(&request, key, json);
-        key = kit_next_element(json);
+        key = next_element(json);
     }
     return request;
 }
 
 int64_t kit_integer_field(const char *object, const char *name, int64_t fallback) {
-    for (const char *key = kit_first_element(object); key;) {
+    for (const char *key = first_element(object); key;) {
         const char *json = skip_separators(skip_value(key));
         if (is_string(key, name)) return strtoll(json, NULL, 10);
-        key = kit_next_element(json);
+        key = next_element(json);
     }
     return fallback;
 }

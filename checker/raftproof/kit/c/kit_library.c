@@ -29,7 +29,6 @@ static void put_capability(const char *name, bool has_it) {
 
 static void put_capabilities(const KitLibrary *library) {
     kit_put(",\"can\":[");
-    put_capability("run", library->dump);
     put_capability("applied", library->reports_applied);
     put_capability("read", library->read);
     put_capability("compact", library->compact);

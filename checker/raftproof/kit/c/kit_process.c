@@ -25,7 +25,6 @@ typedef enum { WAITING, RESPONDING, REPLACED, FINISHED } WorkerPhase;
 typedef struct {
     WorkerPhase phase;
     size_t request_start; // in `input`
-    size_t kept_results;  // bytes of the response
     char failure[MAX_ERROR_BYTES];
 } Progress;
 
@@ -71,8 +70,6 @@ void kit_fail(const char *format, ...) {
     va_end(arguments);
     _exit(1);
 }
-
-void kit_keep_results(void) { progress->kept_results = kit_response->size; }
 
 static long memory_kib(void) {
     struct rusage usage;
@@ -138,13 +135,12 @@ static void finish_request(void) {
 }
 
 static void work(void (*respond)(const char *request)) {
-    struct rlimit no_core_files = {0, 0}; // an exploration may make the library fail thousands of times
+    struct rlimit no_core_files = {0, 0}; // the judge may make the library fail thousands of times
     setrlimit(RLIMIT_CORE, &no_core_files);
     dup2(captured_fd, STDERR_FILENO);
     first_memory_kib = memory_kib();
     for (const char *request; (request = read_request());) {
         progress->phase = RESPONDING;
-        progress->kept_results = 0;
         kit_response->size = 0;
         respond(request);
         finish_request();
@@ -198,10 +194,9 @@ static void describe_end(int status, char *text, size_t size) {
 
 static void respond_with_failure(int status) {
     if (!*progress->failure) describe_end(status, progress->failure, sizeof progress->failure);
-    kit_response->size = progress->kept_results;
-    if (progress->kept_results) kit_put_comma();
+    kit_response->size = 0;
     kit_put_string("{\"error\":", progress->failure, strlen(progress->failure));
-    kit_put(progress->kept_results ? "}]}" : "}");
+    kit_put("}");
     *progress->failure = '\0';
     finish_request();
 }

@@ -2,7 +2,6 @@ package kit
 
 import (
 	"bufio"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -20,7 +19,7 @@ func Serve[M any](library Library[M]) {
 	debug.SetGCPercent(1000)
 	in, out := json.NewDecoder(bufio.NewReader(os.Stdin)), json.NewEncoder(os.Stdout)
 	os.Stdout = os.Stderr
-	c := cluster[M]{library: library, dumper: newDumper(library.IgnoredFields, library.Essence)}
+	c := cluster[M]{library: library}
 	for in.More() {
 		var r request
 		must(in.Decode(&r))
@@ -29,13 +28,11 @@ func Serve[M any](library Library[M]) {
 }
 
 type cluster[M any] struct {
-	library  Library[M]
-	dumper   *dumper
-	begun    request
-	names    names
-	members  []*member[M]
-	sent     *messages[M] // in the cluster
-	distinct *messages[M] // in "run"
+	library Library[M]
+	begun   request
+	names   names
+	members []*member[M]
+	sent    *messages[M]
 }
 
 func (c *cluster[M]) respond(r request) (result response) {
@@ -43,8 +40,6 @@ func (c *cluster[M]) respond(r request) (result response) {
 	switch r.Do {
 	case "begin":
 		return c.begin(r)
-	case "run":
-		return response{Results: c.run(r)}
 	case "play":
 		played := []playedTape{}
 		for _, tape := range r.Tapes {
@@ -94,7 +89,7 @@ func (c *cluster[M]) reset(r request) {
 		old.discard()
 	}
 	c.begun, c.names, c.members = r, slices.Concat(r.Servers, r.Spares), nil
-	c.sent, c.distinct = &messages[M]{}, &messages[M]{dumper: newDumper(nil, nil), ids: map[string]int{}}
+	c.sent = &messages[M]{}
 	c.begun.Options = map[string]int{}
 	for name, values := range c.library.Options {
 		c.begun.Options[name] = values[0]
@@ -134,63 +129,14 @@ func (c *cluster[M]) declareOwnTimers(server Server[M]) {
 	}
 }
 
-// run leads a new server through a history and some inputs. It returns the results of the inputs, up to a failure.
-func (c *cluster[M]) run(r request) (results []response) {
-	m := c.newMember(r.Server, c.distinct)
-	defer m.discard()
-	for _, earlier := range r.History {
-		m.take(&earlier)
-		if m.isUnseen() { // the same inputs to the library as in unseenStep
-			m.take(&request{Do: "restart"})
-		}
-		if earlier.CrashAfter != nil {
-			m.stop()
-		}
-	}
-	if m.isUp {
-		m.look()
-	}
-	for _, input := range r.Inputs {
-		result := m.respond(input)
-		if result.isUnreadable {
-			panic(unreadable(result.Error))
-		}
-		if result.Steps == nil {
-			return append(results, result)
-		}
-		dump := c.dumper.text(m.server)
-		hash := sha256.Sum256(dump)
-		result.Hash = hash[:]
-		if r.Dump {
-			result.Dump = slices.Clone(dump)
-		}
-		results = append(results, result)
-	}
-	return results
-}
-
-// messages are the sent messages, by id. With a dumper, equal messages have the same id.
+// messages are the sent messages, by id.
 type messages[M any] struct {
 	all       []envelope[M]
 	described []json.RawMessage
-	dumper    *dumper
-	ids       map[string]int
 }
 
 func (s *messages[M]) add(sent envelope[M], description Message, names names) json.RawMessage {
 	id := len(s.all)
-	if s.dumper != nil {
-		text := s.dumper.text(sent)
-		for _, entry := range description.Entries {
-			if entry.LeavesJoint { // the same bytes mean other members after another log
-				text = fmt.Append(text, *entry.Members)
-			}
-		}
-		if known, isKnown := s.ids[string(text)]; isKnown {
-			return s.described[known]
-		}
-		s.ids[string(text)] = id
-	}
 	s.all, s.described = append(s.all, sent), append(s.described, names.message(id, sent.from, sent.to, description))
 	return s.described[id]
 }

@@ -23,8 +23,7 @@ type frame struct {
 // reportPanic turns a panic of the library into a response. It must be deferred.
 func reportPanic(result *response) {
 	if failure := recover(); failure != nil {
-		_, isUnreadable := failure.(unreadable)
-		*result = response{Error: fmt.Sprint(failure), Traceback: traceback(), isUnreadable: isUnreadable}
+		*result = response{Error: fmt.Sprint(failure), Traceback: traceback()}
 	}
 }
 

@@ -20,8 +20,6 @@ type request struct {
 	PendingWrites                       bool `json:"pending_writes"`
 	HearsLeader                         bool `json:"hears_leader"`
 	CrashAfter                          *int `json:"crash_after"`
-	History, Inputs                     []request
-	Dump                                bool
 	Tapes                               []request
 	Operations, Network                 string // of a tape
 	Patience                            int
@@ -40,12 +38,7 @@ type response struct {
 	Error       string           `json:"error,omitempty"`
 	Traceback   []frame          `json:"traceback,omitempty"`
 	Unsupported string           `json:"unsupported,omitempty"`
-	Results     []response       `json:"results,omitempty"`
 	Played      *[]playedTape    `json:"played,omitempty"`
-	Hash        []byte           `json:"hash,omitempty"`
-	Dump        json.RawMessage  `json:"dump,omitempty"`
-
-	isUnreadable bool // the error is about the hash, and no failure of the library
 }
 
 type header struct {

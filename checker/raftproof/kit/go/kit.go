@@ -1,11 +1,10 @@
-// Package kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md,
-// and the hash of a server's state for explorations. Implement Server, and call Serve.
+// Package kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md.
+// Implement Server, and call Serve.
 package kit
 
 import (
 	"math"
 	"math/rand/v2"
-	"reflect"
 )
 
 // Version is the version of raftproof that this kit belongs to.
@@ -20,7 +19,7 @@ type Library[M any] struct {
 	Name string
 	// New returns a server with an empty disk. It does not run yet.
 	New func(*Host[M]) Server[M]
-	// Can lists the capabilities: "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners" and
+	// Can lists the capabilities: "crash_after", "pre_vote", "batch", "hears_leader", "learners" and
 	// "lease_free_reads", and those of the interfaces below.
 	Can []string
 	// Options lists, for each option of the library, the values that a run may draw. The first value is the default.
@@ -28,11 +27,6 @@ type Library[M any] struct {
 	Options map[string][]int
 	// Clock describes the library's timers. The capability "tick" requires it.
 	Clock *Clock
-	// IgnoredFields lists the fields that the hash ignores, each as "Type.field": statistics, loggers, random timeouts.
-	// List a field with a closure or a method value if all that it has captured is hashed anyway.
-	IgnoredFields []string
-	// Essence has, for the name of a struct, what the hash takes in its place: of a ring buffer, the part in use.
-	Essence map[string]func(reflect.Value) any
 	// Network is "duplicating" (the default), "unordered" or "fifo".
 	Network string
 	// ConfigurationFrom is "applied" (the default) or "appended": when a membership change counts.
@@ -48,8 +42,7 @@ type Clock struct {
 	MaxDrift float64 `json:"max_drift"`
 }
 
-// A Server has a server of the library, its disk and its state machine. It outlives crashes. The hash covers all that
-// it refers to, also in private fields.
+// A Server has a server of the library, its disk and its state machine. It outlives crashes.
 //
 // Each input must let the library finish all its work. A panic means that the library has failed.
 //

@@ -3,13 +3,12 @@ import com.google.gson.annotations.SerializedName;
 import java.io.*;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.*;
-import java.security.MessageDigest;
 import java.util.*;
 import java.util.function.BiFunction;
 
 /**
- * The kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md, and
- * the hash of a server's state for explorations. Extend {@link Server}, and call {@link #serve}.
+ * The kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md.
+ * Extend {@link Server}, and call {@link #serve}.
  */
 final class Cluster {
     static final String KIT_VERSION = "0.2.0";
@@ -21,40 +20,39 @@ final class Cluster {
      * @param name the library and its version, for reports
      * @param network "duplicating", "unordered" or "fifo"
      * @param configurationFrom "applied" or "appended": when a membership change counts
-     * @param can "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", and optional methods of Server
-     * @param ignoredFields the fields that the hash ignores, each as "Class.field": statistics, loggers, random timeouts
+     * @param can "crash_after", "pre_vote", "batch", "hears_leader", "learners", and optional methods of Server
      * @param server returns a server with this name and an empty disk
      * @param options see {@link #withOption}
      * @param clock the library's timers, which the capability "tick" requires; otherwise null
      */
     record Library(
-            String name, String network, String configurationFrom, List<String> can, List<String> ignoredFields,
+            String name, String network, String configurationFrom, List<String> can,
             BiFunction<Cluster, String, Server> server, Map<String, long[]> options, Clock clock) {
-        Library(String name, String network, String configurationFrom, List<String> can, List<String> ignoredFields,
+        Library(String name, String network, String configurationFrom, List<String> can,
                 BiFunction<Cluster, String, Server> server) {
-            this(name, network, configurationFrom, can, ignoredFields, server, Map.of(), null);
+            this(name, network, configurationFrom, can, server, Map.of(), null);
         }
 
         /** For a library without membership changes, whose network may lose and reorder messages. */
         Library(String name, List<String> can, BiFunction<Cluster, String, Server> server) {
-            this(name, "unordered", "applied", can, List.of(), server);
+            this(name, "unordered", "applied", can, server);
         }
 
         /** Declares an option with the values that a run may draw, the default first. Include tiny limits. */
         Library withOption(String option, long... values) {
             var extended = new LinkedHashMap<>(options);
             extended.put(option, values);
-            return new Library(name, network, configurationFrom, can, ignoredFields, server, extended, clock);
+            return new Library(name, network, configurationFrom, can, server, extended, clock);
         }
 
         Library withCapability(String capability) {
             var extended = new ArrayList<>(can);
             extended.add(capability);
-            return new Library(name, network, configurationFrom, extended, ignoredFields, server, options, clock);
+            return new Library(name, network, configurationFrom, extended, server, options, clock);
         }
 
         Library withClock(Clock timers) {
-            return new Library(name, network, configurationFrom, can, ignoredFields, server, options, timers);
+            return new Library(name, network, configurationFrom, can, server, options, timers);
         }
     }
 
@@ -65,8 +63,7 @@ final class Cluster {
             @SerializedName("do") String action, List<String> servers, List<String> spares, String server, String value,
             String member, String to, String read, int message, int batch, boolean preVote, boolean hearsLeader,
             Integer crashAfter, boolean pendingWrites, boolean laggingApply, boolean ticks, long seed,
-            Map<String, Long> options, List<String> add, List<String> remove, List<Request> history,
-            List<Request> inputs, boolean dump) {}
+            Map<String, Long> options, List<String> add, List<String> remove) {}
 
     /** A message as the judge sees it and as the library does. The sender's log has the entries of a snapshot. */
     record Envelope(Json shown, Object message, List<Json> senderLog) {}
@@ -75,7 +72,7 @@ final class Cluster {
     List<String> founders;
     /** The request "begin", with the options for the library. Its batch is 0 if the adapter may choose. */
     Request begun;
-    /** The servers of the cluster. A server in "run" is not among them. */
+    /** The servers of the cluster. */
     final Map<String, Server> servers = new LinkedHashMap<>();
     final Library library;
     /** The capabilities that the library lists, and those that follow from the methods of its servers. */
@@ -86,16 +83,11 @@ final class Cluster {
     final Map<String, String> lacking = new HashMap<>();
 
     private final List<Envelope> messages = new ArrayList<>();
-    private final Map<String, Envelope> distinctMessages = new HashMap<>();
-    private final Dumper dumper;
-    private final Dumper messageDumper = new Dumper(List.of());
-    private boolean mergesMessages;
     private Path folder;
 
     Cluster(Library library) {
         this.library = library;
         can = new LinkedHashSet<>(library.can());
-        dumper = new Dumper(library.ignoredFields());
     }
 
     /** Responds to the requests on stdin, until it ends. The library's own output goes to stderr. */
@@ -128,13 +120,8 @@ final class Cluster {
         return messages.get(id);
     }
 
-    /** Gives a message its id. In "run", equal messages have the same one. */
+    /** Gives a message its id. */
     Json register(Envelope sent) {
-        if (mergesMessages) {
-            var link = Arrays.asList(sent.shown().get("from"), sent.shown().get("to"));
-            var known = distinctMessages.putIfAbsent(link + messageDumper.text(sent.message(), (field, value) -> value), sent);
-            if (known != null) return known.shown();
-        }
         messages.add(sent);
         return sent.shown().with("id", messages.size() - 1);
     }
@@ -147,8 +134,6 @@ final class Cluster {
     private Json respond(Request request) {
         try {
             return dispatch(request);
-        } catch (Dumper.UnreadableException failure) {
-            return Json.of("error", failure.getMessage());
         } catch (Throwable failure) {
             return Failures.describe(failure);
         }
@@ -157,7 +142,6 @@ final class Cluster {
     private Json dispatch(Request request) throws Exception {
         return switch (request.action()) {
             case "begin" -> begin(request);
-            case "run" -> Json.of("results", run(request));
             case "deliver" -> servers.get(message(request.message()).shown().get("to")).respond(request);
             default -> servers.get(request.server()).respond(request);
         };
@@ -197,31 +181,10 @@ final class Cluster {
         return promises.isEmpty() ? response : response.with("promises", promises);
     }
 
-    /** Leads a new server through a history and some inputs. Returns the results of the inputs, up to a failure. */
-    private List<Json> run(Request request) throws Exception {
-        mergesMessages = true;
-        var server = library.server().apply(this, request.server());
-        for (var earlier : request.history()) server.repeat(earlier);
-        var results = new ArrayList<Json>();
-        for (var input : request.inputs()) {
-            var result = server.respond(input);
-            results.add(result);
-            if (!result.containsKey("steps")) break;
-            var dump = dumper.text(server, server::hashed);
-            var hash = MessageDigest.getInstance("SHA-256").digest(dump.getBytes(StandardCharsets.UTF_8));
-            result.put("hash", Base64.getEncoder().encodeToString(hash));
-            if (request.dump()) result.put("dump", JsonParser.parseString(dump));
-        }
-        server.discard();
-        return results;
-    }
-
     void clear() throws Exception {
         for (var server : servers.values()) server.discard();
         servers.clear();
         messages.clear();
-        distinctMessages.clear();
-        mergesMessages = false;
         if (folder == null) return;
         try (var files = Files.walk(folder)) {
             for (var file : files.sorted(Comparator.reverseOrder()).toList()) Files.delete(file);

@@ -8,7 +8,7 @@ final class Failures {
     private static final int MAX_FRAMES = 30;
 
     private static final List<String> KIT = List.of(
-            "Cluster", "Dumper", "EventLoop", "EventLoopServer", "Failures", "Fields", "Json", "MeasuredCluster",
+            "Cluster", "EventLoop", "EventLoopServer", "Failures", "Fields", "Json", "MeasuredCluster",
             "RewritingLoader", "Server", "TestedServer", "VirtualExecutor", "VirtualJdk");
 
     /** Returns the response for a failure. The traceback is that of its first cause, without the kit and the JDK. */

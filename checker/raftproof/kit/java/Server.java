@@ -1,8 +1,8 @@
 import java.util.*;
 
 /**
- * A server of a library, with its disk and its state machine. The object outlives crashes. The hash covers all that
- * the fields of a subclass refer to. An exception means that the library has failed.
+ * A server of a library, with its disk and its state machine. The object outlives crashes.
+ * An exception means that the library has failed.
  *
  * If the library sets its own timers on executors, extend EventLoopServer instead.
  */
@@ -41,13 +41,8 @@ abstract class Server {
 
     abstract Json state();
 
-    /** Returns an entry of the log. Without the capability "run", it may return null for a compacted one. */
+    /** Returns an entry of the log. It may return null for a compacted one. */
     abstract Json entry(long index, long prevTerm);
-
-    /** Returns the value of a field for the hash. For a time, it may only matter whether it has expired. */
-    Object hashed(String field, Object value) {
-        return value;
-    }
 
     /**
      * Returns the duties that the library fulfils, such as "forward-writes"; docs/reference/duties.md lists
@@ -203,7 +198,7 @@ abstract class Server {
     /** The fields "timer" and "failed_call" of the next step. */
     Json cause = Json.of();
     private int effectsLeft = Integer.MAX_VALUE;
-    private boolean hasLostWrite, isUp, isStarting, isReadingDisk, isReporting = true;
+    private boolean hasLostWrite, isUp, isStarting, isReadingDisk;
 
     // What raftproof knows of the server
     Json shown;
@@ -223,8 +218,6 @@ abstract class Server {
         }
         try {
             return Json.of("steps", stepsOf(() -> take(request)));
-        } catch (Dumper.UnreadableException failure) {
-            throw failure;
         } catch (Throwable failure) {
             return Failures.describe(failure);
         }
@@ -242,13 +235,6 @@ abstract class Server {
 
     final List<Json> firstSteps() throws Exception {
         return stepsOf(this::boot);
-    }
-
-    /** Executes a request of a history. Its messages need no ids. */
-    final void repeat(Cluster.Request request) throws Exception {
-        isReporting = false;
-        take(request);
-        isReporting = true;
     }
 
     final List<Json> stepsOf(Input input) throws Exception {
@@ -381,22 +367,20 @@ abstract class Server {
         if (!cluster.founders.contains(name) && newLog.stream().noneMatch(logged -> logged.containsKey("configuration"))) {
             state.remove("configuration");
         }
-        if (isReporting) {
-            var effects = Json.of("log", change(log, newLog), "applied", change(machine, newMachine), "read", read)
-                    .with("sends", outbox.isEmpty() ? null : outbox.stream().map(cluster::register).toList())
-                    .with("answers", answers.isEmpty() ? null : List.copyOf(answers))
-                    .with("refused", refused.isEmpty() ? null : List.copyOf(refused))
-                    .with("acknowledged", acknowledged.isEmpty() ? null : List.copyOf(acknowledged))
-                    .with("message", received == null ? null : received.shown())
-                    .with("failed_call", cause.get("failed_call"));
-            if (cluster.begun.pendingWrites()) {
-                effects.with("disk", diskChange(), "pending", writes.isEmpty() ? null : writes.size());
-            }
-            effects.values().removeIf(Objects::isNull);
-            if (!effects.isEmpty() || !state.equals(shown) || !QUIET_EVENTS.contains(event)) {
-                effects.putAll(cause);
-                steps.add(effects.with("server", name, "event", event, "state", state));
-            }
+        var effects = Json.of("log", change(log, newLog), "applied", change(machine, newMachine), "read", read)
+                .with("sends", outbox.isEmpty() ? null : outbox.stream().map(cluster::register).toList())
+                .with("answers", answers.isEmpty() ? null : List.copyOf(answers))
+                .with("refused", refused.isEmpty() ? null : List.copyOf(refused))
+                .with("acknowledged", acknowledged.isEmpty() ? null : List.copyOf(acknowledged))
+                .with("message", received == null ? null : received.shown())
+                .with("failed_call", cause.get("failed_call"));
+        if (cluster.begun.pendingWrites()) {
+            effects.with("disk", diskChange(), "pending", writes.isEmpty() ? null : writes.size());
+        }
+        effects.values().removeIf(Objects::isNull);
+        if (!effects.isEmpty() || !state.equals(shown) || !QUIET_EVENTS.contains(event)) {
+            effects.putAll(cause);
+            steps.add(effects.with("server", name, "event", event, "state", state));
         }
         shown = state;
         lastSent = sent();

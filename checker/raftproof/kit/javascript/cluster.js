@@ -1,10 +1,7 @@
 // The adapter protocol for a whole cluster: it begins runs, and routes requests.
 "use strict";
 
-const { createHash } = require("node:crypto");
-const { UnreadableError, dump } = require("./dump");
 const { EventLoopServer } = require("./event_loop");
-const { reportFailure } = require("./failures");
 const { Host } = require("./host");
 const { Member, Messages } = require("./member");
 const { LoopMember, measureTiming } = require("./timers");
@@ -24,17 +21,11 @@ const OPTIONAL_METHODS = {
   pending_writes: "store",
 };
 
-function reportLibraryFailure(error) {
-  if (error instanceof UnreadableError) throw error;
-  return reportFailure(error);
-}
-
 class Cluster {
   #library;
   #begun;
   #members;
   #messages;
-  #distinctMessages;
   #hasEventLoop;
   #timing;
 
@@ -44,7 +35,6 @@ class Cluster {
 
   async respond(request) {
     if (request.do === "begin") return this.#begin(request);
-    if (request.do === "run") return { results: await this.#run(request) };
     const name = request.do === "deliver" ? this.#messages.sent[request.message].described.to : request.server;
     return this.#ask(this.#members.get(name), request);
   }
@@ -56,7 +46,8 @@ class Cluster {
     return { steps: await member.execute(request) };
   }
 
-  #newMember(name, messages) {
+  #newMember(name) {
+    const messages = this.#messages;
     const server = this.#newServer(name, this.#begun);
     return server instanceof EventLoopServer ? new LoopMember(server, messages, this.#timing) : new Member(server, messages);
   }
@@ -79,9 +70,8 @@ class Cluster {
     if (hasEventLoop) this.#timing ??= timing ?? (await measureTiming((name, begin) => this.#newServer(name, begin)));
     const { network = hasEventLoop ? "unordered" : "duplicating" } = this.#library;
     this.#begun = request;
-    this.#messages = new Messages(false);
-    this.#distinctMessages = new Messages(true);
-    this.#members = new Map([...servers, ...spares].map((name) => [name, this.#newMember(name, this.#messages)]));
+    this.#messages = new Messages();
+    this.#members = new Map([...servers, ...spares].map((name) => [name, this.#newMember(name)]));
     const first = this.#members.get(servers[0]);
     const { server, capabilities, lacking, clock = this.#library.clock } = first;
     if (!this.#hasTimers(first)) {
@@ -103,25 +93,6 @@ class Cluster {
       cannot: lacking,
       steps,
     };
-  }
-
-  /** Run a new server through a history and some inputs; return the results of the inputs, up to a failure. */
-  async #run(request) {
-    const member = this.#newMember(request.server, this.#distinctMessages);
-    for (const earlier of request.history) {
-      const result = await this.#ask(member, earlier).catch(reportLibraryFailure);
-      if (result.error) return [result];
-    }
-    const results = [];
-    for (const input of request.inputs) {
-      const result = await this.#ask(member, input).catch(reportLibraryFailure);
-      results.push(result);
-      if (!result.steps) break;
-      const state = dump(member.server.hashed(), this.#library.ignoredFields);
-      result.hash = createHash("sha256").update(JSON.stringify(state)).digest("base64");
-      if (request.dump) result.dump = state;
-    }
-    return results;
   }
 }
 

@@ -18,14 +18,13 @@ const { ObservedVote, Server } = require("./server");
  * @param library.network "duplicating", "unordered" or "fifo". The default is "duplicating", or "unordered" for an
  *   `EventLoopServer`
  * @param library.configurationFrom "applied" or "appended": when a membership change takes effect
- * @param library.can capabilities without a method: "run", "learners", "crash_after", "pre_vote", "batch", "hears_leader"
+ * @param library.can capabilities without a method: "learners", "crash_after", "pre_vote", "batch", "hears_leader"
  * @param library.promises takes a `Host`, and returns the duties that the library fulfils with the settings of
  *   that run, such as "forward-writes"; docs/reference/duties.md lists them
  * @param library.options for each option of the library, the integers that a run may draw, the default first
  * @param library.clock the library's timers: `{ heartbeat_ticks, min_election_ticks, max_election_ticks, max_drift }`
  * @param library.timing for an `EventLoopServer`, `{ heartbeat, minElection, maxElection }` in milliseconds. By default,
  *   the kit measures these. If you state them, raftproof also checks that the library keeps to them
- * @param library.ignoredFields the fields that the hash ignores, each as "Class.field": loggers, random timeouts
  * @param library.unsupported requests for which the library has no feature, such as "crash", each with the reason
  * @param library.newServer takes a `Host`, and returns a server with an empty disk
  */

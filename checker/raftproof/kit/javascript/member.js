@@ -2,7 +2,6 @@
 "use strict";
 
 const { isDeepStrictEqual } = require("node:util");
-const { dump } = require("./dump");
 const { idle } = require("./failures");
 
 /** For each request: the method that it needs, the fields that are the arguments, and the event of its step. */
@@ -41,21 +40,14 @@ function changeOf(before, after) {
 
 const durablePart = ({ state, log }) => [state.term, state.vote, log];
 
-/** Sent messages, by id. With `mergesEqual`, equal messages have the same id. */
+/** Sent messages, by id. */
 class Messages {
   sent = [];
-  #ids;
-
-  constructor(mergesEqual) {
-    if (mergesEqual) this.#ids = new Map();
-  }
 
   /** Store a message; return its description with its id. */
   add(message, described) {
-    const key = this.#ids && JSON.stringify([described, dump(message, [], "a message")]);
-    const id = this.#ids?.get(key) ?? this.sent.length;
-    this.#ids?.set(key, id);
-    this.sent[id] ??= { message, described: { ...described, id } };
+    const id = this.sent.length;
+    this.sent.push({ message, described: { ...described, id } });
     return this.sent[id].described;
   }
 }

@@ -42,12 +42,6 @@ class Server {
     this.host = host;
   }
 
-  /** Return the objects that the hash covers. Add the state that is hidden in #private fields or closures, and then list
-   * these fields in `library.ignoredFields`. */
-  hashed() {
-    return this;
-  }
-
   /** Tell the library that these writes have failed. An exception stops the server. */
   failed(writes) {
     throw new Error("a write has failed, and the server stops");

@@ -270,7 +270,7 @@ class MeasuredCluster {
   #waiting = [];
 
   constructor(newServer, seed) {
-    const messages = new Messages(false);
+    const messages = new Messages();
     const newMember = (name) => new LoopMember(newServer(name, { servers: MEASURED_SERVERS, seed }), messages, UNMEASURED);
     this.members = Object.fromEntries(MEASURED_SERVERS.map((name) => [name, newMember(name)]));
     this.phases = new Clock(seed);

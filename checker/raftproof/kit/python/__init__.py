@@ -9,5 +9,4 @@
 - `cluster`: begins runs, and routes requests.
 - `observed_server`: turns requests into calls, and their effects into steps. `timers` does so for an event loop.
 - `failures`: describes an exception. `unread_exceptions` finds those that asyncio would only log.
-- `dump`: captures the whole state of an object, as JSON values and as a hash.
 """

@@ -12,7 +12,6 @@ import msgspec
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.version import __version__
-from raftproof.kit.python.dump import Dumper, UnreadableError, hash_of
 from raftproof.kit.python.event_loop import EventLoopServer, LibraryTiming
 from raftproof.kit.python.failures import describe_failure
 from raftproof.kit.python.figure_2 import require_known_keys
@@ -74,15 +73,16 @@ class Cluster:
         self.measured_timing: LibraryTiming | None = None
         self._random_state = random.Random(0).getstate()
         self._has_own_random_state = False
+        self._has_begun = False  # whether a run has begun in this process
 
     def __getstate__(self) -> dict[str, Any]:
         """Pickle the cluster without its servers and messages.
 
         They may be unpicklable, and a worker creates its own.
         """
-        of_this_run = ("_sent", "_distinct", "_dumper")
-        return {name: value for name, value in vars(self).items() if name not in of_this_run} | {
+        return {name: value for name, value in vars(self).items() if name != "_sent"} | {
             "members": {},
+            "_has_begun": False,
             "error": None,
             "response": {},
         }
@@ -91,7 +91,7 @@ class Cluster:
         """Execute one request of the adapter protocol, and return the response."""
         if request["do"] == "begin" and self._may_have_event_loop:
             self._runtime.patches.search_new_modules()
-            if "_dumper" not in vars(self):  # the first run in this process
+            if not self._has_begun:
                 self._runtime.patches.search_modules_behind(self.new_server)
         with self._own_random_state(), self._own_clocks():
             self.response = self._execute(request)
@@ -132,11 +132,6 @@ class Cluster:
                 return self._begin(request)
             except FAILURES as error:
                 return self._failure(error)
-        if request["do"] == "run":
-            try:
-                return {"results": self._run(request)}
-            except UnreadableError as error:
-                return {"error": str(error)}
         name = self._sent.sent[request["message"]].to if request["do"] == "deliver" else request["server"]
         return self._respond(self.members[name], request)
 
@@ -155,18 +150,17 @@ class Cluster:
         self._begun = request
         self._seed()
         self._sent = Messages()
-        self._distinct = Messages(Dumper())
         servers = [self._create(name) for name in (*request["servers"], *request.get("spares", ()))]
         if isinstance(servers[0], ThreadedServer) and not self._has_threads:  # their locks are real, so begin again
             self._has_threads = True
             return self.ask(request)
-        self.members = {server.host.name: self._observe(server, self._sent) for server in servers}
+        self.members = {server.host.name: self._observe(server) for server in servers}
         self._may_have_event_loop = any(isinstance(member, ObservedLoopServer) for member in self.members.values())
         first = next(iter(self.members.values()))
         server = first.server
         if request.get("spares") and not hasattr(server, "change"):
             return {"unsupported": "no membership changes"}
-        self._dumper = Dumper(server.ignored_fields)
+        self._has_begun = True
         header = {"format": "raftproof/trace/1", "servers": request["servers"], **server.header}
         if request.get("pending_writes") and not hasattr(server, "store"):
             return {"unsupported": "no pending writes"}
@@ -200,45 +194,18 @@ class Cluster:
         require_known_keys(server)
         return server
 
-    def _observe(self, server: Server, messages: Messages) -> ObservedServer:
+    def _observe(self, server: Server) -> ObservedServer:
         has_pending_writes = self._begun.get("pending_writes", False)
         if isinstance(server, EventLoopServer):
             return self._runtime.observe(
-                server, messages, server.timing or self._measure_timing_once(), has_pending_writes
+                server, self._sent, server.timing or self._measure_timing_once(), has_pending_writes
             )
-        return ObservedServer(server, messages, has_pending_writes)
+        return ObservedServer(server, self._sent, has_pending_writes)
 
     def _measure_timing_once(self) -> LibraryTiming:
         if self.measured_timing is None:
             self.measured_timing = measure_timing(self.new_server, self._runtime.observe, self._runtime.patches)
         return self.measured_timing
-
-    def _run(self, request: Mapping[str, Any]) -> list[Json]:
-        """Handle the model checker's request "run": rebuild a server from its past inputs, and give it new inputs.
-
-        Returns the steps and the state hash after each new input, stopping at the first failure.
-        """
-        self._seed()
-        member = self._observe(self._create(request["server"]), self._distinct)
-        try:
-            for earlier in request["history"]:
-                member.repeat(earlier)
-            if request["history"]:
-                member.look()
-        except FAILURES as error:
-            return [self._failure(error)]
-        results = []
-        for input in request["inputs"]:
-            result = self._respond(member, input)
-            results.append(result)
-            if "steps" not in result:
-                break
-            dump = self._dumper.text(member.server)
-            result["hash"] = hash_of(dump)
-            if request.get("dump"):
-                result["dump"] = msgspec.json.decode(dump)
-        member.discard()
-        return results
 
     def _respond(self, member: ObservedServer, request: Mapping[str, Any]) -> Json:
         do = request["do"]
@@ -249,8 +216,6 @@ class Cluster:
         try:
             steps = member.steps(request)
             return {"steps": steps, "waits": True} if member.is_waiting else {"steps": steps}
-        except UnreadableError:
-            raise
         except FAILURES as error:
             return self._failure(error)
 

@@ -89,7 +89,6 @@ class EventLoopServer(Server):
     """
 
     header: ClassVar[Mapping[str, str]] = {"network": "unordered"}
-    can = ()  # no hash can see where a coroutine waits
     timing: ClassVar[LibraryTiming | None] = None
     fatal_exceptions: ClassVar[tuple[type[BaseException], ...]] = ()
 

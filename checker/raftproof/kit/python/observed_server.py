@@ -10,7 +10,6 @@ from typing import Any
 import msgspec
 
 from raftproof.common.errors import UsageError
-from raftproof.kit.python.dump import Dumper
 from raftproof.kit.python.event_loop import EventLoopServer, RemoteReply
 from raftproof.kit.python.figure_2 import REPLIES, STATE_FIELDS, LibraryServer, require_index_of_empty_log
 from raftproof.kit.python.server import Json, ObservedVote, Sent, Server
@@ -79,24 +78,17 @@ FAILURES = (Exception, SystemExit, CancelledError)
 
 
 class Messages:
-    """Stores all sent messages and their descriptions by id. If a `dumper` is given, equal messages share an id."""
+    """Stores all sent messages and their descriptions by id."""
 
-    def __init__(self, dumper: Dumper | None = None) -> None:
+    def __init__(self) -> None:
         self.sent: list[Sent] = []
         self.described: list[Json] = []
-        self._dumper = dumper
-        self._ids: dict[bytes, int] = {}
 
     def add(self, sent: Sent, description: Json) -> Json:
         """Store a message with its sender's description, and return the message as steps report it."""
-        id = len(self.sent)
-        if self._dumper:
-            key = self._dumper.text(sent, "a message") + msgspec.json.encode(description)
-            id = self._ids.setdefault(key, id)
-        if id == len(self.sent):
-            self.sent.append(sent)
-            self.described.append({**description, "from": sent.sender, "to": sent.to, "id": id})
-        return dict(self.described[id])
+        self.described.append({**description, "from": sent.sender, "to": sent.to, "id": len(self.sent)})
+        self.sent.append(sent)
+        return dict(self.described[-1])
 
 
 class ObservedServer:
@@ -119,8 +111,6 @@ class ObservedServer:
     @property
     def capabilities(self) -> list[str]:
         can = [*self.server.can, *(name for name in OPTIONAL if hasattr(self.server, name))]
-        if self.server.forgets_vote:  # the observed vote is no part of the server's hash
-            can = [name for name in can if name != "run"]
         if ("tick" in can or self.server.declared_clock) and not self.knows("tick"):
             raise UsageError(f"{type(self.server).__name__} declares a clock: expected the method advance_clock")
         if not (self.knows("timeout") and self.knows("heartbeat")):
@@ -319,16 +309,6 @@ class ObservedServer:
         for _ in self._iterations():
             steps += self._whole_step({"do": "other"})
         return steps
-
-    def repeat(self, request: Mapping[str, Any]) -> None:
-        """Execute a request exactly as `steps` does, but without reporting its effects."""
-        self.take(request)
-        if self._is_unseen():
-            self._read_disk()
-        if "crash_after" in request:
-            self.take({"do": "crash"})
-        for _ in self._iterations():
-            pass
 
     def _iterations(self) -> Iterator[None]:
         """Run a server's loop until it is idle, and yield after each iteration that did work."""

@@ -85,11 +85,6 @@ class Host:
         self._removal = weakref.finalize(self, rmtree, folder, ignore_errors=True)
         return folder
 
-    def saved_files(self) -> dict[str, bytes]:
-        """Return the content of each file in `folder`. The kit calls this method; adapters do not."""
-        files = sorted(self.folder.rglob("*")) if self._removal else []
-        return {str(file.relative_to(self.folder)): file.read_bytes() for file in files if file.is_file()}
-
     def remove_folder(self) -> None:
         """Delete `folder` at the end of a run. The kit calls this method; adapters do not."""
         if self._removal:
@@ -233,8 +228,6 @@ class Server(ABC):
               default) or "appended".
         can: The optional features that your server supports. Each feature that you list enables more tests.
 
-            - "run": `check_adapter` may search your server's states exhaustively. The server must be deterministic, and
-              must keep all its state in `self`, not in files, globals or suspended coroutines. The judge ignores "run".
             - "learners": the library supports non-voting members.
             - "pre_vote": your server uses PreVote when `self.host.pre_vote` is true.
             - "batch": your server sends at most `self.host.batch` entries in one AppendEntries.
@@ -255,8 +248,6 @@ class Server(ABC):
             - "min_election_ticks" and "max_election_ticks": the range of the election timeout.
             - "max_drift": how much faster one server's clock may run than another's, such as 0.25 for 25%. The
               default is 0.
-        ignored_fields: The fields to ignore when raftproof decides whether it has already explored a server's state,
-            each as "Class.field". Typical examples are statistics, loggers and random timeouts.
     """
 
     field_names: ClassVar[Mapping[str, Any]] = {}
@@ -264,11 +255,10 @@ class Server(ABC):
     has_dummy_entry: ClassVar[bool] = False
     forgets_vote: ClassVar[bool] = False
     header: ClassVar[Mapping[str, str]] = {}
-    can: ClassVar[Sequence[str]] = ("run",)
+    can: ClassVar[Sequence[str]] = ()
     unsupported: ClassVar[Mapping[str, str]] = {}
     declared_options: ClassVar[Mapping[str, Sequence[int]]] = {}
     declared_clock: ClassVar[Mapping[str, float]] = {}
-    ignored_fields: ClassVar[Sequence[str]] = ()
 
     def __init__(self, host: Host) -> None:
         self.host = host

@@ -105,9 +105,6 @@ class ObservedLoopServer(ObservedServer):
             with suppress(*FAILURES):
                 loop.unwind()
 
-    def repeat(self, request: Mapping[str, Any]) -> None:
-        self.steps(request)
-
     def steps(self, request: Mapping[str, Any]) -> list[Json]:
         match request["do"]:
             case "timeout":

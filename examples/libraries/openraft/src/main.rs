@@ -13,7 +13,6 @@ use openraft::type_config::alias;
 use openraft::{ChangeMembers, EntryPayload, Membership, ReadPolicy, ServerState};
 use process::{Effect, Process};
 use std::collections::BTreeMap;
-use std::fmt::{self, Debug, Formatter};
 use std::mem::take;
 use store::{Data, Store};
 
@@ -39,7 +38,6 @@ const LEASE_MS: u64 = 300;
 /// An election timeout takes 150 to 300 ms. A lease comes before it, and 600 ms more if a voter had a newer log.
 const CLOCK: Clock = Clock { heartbeat_ticks: 2, min_election_ticks: 5, max_election_ticks: 41, max_drift: 0.5 };
 
-/// Not "run", because no hash can see where a task waits.
 #[rustfmt::skip]
 const CAPABILITIES: &[&str] = &[
     "applied", "batch", "change", "change_voters", "learners", "compact", "read", "lease_free_reads", "transfer",
@@ -65,12 +63,6 @@ struct Openraft {
     disk: Data,
     /// The vote that the server has given in each term. The library's own variable also stores the leader.
     votes: BTreeMap<u64, Id>,
-}
-
-impl Debug for Openraft {
-    fn fmt(&self, out: &mut Formatter) -> fmt::Result {
-        out.debug_struct("Openraft").finish_non_exhaustive()
-    }
 }
 
 impl Openraft {

@@ -20,7 +20,7 @@ fn main() {
         eprintln!("{error}");
         std::process::exit(2)
     });
-    let mut can = vec!["run", "applied", "apply", "tick", "crash_after", "pre_vote", "batch"];
+    let mut can = vec!["applied", "apply", "tick", "crash_after", "pre_vote", "batch"];
     can.extend(["change", "change_voters", "learners", "compact", "read", "transfer"]);
     if flags.check_quorum {
         can.extend(["check_quorum", "hears_leader"]);

@@ -1,11 +1,10 @@
 //! The part of a server that a crash ends: the library's RawNode, and the loop that handles each Ready.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fmt;
 
 use kit::Entry;
 use raft::eraftpb::{self as pb, ConfChangeV2, Message};
-use raft::{Inflights, Progress, RawNode, Ready, StateRole};
+use raft::{RawNode, Ready, StateRole};
 use slog::{o, Discard, Logger};
 
 use crate::disk::{Cache, Disk, Machine, Write};
@@ -199,40 +198,4 @@ fn send(host: &mut Host, mut messages: Vec<Message>) {
     for message in messages {
         host.send(message.to, message);
     }
-}
-
-/// The library's types show too little, so this lists their fields. It leaves out the constants, and the election
-/// timer: explorations have no ticks, so the inputs that read the timer set it first.
-impl fmt::Debug for Process {
-    fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
-        let (raft, log) = (&self.node.raft, &self.node.raft.raft_log);
-        let mut out = formatter.debug_struct("Process");
-        out.field("machine", self.machine()).field("unapplied", &self.unapplied).field("fetches", &log.store.fetches);
-        out.field("reads", &self.reads).field("seen_reads", &self.seen_reads);
-        out.field("term", &raft.term).field("vote", &raft.vote).field("state", &raft.state);
-        out.field("leader_id", &raft.leader_id).field("lead_transferee", &raft.lead_transferee);
-        out.field("pending_conf_index", &raft.pending_conf_index).field("promotable", &raft.promotable());
-        out.field("pending_request_snapshot", &raft.pending_request_snapshot).field("read_only", &raft.read_only);
-        out.field("committed", &log.committed).field("persisted", &log.persisted).field("applied", &log.applied);
-        out.field("offset", &log.unstable.offset).field("heartbeat_elapsed", &raft.heartbeat_elapsed());
-        let progress = raft.prs().iter().map(|(id, progress)| (id, essence(progress)));
-        out.field("progress", &BTreeMap::from_iter(progress)).field("votes", raft.prs().votes());
-        out.field("conf", raft.prs().conf()).field("uncommitted_size", &raft.uncommitted_size()).finish()
-    }
-}
-
-/// Return a progress without its ring buffer, whose free slots would multiply the states, and the indexes in flight.
-fn essence(progress: &Progress) -> (Progress, Vec<u64>) {
-    let mut rest = progress.clone();
-    let mut ring = std::mem::replace(&mut rest.ins, Inflights::new(0));
-    let mut indexes = Vec::new();
-    for index in 0.. {
-        let before = ring.count();
-        if before == 0 {
-            break;
-        }
-        ring.free_to(index); // the buffer is private
-        indexes.extend(std::iter::repeat(index).take(before - ring.count()));
-    }
-    (rest, indexes)
 }

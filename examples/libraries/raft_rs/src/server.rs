@@ -1,6 +1,5 @@
 //! One server: each request becomes an input to the library. An error from the library is a refusal, which is allowed.
 
-use std::fmt;
 use std::mem::take;
 
 use kit::{Body, Entry, Id, Server, Setup, State};
@@ -20,12 +19,6 @@ pub struct Adapter {
     flags: Flags,
     disk: Disk,
     process: Option<Process>,
-}
-
-impl fmt::Debug for Adapter {
-    fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
-        formatter.debug_struct("Adapter").field("disk", &self.disk).field("process", &self.process).finish()
-    }
 }
 
 impl Adapter {

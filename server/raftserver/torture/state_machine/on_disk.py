@@ -19,11 +19,11 @@ from types import FrameType
 from typing import Any
 
 from raftproof.common.errors import UsageError
-from raftproof.kit.python.dump import fields_of
 from raftserver.node import StateMachineError
 from raftserver.node.bootstrap import is_disk_machine
 from raftserver.node.disk_machine import METHODS
 from raftserver.node.machine import command_type_of, failure, require_methods
+from raftserver.torture.state_machine.dump import fields_of
 from raftserver.torture.state_machine.replica_checker import (
     CommandOutcome,
     ReplicaChecker,

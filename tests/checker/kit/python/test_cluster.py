@@ -74,12 +74,6 @@ def test_each_iteration_is_a_step() -> None:
     assert events_and_terms(begun_cluster(set()).ask(TIMEOUT)) == [("other", 1), ("other", 2)]
 
 
-def test_a_history_includes_its_iterations() -> None:
-    run = {"do": "run", "server": "1", "history": [{"do": "restart"}, {"do": "timeout"}], "inputs": [{"do": "timeout"}]}
-    (result,) = begun_cluster(set()).ask(run)["results"]
-    assert events_and_terms(result) == [("other", 3), ("other", 4)]
-
-
 @pytest.mark.parametrize(
     ("asked", "error"),
     [

@@ -10,7 +10,6 @@
 typedef struct {
     KitState state;
     KitEntry log[16];
-    int hidden, statistic;
 } Stub;
 
 static Stub *stub(KitHost *host) { return host->server; }
@@ -57,8 +56,6 @@ static void heartbeat(KitHost *host) {
 
 static void propose(KitHost *host, const char *value) {
     if (!strcmp(value, "panic")) kit_fail("the stub stops");
-    else if (!strcmp(value, "hidden")) stub(host)->hidden++;
-    else if (!strcmp(value, "statistic")) stub(host)->statistic++;
     else if (!strcmp(value, "setup"))
         record(host, "%" PRIu64 " %s %zu %" PRId64 " %" PRId64, host->seed, text_of(host->pre_vote), host->batch,
                kit_option("limit"), kit_option("offset"));
@@ -103,7 +100,6 @@ static void compact(KitHost *host) { record(host, "compact"); }
 static void transfer(KitHost *host, int member) { record(host, "transfer %d", member); }
 static void check_quorum(KitHost *host) { record(host, "check_quorum"); }
 static void tick(KitHost *host) { if (host->ticks) record(host, "tick"); }
-static void dump(KitHost *host) { KIT_DUMP(stub(host)->hidden); }
 static KitState state(KitHost *host) { return stub(host)->state; }
 static KitEntry entry(KitHost *host, uint64_t index) { return stub(host)->log[index - 1]; }
 
@@ -112,7 +108,7 @@ int main(void) {
         .name = "stub", .network = "fifo", .uses_members_when_appended = true, .can_crash_after = true,
         .can_pre_vote = true, .can_batch = true, .can_hear_leader = true, .can_have_learners = true,
         .reports_applied = true, .start = start, .timeout = timeout, .heartbeat = heartbeat, .propose = propose,
-        .receive = receive, .state = state, .entry = entry, .dump = dump, .compact = compact, .read = begin_read,
+        .receive = receive, .state = state, .entry = entry, .compact = compact, .read = begin_read,
         .transfer = transfer, .check_quorum = check_quorum, .change = change, .change_voters = change_voters,
         .store = store, .written = written, .failed = failed, .apply = apply, .tick = tick, .crash = crash,
         .clock = {1, 5, 9, 0.25}, .has_lease_free_reads = true,

@@ -9,21 +9,19 @@ import (
 )
 
 type stub struct {
-	host                                    *kit.Host[uint64]
-	memory, disk                            kit.Disk
-	commit, appliedIndex, hidden, statistic uint64
-	opaque                                  func() string
+	host                 *kit.Host[uint64]
+	memory, disk         kit.Disk
+	commit, appliedIndex uint64
 }
 
 func main() {
 	kit.Serve(kit.Library[uint64]{
 		Name: "stub", Network: "fifo", ConfigurationFrom: "appended",
 		New: func(host *kit.Host[uint64]) kit.Server[uint64] { return &stub{host: host} },
-		Can: []string{"lease_free_reads", "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
+		Can: []string{"lease_free_reads", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
 			"change_voters", "compact", "read", "transfer", "check_quorum", "apply", "tick", "pending_writes"},
-		Options:       map[string][]int{"limit": {1 << 40, 1}, "offset": {7, 0, -1}},
-		Clock:         &kit.Clock{HeartbeatTicks: 1, MinElectionTicks: 5, MaxElectionTicks: 9, MaxDrift: 0.25},
-		IgnoredFields: []string{"stub.statistic"},
+		Options: map[string][]int{"limit": {1 << 40, 1}, "offset": {7, 0, -1}},
+		Clock:   &kit.Clock{HeartbeatTicks: 1, MinElectionTicks: 5, MaxElectionTicks: 9, MaxDrift: 0.25},
 	})
 }
 
@@ -66,12 +64,6 @@ func (p *stub) Propose(value string) {
 	switch host := p.host; value {
 	case "panic":
 		panic("the stub stops")
-	case "hidden":
-		p.hidden++
-	case "opaque":
-		p.opaque = func() string { return value }
-	case "statistic":
-		p.statistic++
 	case "refuse":
 		host.Refuse(value)
 	case "send and refuse":

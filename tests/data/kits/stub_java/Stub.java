@@ -5,13 +5,12 @@ import java.util.*;
 public final class Stub extends Server {
     private final List<Json> savedLog = new ArrayList<>();
     private List<Json> entries;
-    private int savedTerm, term, commit, appliedIndex, hidden, statistic;
-    private Object opaque;
+    private int savedTerm, term, commit, appliedIndex;
 
     public static void main(String[] arguments) throws Exception {
-        var can = List.of("lease_free_reads", "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
+        var can = List.of("lease_free_reads", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
                 "change_voters", "compact", "read", "transfer", "check_quorum", "apply", "tick", "pending_writes");
-        var library = new Cluster.Library("stub", "fifo", "appended", can, List.of("Stub.statistic"), Stub::new)
+        var library = new Cluster.Library("stub", "fifo", "appended", can, Stub::new)
                 .withOption("limit", 1L << 40, 1)
                 .withOption("offset", 7, 0, -1)
                 .withClock(new Cluster.Clock(1, 5, 9, 0.25));
@@ -62,9 +61,6 @@ public final class Stub extends Server {
         var begun = cluster.begun;
         switch (value) {
             case "panic" -> throw new IllegalStateException("the stub stops");
-            case "hidden" -> hidden++;
-            case "opaque" -> opaque = new java.util.concurrent.FutureTask<>(() -> value);
-            case "statistic" -> statistic++;
             case "refuse" -> refuse(value);
             case "send and refuse" -> {
                 heartbeat();

@@ -6,8 +6,6 @@ const { Server, serve } = require("../../../../checker/raftproof/kit/javascript"
 class Stub extends Server {
   savedTerm = 0;
   savedLog = [];
-  hidden = new Map([["counts", new Set()]]);
-  statistic = 0;
 
   start() {
     Object.assign(this, { term: this.savedTerm, entries: [...this.savedLog], commit: 0, appliedIndex: 0 });
@@ -35,9 +33,6 @@ class Stub extends Server {
     const { seed, preVote, batch, options } = this.host;
     await new Promise(setImmediate); // the kit must wait for asynchronous work, and notice its failure
     if (value === "panic") throw new Error("the stub stops");
-    else if (value === "hidden") this.hidden.get("counts").add({});
-    else if (value === "opaque") this.opaque = () => value;
-    else if (value === "statistic") this.statistic++;
     else if (value === "setup") this.record(`${seed} ${preVote} ${batch ?? 0} ${options.limit} ${options.offset}`);
     else if (value === "refuse") this.host.refuse(value);
     else if (value === "send and refuse") {
@@ -80,13 +75,12 @@ serve({
   name: "stub",
   network: "fifo",
   configurationFrom: "appended",
-  can: ["run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "lease_free_reads"],
+  can: ["crash_after", "pre_vote", "batch", "hears_leader", "learners", "lease_free_reads"],
   promises: ({ preVote, options }) => [
     ...(preVote ? ["append-or-refuse-writes"] : []),
     ...(options.offset === 0 ? ["forward-writes"] : []),
   ],
   options: { limit: [2 ** 40, 1], offset: [7, 0, -1] },
   clock: { heartbeat_ticks: 1, min_election_ticks: 5, max_election_ticks: 9, max_drift: 0.25 },
-  ignoredFields: ["Stub.statistic"],
   newServer: (host) => new Stub(host),
 });

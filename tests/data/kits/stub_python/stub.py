@@ -14,7 +14,7 @@ from raftproof.kit import Cluster, Json, Server, serve
 
 class Stub(Server):
     header: ClassVar = {"network": "fifo", "configuration_from": "appended"}
-    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick", "lease_free_reads")
+    can = ("crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick", "lease_free_reads")
     declared_options: ClassVar = {"limit": (2**40, 1), "offset": (7, 0, -1)}
     declared_clock: ClassVar = {
         "heartbeat_ticks": 1,
@@ -22,9 +22,8 @@ class Stub(Server):
         "max_election_ticks": 9,
         "max_drift": 0.25,
     }
-    ignored_fields = ("Stub.statistic",)
 
-    saved_term = hidden = statistic = 0
+    saved_term = 0
     saved_log: tuple[Json, ...] = ()
 
     def promises(self) -> list[str]:
@@ -58,13 +57,7 @@ class Stub(Server):
         host = self.host
         if value == "panic":
             raise RuntimeError("the stub stops")
-        if value == "hidden":
-            self.hidden += 1
-        elif value == "opaque":
-            self.opaque = memoryview(b"")
-        elif value == "statistic":
-            self.statistic += 1
-        elif value == "refuse":
+        if value == "refuse":
             host.refuse(value)
         elif value == "send and refuse":
             self.heartbeat()

@@ -44,10 +44,9 @@ class ReferenceServer(Server):
     """
 
     header: ClassVar[Mapping[str, str]] = {"network": "duplicating", "configuration_from": "appended"}
-    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick")
+    can = ("crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick")
     declared_clock = CLOCK
     timers_class = ReferenceTimers
-    ignored_fields = ("ReferenceServer.raft", "ReferenceServer.names")  # they never change
 
     def __init__(self, variant: type[Raft], host: Host) -> None:
         super().__init__(host)

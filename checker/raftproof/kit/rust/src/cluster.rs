@@ -1,6 +1,6 @@
 //! The protocol of an adapter: requests become calls of a `Server`, and their effects become steps.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::panic::{catch_unwind, AssertUnwindSafe, Location};
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use crate::changes::Configurations;
 use crate::failures::{or_error, watch_panics};
 use crate::play::play;
 use crate::words::{change_json, disk_json, message_json, state_json};
-use crate::{dump, Body, Disk, Entry, Host, Id, Library, Server, Setup, State, Write};
+use crate::{Body, Disk, Entry, Host, Id, Library, Server, Setup, State, Write};
 
 const IN_EVERY_ADAPTER: [&str; 6] = ["restart", "crash", "deliver", "timeout", "heartbeat", "propose"];
 const OF_WRITES: [&str; 3] = ["sync", "complete", "fail"];
@@ -40,9 +40,6 @@ pub struct Request {
     pub message: usize,
     pub hears_leader: bool,
     pub crash_after: Option<i64>,
-    pub history: Vec<Request>,
-    pub inputs: Vec<Request>,
-    pub dump: bool,
     pub tapes: Vec<Request>,
     pub patience: usize,
     pub events: bool,
@@ -79,8 +76,7 @@ pub fn serve<S: Server>(library: Library, new: impl Fn(&Setup) -> S) {
     for line in std::io::stdin().lines().map_while(Result::ok) {
         let response = match serde_json::from_str::<Request>(&line) {
             Ok(request) if request.r#do == "play" => cluster.play(&request),
-            Ok(request) if request.r#do == "run" => or_error(|| cluster.respond(request), false).to_string(),
-            Ok(request) => or_error(|| cluster.respond(request), true).to_string(),
+            Ok(request) => or_error(|| cluster.respond(request)).to_string(),
             Err(error) => json!({"error": format!("invalid request: {error}")}).to_string(),
         };
         println!("{response}");
@@ -99,7 +95,6 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
     fn respond(&mut self, request: Request) -> Value {
         let id = match request.r#do.as_str() {
             "begin" => return self.begin(request),
-            "run" => return json!({"results": self.run(&request)}),
             "deliver" => self.sent.all[request.message].to,
             _ => id_of(&request.server),
         };
@@ -171,36 +166,6 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
         let queue = WriteQueue { is_pending: begun.pending_writes, ..WriteQueue::default() };
         Member { server: (self.new)(&setup), setup, is_up: false, known: Known::default(), queue, configurations }
     }
-
-    /// Lead a new server through a history and some inputs. Return the results of the inputs, up to a failure.
-    fn run(&mut self, request: &Request) -> Vec<Value> {
-        self.sent.ids.get_or_insert_with(HashMap::new);
-        let mut member = self.member(&self.begun, &request.server);
-        for earlier in &request.history {
-            member.repeat(earlier, &self.sent);
-        }
-        if member.is_up {
-            member.known = member.look();
-        }
-        let mut results = Vec::new();
-        for input in &request.inputs {
-            let mut result = or_error(|| member.respond(input, &mut self.sent, &self.library), false);
-            if let Some(text) = result["error"].as_str().filter(|text| text.starts_with(dump::UNREADABLE)) {
-                panic!("{text}"); // that is no failure of the library
-            }
-            if result.get("steps").is_none() {
-                results.push(result);
-                break;
-            }
-            let dump = dump::parsed(&format!("{:?}", member.server), &self.library.ignored_fields);
-            result["hash"] = dump::hash_of(&dump).into();
-            if request.dump {
-                result["dump"] = dump;
-            }
-            results.push(result);
-        }
-        results
-    }
 }
 
 struct Envelope<S: Server> {
@@ -209,15 +174,14 @@ struct Envelope<S: Server> {
     described: Value,
 }
 
-/// The sent messages, by id. In "run", equal messages have the same id.
+/// The sent messages, by id.
 struct Sent<S: Server> {
     all: Vec<Envelope<S>>,
-    ids: Option<HashMap<String, usize>>,
 }
 
 impl<S: Server> Sent<S> {
     fn new() -> Self {
-        Sent { all: Vec::new(), ids: None }
+        Sent { all: Vec::new() }
     }
 
     fn message_of(&self, request: &Request) -> Option<&S::Message> {
@@ -229,16 +193,8 @@ impl<S: Server> Sent<S> {
         if let Body::AppendEntries { prev_index, entries, .. } = &mut body {
             configurations.resolve_sent(*prev_index, entries);
         }
-        let mut id = self.all.len();
-        if let Some(ids) = &mut self.ids {
-            // The body is part of the key, because the same change gives different members after different logs.
-            let content = dump::parsed(&format!("{:?}", (from, to, &message)), &[]);
-            dump::require_complete(&content, "a message");
-            id = *ids.entry(format!("{content}{body:?}")).or_insert(id);
-        }
-        if id == self.all.len() {
-            self.all.push(Envelope { to, message, described: message_json(id, from, to, term, &body) });
-        }
+        let id = self.all.len();
+        self.all.push(Envelope { to, message, described: message_json(id, from, to, term, &body) });
         self.all[id].described.clone()
     }
 }
@@ -367,16 +323,6 @@ impl<S: Server> Member<S> {
             self.configurations.resolve_log(log);
         }
         known
-    }
-
-    /// Execute a request with the same inputs to the library as `step`, but report nothing.
-    fn repeat(&mut self, request: &Request, sent: &Sent<S>) {
-        if is_unseen(&self.take(request, sent.message_of(request))) {
-            self.take(&restart(), None);
-        }
-        if request.crash_after.is_some() {
-            self.stop();
-        }
     }
 
     fn step(&mut self, request: &Request, sent: &mut Sent<S>) -> Option<Value> {

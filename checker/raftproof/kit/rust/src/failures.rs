@@ -15,7 +15,7 @@ const MAX_FRAMES: usize = 30;
 /// The texts of the panics during the present request. The first one may be that of a task of the library.
 static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// The traceback of the first of them. It is slow to capture, so the steps of an exploration get none.
+/// The traceback of the first of them. It is slow to capture, so a caller of `caught` must ask for it.
 static TRACEBACK: Mutex<Vec<Value>> = Mutex::new(Vec::new());
 static WANTS_TRACEBACK: AtomicBool = AtomicBool::new(false);
 
@@ -84,8 +84,8 @@ pub(crate) fn forget_panics() {
 }
 
 /// Return a response, or else the error response for its panic.
-pub(crate) fn or_error(respond: impl FnOnce() -> Value, wants_traceback: bool) -> Value {
-    caught(respond, wants_traceback).unwrap_or_else(|failure| json!(failure))
+pub(crate) fn or_error(respond: impl FnOnce() -> Value) -> Value {
+    caught(respond, true).unwrap_or_else(|failure| json!(failure))
 }
 
 fn text_of(panic: &dyn Any) -> String {

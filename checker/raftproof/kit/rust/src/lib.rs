@@ -1,9 +1,8 @@
-//! The kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md, and
-//! the hash of a server's state for explorations. Implement [`Server`], and call [`serve`].
+//! The kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md.
+//! Implement [`Server`], and call [`serve`].
 
 mod changes;
 mod cluster;
-mod dump;
 mod failures;
 mod liveness;
 mod monitors;
@@ -13,7 +12,6 @@ mod world;
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::rc::Rc;
 
 pub use changes::{Change, Membership};
@@ -31,13 +29,11 @@ const NO_TIMERS: &str =
 pub struct Library {
     /// The library and its version, for reports.
     pub name: String,
-    /// "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "lease_free_reads", and the optional
+    /// "crash_after", "pre_vote", "batch", "hears_leader", "learners", "lease_free_reads", and the optional
     /// methods of [`Server`].
     pub can: Vec<&'static str>,
     /// Requests for which the library has no feature, such as "crash", each with the reason.
     pub unsupported: Vec<(&'static str, &'static str)>,
-    /// The fields that the hash ignores, each as "Type.field": statistics, loggers, random timeouts.
-    pub ignored_fields: Vec<&'static str>,
     /// "duplicating", "unordered" or "fifo".
     pub network: &'static str,
     /// "applied" or "appended": when a membership change counts.
@@ -80,7 +76,6 @@ impl Library {
             name: name.into(),
             can: can.into(),
             unsupported: Vec::new(),
-            ignored_fields: Vec::new(),
             network: "duplicating",
             configuration_from: "applied",
             options: Vec::new(),
@@ -123,12 +118,10 @@ impl ObservedVote {
 
 /// A server of the library, with its disk and its state machine. It outlives crashes.
 ///
-/// The hash covers what `Debug` shows. So derive it; for a type of the library that lacks it, show each field that a
-/// step may depend on. Each input must let the library finish all its work. A panic means that the library has failed.
+/// Each input must let the library finish all its work. A panic means that the library has failed.
 #[allow(unused_variables)]
-pub trait Server: Debug + Sized {
-    /// Messages are equal if `Debug` shows the same.
-    type Message: Clone + Debug;
+pub trait Server: Sized {
+    type Message: Clone;
 
     /// Start from the disk alone.
     fn start(&mut self, host: &mut Host<Self>);

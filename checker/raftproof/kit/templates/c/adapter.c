@@ -188,25 +188,6 @@ static KitState state(KitHost *host) {
 
 static KitEntry entry(KitHost *host, uint64_t index) { return kit_entry_of(raft_entry(host->server, index)); }
 
-// Optional, and only for `raftproof check --adapter`: every other field on which a later step can depend. Until you
-// need that command, you can delete this function. The kit adds the state, the log and the disk.
-static void dump(KitHost *host) {
-    const Raft *r = host->server;
-    KIT_DUMP(r->votes);
-    KIT_DUMP(r->change_index);
-    KIT_DUMP(r->no_op_index);
-    KIT_DUMP(r->read_round);
-    KIT_DUMP(r->snapshot.term);
-    kit_dump_bytes("r->snapshot.members", &r->snapshot.members, sizeof r->snapshot.members);
-    kit_dump_bytes("r->reads", r->reads, r->read_count * sizeof *r->reads);
-    for (int id = 1; id <= RAFT_MAX_ID; id++) {
-        if (!r->progress[id].next) continue;
-        kit_dump_group("follower", id);
-        KIT_DUMP(r->progress[id].next);
-        KIT_DUMP(r->progress[id].read_round);
-    }
-}
-
 // LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
 // Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
 static void promises(KitHost *host) {
@@ -239,7 +220,6 @@ int main(void) {
         .receive = receive,
         .state = state,
         .entry = entry,
-        .dump = dump,
         .compact = compact,
         .read = begin_read,
         .has_lease_free_reads = true,

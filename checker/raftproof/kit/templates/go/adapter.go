@@ -20,10 +20,7 @@ func main() {
 	kit.Serve(kit.Library[Message]{
 		Name: "tiny Raft in Go",
 		New:  func(host *kit.Host[Message]) kit.Server[Message] { return &server{host: host} },
-		Can:  []string{"run", "crash_after", "batch"},
-		// Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
-		// step depends on them, such as "Raft.logger" or "Raft.randomTimeout".
-		IgnoredFields: []string{},
+		Can:  []string{"crash_after", "batch"},
 	})
 }
 

@@ -12,12 +12,8 @@ public final class Adapter extends Server implements Raft.Io {
 
     public static void main(String[] arguments) throws Exception {
         // LIBRARY: if it has no disk, remove "crash_after", and let unsupported() return Map.of("crash", "no disk").
-        var can = List.of("run", "crash_after", "batch");
-        // Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
-        // step depends on them, such as "Raft.logger" or "Raft.randomTimeout".
-        var ignoredFields = List.<String>of();
-        new Cluster(new Cluster.Library("tiny Raft in Java", "duplicating", "applied", can, ignoredFields, Adapter::new))
-                .serve();
+        var can = List.of("crash_after", "batch");
+        new Cluster(new Cluster.Library("tiny Raft in Java", "duplicating", "applied", can, Adapter::new)).serve();
     }
 
     Adapter(Cluster cluster, String name) {

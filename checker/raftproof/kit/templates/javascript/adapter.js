@@ -79,7 +79,7 @@ serve({
   name: "tiny Raft in JavaScript",
   newServer: (host) => new Adapter(host),
   // LIBRARY: if it has no disk, remove "crash_after", and add: unsupported: { crash: "the library has no disk" }
-  can: ["run", "crash_after", "batch"],
+  can: ["crash_after", "batch"],
   // LIBRARY: the duties that it must not neglect; see `raftproof docs reference/duties`.
   // Remove those that its design does not meet. `judge adapter --print-promises` lists all that it meets.
   promises: () => [
@@ -93,7 +93,4 @@ serve({
   ],
   // LIBRARY: its options, each with the default first. Include the smallest limits that it allows.
   options: { max_entries: [64, 1, 2] },
-  // Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
-  // step depends on them, such as "Raft.logger" or "Raft.randomTimeout".
-  ignoredFields: [],
 });

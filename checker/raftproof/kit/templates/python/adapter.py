@@ -30,13 +30,10 @@ class Adapter(Server):
         "matchIndex": "position",
     }
 
-    can = ("run", "crash_after", "batch")
+    can = ("crash_after", "batch")
     # LIBRARY: if it has no disk, remove "crash_after", and set: unsupported = {"crash": "the library has no disk"}
     # LIBRARY: its options, each with the default first. Include the smallest limits that it allows.
     declared_options: ClassVar = {"max_entries": (64, 1, 2)}
-    # Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
-    # step depends on them, such as "Raft.logger" or "Raft.random_timeout".
-    ignored_fields = ()
 
     def __init__(self, host: Host) -> None:
         super().__init__(host)

@@ -232,7 +232,7 @@ class WritesItsLogLater(Raft):
 class AsynchronousLogAdapter(PlainAdapter):
     """Writes the term and the vote at once, and queues only the log."""
 
-    can = ("run", "batch")
+    can = ("batch",)
 
     def start(self):
         self.queued_log = self.disk.log

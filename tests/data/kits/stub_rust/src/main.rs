@@ -2,27 +2,23 @@
 
 use kit::{Body, Clock, Disk, Entry, Host, Id, Library, Members, Server, Setup, State, Write};
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Stub {
     memory: Disk,
     disk: Disk,
     commit: usize,
     applied_index: usize,
-    hidden: u64,
-    statistic: u64,
-    opaque: Option<Box<dyn std::any::Any>>,
 }
 
 fn main() {
     let can =
-        "lease_free_reads run crash_after pre_vote batch hears_leader learners applied change change_voters compact read transfer \
+        "lease_free_reads crash_after pre_vote batch hears_leader learners applied change change_voters compact read transfer \
                check_quorum apply tick pending_writes";
     let library = Library {
         network: "fifo",
         configuration_from: "appended",
         options: vec![("limit", vec![1 << 40, 1]), ("offset", vec![7, 0, -1])],
         clock: Some(Clock { heartbeat_ticks: 1, min_election_ticks: 5, max_election_ticks: 9, max_drift: 0.25 }),
-        ignored_fields: vec!["Stub.statistic"],
         ..Library::new("stub", &Vec::from_iter(can.split(' ')))
     };
     kit::serve(library, |_| Stub::default());
@@ -66,9 +62,6 @@ impl Server for Stub {
         let (batch, limit, offset) = (setup.batch.unwrap_or(0), setup.option("limit"), setup.option("offset"));
         match value {
             "panic" => panic!("the stub stops"),
-            "hidden" => self.hidden += 1,
-            "opaque" => self.opaque = Some(Box::new(1)),
-            "statistic" => self.statistic += 1,
             "refuse" => host.refuse(value),
             "send and refuse" => {
                 self.heartbeat(host);

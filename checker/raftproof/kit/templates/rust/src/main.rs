@@ -8,20 +8,14 @@ mod raft;
 use kit::{Host, Library, Server, Setup, State};
 use raft::{Body, Durable, Effect, Entry, Message, Raft, Role};
 
-/// The state hash of `raftproof check --adapter` covers all that `Debug` shows.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Adapter {
     raft: Raft,
     disk: Durable,
 }
 
 fn main() {
-    let library = Library {
-        // Optional, and only for `raftproof check --adapter`: the fields to leave out of the state hash because no
-        // step depends on them, such as "Raft.logger" or "Raft.random_timeout".
-        ignored_fields: vec![],
-        ..Library::new("tiny Raft in Rust", &["run", "crash_after", "batch"])
-    };
+    let library = Library::new("tiny Raft in Rust", &["crash_after", "batch"]);
     kit::serve(library, |_| Adapter::default());
 }
 

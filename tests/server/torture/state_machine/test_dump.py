@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from google.protobuf.wrappers_pb2 import StringValue
 
-from raftproof.kit.python.dump import Dumper
+from raftserver.torture.state_machine.dump import Dumper
 
 
 class Plain:
@@ -125,5 +125,5 @@ def test_state_outside_the_fields_counts(make: Callable[[str], Any]) -> None:
 
 
 def test_the_advice_for_a_task_is_not_to_leave_it_out() -> None:
-    with closing(asyncio.new_event_loop()) as loop, pytest.raises(TypeError, match='remove "run" from `can`'):
+    with closing(asyncio.new_event_loop()) as loop, pytest.raises(TypeError, match="it holds suspended code"):
         Dumper().text(Plain(loop.create_future()))

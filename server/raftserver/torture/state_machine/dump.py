@@ -26,8 +26,6 @@ from typing import Any, cast
 
 import msgspec
 
-from raftproof.kit.python.server import Host
-
 MAX_CACHED = 100_000
 
 POINTER_BYTES = struct.calcsize("P")
@@ -35,7 +33,7 @@ POINTER_BYTES = struct.calcsize("P")
 IMMUTABLE = (NoneType, bool, int, float, str, bytes, tuple, frozenset)
 
 SUSPENDED = (asyncio.AbstractEventLoop, asyncio.Future, CoroutineType, GeneratorType, AsyncGeneratorType)
-"""The types that hold the state of suspended code. We can neither read that state nor leave it out of a hash."""
+"""The types that hold the state of suspended code. We can neither read that state nor leave it out of a comparison."""
 
 
 class UnreadableError(TypeError):
@@ -43,7 +41,7 @@ class UnreadableError(TypeError):
 
 
 class Dumper:
-    """Serialises the complete state of an object as JSON, so that states can be compared and hashed.
+    """Serialises the complete state of an object as JSON, so that states can be compared.
 
     `ignored_fields` contains names like "Class.field". Sets are sorted, but dicts keep their order because a program
     can depend on it. Two references to one object look like two equal objects. A function is represented by its code
@@ -75,8 +73,6 @@ class Dumper:
             return repr(value)
         if isinstance(value, type | ModuleType):
             return value.__name__
-        if isinstance(value, Host):
-            return {name: hash_of(content) for name, content in value.saved_files().items()} or "the host"
         if id(value) in self._enclosing:
             return f"the enclosing object {self._enclosing.index(id(value))}"
         self._enclosing.append(id(value))
@@ -130,7 +126,7 @@ class Dumper:
             case Random() if type(value).getstate is Random.getstate:
                 return hash_of(repr(value.getstate()).encode())
         if isinstance(value, SUSPENDED):
-            raise self._unreadable(value, 'it holds suspended code, so remove "run" from `can`')
+            raise self._unreadable(value, "it holds suspended code, which cannot be compared")
         return self._pickled(value) if has_native_state(cast(Any, type(value))) else None
 
     def _pickled(self, value: Any) -> Any:
