@@ -1,6 +1,7 @@
 """A narration as text for the terminal."""
 
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator, Sequence
+from itertools import groupby
 
 from raftproof.common.report.wrapping import text_columns, wrapped, wrapped_list
 from raftproof.common.wording import counted, server_phrase
@@ -12,6 +13,9 @@ LOG_LEGEND = "log entries are shown as term:command"
 SEE_THE_PAGE = ", which the page of --save shows"
 
 DETAIL_INDENT = " " * 7
+
+MIN_BURST = 8
+"""From this many writes in a row, the terminal shows only the first and the last."""
 
 
 def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
@@ -37,8 +41,10 @@ def narration_lines(narration: Narration, max_steps: int, columns: int, is_brief
         nearest = min(abs(position - landmark) for landmark in landmarks)
         return nearest / 4 if steps[position].is_key else nearest
 
-    shown = set(sorted(range(len(steps)), key=distance)[:max_steps]) | set(landmarks)
+    repetitive = set(_within_bursts(steps))
+    shown = set(sorted(set(range(len(steps))) - repetitive, key=lambda at: (distance(at), at))[:max_steps])
     shown.update(*(narration.dependencies_of(at) for at, step in enumerate(steps) if step.notes))
+    shown = shown - repetitive | set(landmarks)
     previous = 0
     for position, step in enumerate(steps, 1):
         if position - 1 not in shown:
@@ -51,6 +57,19 @@ def narration_lines(narration: Narration, max_steps: int, columns: int, is_brief
         for note in step.notes:
             text = note.title if is_brief or note.property else f"{note.title}: {note.text}"
             yield from wrapped(text, f"{DETAIL_INDENT}✗ ", columns=columns)
+
+
+def _within_bursts(steps: Sequence[NarratedStep]) -> Iterator[int]:
+    """Yield the positions within each long series of writes at one leader, except for its first and last step."""
+
+    def burst_of(position: int) -> Hashable:
+        step = steps[position]
+        is_write = step.kind == "input" and step.state.role == "leader"
+        return (step.lane, step.state.last - position) if is_write else position
+
+    for _, group in groupby(range(len(steps)), burst_of):
+        if len(burst := list(group)) >= MIN_BURST:
+            yield from burst[1:-1]
 
 
 def _lines_of_step(narration: Narration, position: int, details: bool, columns: int | None = None) -> Iterator[str]:

@@ -6,7 +6,7 @@ from typing import get_args
 
 import msgspec
 
-from raftproof.common.wording import counted, listed, span
+from raftproof.common.wording import counted, listed, listed_briefly, span
 from raftproof.judging.adapter.protocol import ClusterEvent, EventKind
 from raftproof.oracle.trace_format import (
     EVENTS,
@@ -135,12 +135,18 @@ def state_changes(server: str, before: TraceState, after: TraceState) -> Iterato
         yield f"{'raises' if after.commit > before.commit else 'lowers'} its commit index to {after.commit}"
 
 
+def acknowledgements_of(step: TraceStep) -> list[str]:
+    """Return a clause for the writes that a step acknowledges, or no clause if it acknowledges none."""
+    noun = "write" if len(step.acknowledged) == 1 else "writes"
+    return [f"acknowledges {noun} {listed_briefly(step.acknowledged)}"] if step.acknowledged else []
+
+
 def outputs_of(step: TraceStep) -> Iterator[str]:
     if step.applied and step.event == "other":
         yield f"applies entries up to {step.applied.keep + len(step.applied.entries)}"
     for answer in step.answers:
         yield f"answers {answer.read} with {counted(answer.applied, 'entry', 'entries')} applied"
-    yield from (f"acknowledges write {value}" for value in step.acknowledged)
+    yield from acknowledgements_of(step)
     if step.refused:
         yield f"refuses {listed([f'the {name}' if name in ('change', 'transfer') else name for name in step.refused])}"
     if step.sends:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from raftproof.common.wording import counted, listed, name_the_server, sentence, server_phrase
 from raftproof.judging.adapter.reproductions.numbered_steps import Log, logs_after
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule, SavedStep
-from raftproof.judging.adapter.schedule_labels import describe_result, short_data
+from raftproof.judging.adapter.schedule_labels import acknowledgements_of, describe_result, short_data
 from raftproof.judging.report.narrators.traces import MAX_ENTRIES, NEW_SERVER, MessageMatcher, add_violation
 from raftproof.judging.trace.guards import GUARDS
 from raftproof.narration.english_sentences import add_sentence, message_text
@@ -121,7 +121,7 @@ class ScheduleNarrator:
 
 def client_results(step: TraceStep) -> str:
     results = [f"answers {read.read} with {counted(read.applied, 'entry', 'entries')} applied" for read in step.answers]
-    results += [f"acknowledges write {value}" for value in step.acknowledged]
+    results += acknowledgements_of(step)
     results += [f"refuses {'the ' * (name in ('change', 'transfer'))}{name}" for name in step.refused]
     return f"; it {listed(results)}" if results else ""
 
