@@ -34,6 +34,7 @@ SMALLEST_ARGUMENTS = {
     "simulation_coverage": ["--runs 1 --target 0"],
     "stateright": ["--smallest --runs 1"],
     "terms": ["--bounds 3,2,0"],
+    "textbook": ["vote-is-not-restored --seeds 1"],
     "tlc": ["{TLA2TOOLS} --log 1"],
     "yardstick": [
         "{template} {template} --out {out} --files raft.go --size 1 --recording-effort 0.002 --judge-effort 0"
@@ -43,6 +44,7 @@ SMALLEST_ARGUMENTS = {
 
 PROGRAMS = {
     "go": {"adapter", "cluster", "discovery", "histories", "large", "links", "yardstick"},
+    "cc": {"textbook"},
     "cargo": {"stateright"},
     "java": {"tlc"},
     "strace": {"cluster"},

@@ -14,14 +14,15 @@ from raftimpl.core.raft import MAX_SERVERS
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.randomness import Rng
-from raftproof.judging.adapter.capabilities import capabilities_of
+from raftproof.judging.adapter.capabilities import Capabilities, capabilities_of
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties.catalogue import COMMON_DUTIES
 from raftproof.judging.adapter.liveness import LEADER_TEST_CHANCE, run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, EventKind
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events, similar_message
 from raftproof.judging.adapter.reproductions.saved_schedules import NEEDED_FIELDS
-from raftproof.judging.adapter.tapes.generator import TapeGenerator
+from raftproof.judging.adapter.schedules.short_reigns import SERVERS, ShortReigns
+from raftproof.judging.adapter.tapes.generator import TapeGenerator, draw_options
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.oracle.trace_format import Message
 from raftproof.testing.integration import register_strategy
@@ -29,7 +30,10 @@ from raftproof.testing.integration import register_strategy
 TICKS_CHANCE = 0.15
 """The share of the runs in which a server's own timers run, if the server has a clock. Such runs take much longer."""
 
-SIZES = st.sampled_from((3, 3, 3, 5, 4, 2, 1))
+SHORT_REIGNS_CHANCE = 0.8
+"""The share of the runs with at least five servers in which leaders succeed each other quickly, and return."""
+
+SIZES = st.sampled_from((3, 3, 3, 5, 5, 4, 2, 1))
 """The cluster sizes to draw. A test has only a hundred runs, so even unusual sizes, such as 1, must be frequent."""
 
 REQUESTS = tuple(kind for kind in get_args(EventKind) if kind != "deliver")
@@ -52,10 +56,12 @@ class RandomSchedule:
     servers: int = 3
 
     def run(self, adapter: Adapter, may_tick: bool = True) -> FinishedRun:
-        """Play the schedule, and then let the cluster recover. The run ends early at a violation."""
+        """Play the schedule, which usually ends with the cluster's recovery. The run ends early at a violation."""
         require_number("servers", self.servers, 1, MAX_SERVERS)
         rng = Rng(self.seed)
         capabilities = capabilities_of(adapter, ClusterSetup().resized(self.servers))
+        if self.servers >= SERVERS and rng.chance(SHORT_REIGNS_CHANCE):
+            return play_short_reigns(adapter, capabilities, self.servers, rng)
         options = ClusterOptions(ticks=may_tick and "tick" in capabilities.can and rng.chance(TICKS_CHANCE))
         tape, _ = TapeGenerator(
             capabilities, ClusterSetup(options=options, promises=COMMON_DUTIES), self.servers, rng
@@ -70,6 +76,15 @@ class RandomSchedule:
         return FinishedRun(cluster)
 
 
+def play_short_reigns(adapter: Adapter, capabilities: Capabilities, servers: int, rng: Rng) -> FinishedRun:
+    options = draw_options(ClusterOptions(), capabilities.can, capabilities.options, rng)
+    setup = ClusterSetup(options=options, seed=rng.below(2**31), promises=COMMON_DUTIES)
+    cluster = AdapterCluster(adapter, setup.resized(servers))
+    with suppress(*END_OF_RUN):
+        ShortReigns(cluster, rng).play()
+    return FinishedRun(cluster)
+
+
 @checks_arguments
 def schedules(
     servers: int | Collection[int] | st.SearchStrategy[int] | None = None,
@@ -80,9 +95,12 @@ def schedules(
     also uses each optional feature that your server has, such as snapshots or reads. Then the faults end, and the
     cluster must elect a leader and commit a write.
 
+    With five or more servers, most schedules are instead a few short reigns: leaders reach one follower at a time,
+    earlier leaders win again, and answers of earlier terms arrive. These schedules test only safety and the duties.
+
     Args:
         servers: The number of initial voters, from 1 to 9: one number, several such as `[3, 4, 5]`, or a strategy.
-            By default, it varies from 1 to 5, and is often 3. Many bugs need more than 3 servers.
+            By default, it varies from 1 to 5, and is often 3 or 5. Many bugs need more than 3 servers.
 
     Raises:
         UsageError: `servers` is invalid.

@@ -89,8 +89,8 @@ def assert_follows_raft(
 
     Every step must be allowed by the specification, keep the safety properties, and meet the promised duties: those
     that the server's `promises` returns, and the common ones in docs/reference/duties.md. After the faults of
-    a random schedule, the cluster must recover. A failure shows the shrunk schedule step by step, names its cause, and
-    ends with an `@example` that repeats it. A harmless deviation is only a `HarmlessDeviationWarning`, which
+    most random schedules, the cluster must recover. A failure shows the shrunk schedule step by step, names its cause,
+    and ends with an `@example` that repeats it. A harmless deviation is only a `HarmlessDeviationWarning`, which
     `pytest -W error` turns into a failure.
 
     Args:

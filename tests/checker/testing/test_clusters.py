@@ -20,6 +20,9 @@ from raftproof.kit import LibraryTiming
 from raftproof.testing import RandomSchedule, assert_follows_raft, schedules, script
 from raftproof.testing.clusters import NO_TIME_OUT
 from raftproof.testing.integration import CAVEATS
+from tests.checker.judging.adapter.designs.bugs import CountsOldAcknowledgements, KeepsMatchIndexes
+from tests.checker.judging.adapter.designs.catalogue import Design
+from tests.checker.judging.adapter.designs.templates import Raft as TinyRaft
 from tests.checker.testing.planted import CLUSTER_BUGS, EVENT_LOOP_BUGS, template_server
 from tests.checker.testing.test_handlers import pasted
 from tests.support.detectors import ADAPTER_JUDGE, mutants_detected_by, one_per_property
@@ -86,6 +89,17 @@ def test_a_bug_is_found_and_its_script_fails_again(bug: str) -> None:
     example = pasted(report)
     assert report.startswith(report_of(FAULTY[bug], example) or "it passes")
     assert report_of(CORRECT["python_event_loop" if "event loop" in bug else "python"], example) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("bug", sized([KeepsMatchIndexes], plus=[CountsOldAcknowledgements]))
+def test_a_leader_that_counts_what_it_knew_in_an_earlier_term_is_found(bug: type) -> None:
+    server = Design(TinyRaft).build(bug)
+    reports = (report_of(server, RandomSchedule(1000 * SEED_OFFSET + seed, servers=5)) for seed in range(100))
+    report = next(filter(None, reports))
+    assert "commit-without-a-quorum" in report
+    assert report_of(server, pasted(report))
+    assert report_of(TEMPLATE, pasted(report)) is None
 
 
 @pytest.mark.slow

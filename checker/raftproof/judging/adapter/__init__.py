@@ -6,7 +6,8 @@ first, and then `cluster`, which sends each event to the adapter and has the res
 Choosing what happens:
 
 - `suite` runs all tests within one budget. Before them, `self_check` tests the adapter itself.
-- `schedules` contains the scripted runs, `sweep` tries each fault at each step, and `tapes` generates the random runs.
+- `schedules` contains the scripted runs and the short reigns, `sweep` tries each fault at each step, and `tapes`
+  generates the other random runs.
 - `network` and `clocks` decide which deliveries and clock ticks are allowed.
 
 Judging what has happened:

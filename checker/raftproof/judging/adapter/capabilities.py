@@ -1,13 +1,16 @@
 """Find out which optional requests and options an adapter supports."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, Capability, ClusterSetup, DeclaredOptions
 from raftproof.judging.trace.safety_only_validator import DURABILITY
 from raftproof.model import Network
+from raftproof.oracle.trace_format import PreVote
+
+Observation = Literal["pre_vote", "match"]
 
 FEATURES: Mapping[Capability, str] = {
     "crash_after": "crashes within a step",
@@ -45,11 +48,22 @@ class Capabilities(NamedTuple):
     options: DeclaredOptions = {}  # noqa: RUF012
     cannot: Mapping[Capability, str] = {}
 
-    @property
-    def missing_features(self) -> list[str]:
-        """The library features that go untested because this adapter does not declare the capability for them."""
+    def missing_features(self, observed: Collection[str]) -> list[str]:
+        """Return the features that go untested because the adapter does not declare them, and no run has shown them."""
         by_timers = {"check_quorum", "hears_leader"} if "tick" in self.can else set()
-        return [feature for name, feature in FEATURES.items() if name not in self.can | by_timers]
+        return [feature for name, feature in FEATURES.items() if name not in {*self.can, *by_timers, *observed}]
+
+
+def observed_in(cluster: AdapterCluster) -> set[Observation]:
+    """Return what a run has shown although an adapter need not declare it.
+
+    An adapter declares "pre_vote" only if it can turn PreVote on and off, and no capability announces "match".
+    """
+    shown: dict[Observation, bool] = {
+        "pre_vote": any(isinstance(message, PreVote) for message in cluster.messages.sent),
+        "match": any(step.state.match is not None for step in cluster.steps),
+    }
+    return {name for name, is_shown in shown.items() if is_shown}
 
 
 def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> Capabilities:  # noqa: B008

@@ -568,12 +568,17 @@ class QuestionResult:
 
 
 def run_self_check(
-    adapter: Adapter, setup: ClusterSetup, has_spares: bool, is_known: Callable[[Schedule], bool] | None = None
+    adapter: Adapter,
+    setup: ClusterSetup,
+    has_spares: bool,
+    is_known: Callable[[Schedule], bool] | None = None,
+    observe: Callable[[AdapterCluster], None] = lambda _: None,
 ) -> Iterator[QuestionResult]:
     """Test the adapter itself on a cluster of three servers, and yield the result of each test.
 
     A test can also fail because of a library bug that the user already knows. `is_known` recognises such a run, so that
-    the adapter is not blamed. Raises NoResponseError if the adapter stops responding.
+    the adapter is not blamed. `observe` gets the last cluster of each test. Raises NoResponseError if the adapter stops
+    responding.
     """
     scripts = QuestionScripts(adapter, setup.resized(3), has_spares)
     for script, text, advice in QUESTIONS:
@@ -598,3 +603,5 @@ def run_self_check(
             yield result("not_applicable", str(error))
         else:
             yield result("yes")
+        if scripts.latest:
+            observe(scripts.latest)

@@ -16,10 +16,18 @@ from raftproof.judging.adapter.coverage.inputs import BASIC_REQUESTS, InputCount
 from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.duties.monitor import DutyCounts
-from raftproof.judging.adapter.protocol import ClusterSetup
+from raftproof.judging.adapter.protocol import MODES, ClusterSetup
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.self_check import QuestionResult
-from raftproof.judging.adapter.suite.batch_kinds import ScriptPart, ShortScriptsPart, SuitePart, SweepPart, TapePart
+from raftproof.judging.adapter.suite.batch_kinds import (
+    DeposedLeadersPart,
+    ScriptPart,
+    ShortReignsPart,
+    ShortScriptsPart,
+    SuitePart,
+    SweepPart,
+    TapePart,
+)
 from raftproof.judging.adapter.suite.results import BatchResult, SuspicionStage
 from raftproof.judging.adapter.suite.run_statistics import (
     NEEDED_REQUESTS,
@@ -345,7 +353,9 @@ def kit_search_of(results: Sequence[BatchResult]) -> KitSearch:
 
 def unseen_inputs(suite: AdapterSuite, inputs: InputCounts) -> tuple[UnseenInput, ...]:
     unsupported = {do: reason for result in suite.results for do, reason in result.unsupported.items()}
-    unseen = find_unseen_inputs(inputs, suite.capabilities, unsupported)
+    modes = (mode for mode in MODES.values() if mode.capability in suite.observed)
+    undeclared = Counter((f"runs with {mode.title}", True) for mode in modes)
+    unseen = find_unseen_inputs(inputs + undeclared, suite.capabilities, unsupported)
     # The self-check chooses no random inputs.
     return tuple(input for input in unseen if inputs or input.reason in ("not declared", "unsupported"))
 
@@ -426,9 +436,11 @@ def unrun_methods(suite: AdapterSuite) -> Iterator[str]:
 def method_of(part: SuitePart) -> Method | None:
     if isinstance(part, TapePart):
         return "ticks" if part.setup.options.ticks else "random"
+    if isinstance(part, ShortReignsPart):
+        return "random"
     if isinstance(part, SweepPart):
         return "sweep"
-    return "scripts" if isinstance(part, ScriptPart | ShortScriptsPart) else None
+    return "scripts" if isinstance(part, ScriptPart | ShortScriptsPart | DeposedLeadersPart) else None
 
 
 def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
@@ -459,7 +471,7 @@ def never_happened(suite: AdapterSuite) -> list[str]:
 
 
 def skipped_parts(suite: AdapterSuite) -> Iterator[SkippedPart]:
-    if missing := suite.capabilities.missing_features:  # first, because a brief report shows only a few items
+    if missing := suite.capabilities.missing_features(suite.observed):  # first: a brief report shows few items
         yield SkippedPart(f"what the adapter does not declare ({listed(missing)})")
     yield from skipped_by_options(suite)
     can = suite.capabilities.can
@@ -467,6 +479,8 @@ def skipped_parts(suite: AdapterSuite) -> Iterator[SkippedPart]:
         yield SkippedPart("the state machine", 'the adapter does not report it ("applied")')
     if suite.results and not any(result.statistics[WRITES_ACKNOWLEDGED] for result in suite.results):
         yield SkippedPart("the answers to writes", 'the adapter reported none ("acknowledged")')
+    if "match" not in suite.observed:
+        yield SkippedPart("wrong match indexes that cause no commit", 'no leader reported its own ("match")')
     yield from (SkippedPart(f'the capability "{name}"', reason) for name, reason in suite.capabilities.cannot.items())
     for result in suite.results:
         yield from (SkippedPart(f"the request {do}", reason) for do, reason in result.unsupported.items())

@@ -105,8 +105,8 @@ def test_a_failure_in_a_script_is_not_lost(failure: Any) -> None:
 
 def test_a_script_that_the_library_cannot_follow_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reference_adapter, "BATCH", 64)
-    monkeypatch.delitem(SCRIPTS, "late-votes")
-    judgement = by_scripts(Changed(plain), 5, network="unordered")  # now only Figure 8 suits this network
+    monkeypatch.setitem(SCRIPTS, "figure-8", SCRIPTS["figure-8"]._replace(with_longer_log=()))
+    judgement = by_scripts(Changed(plain), 5)  # only Figure 8 suits this adapter and size
     assert judgement.verdict == "inconclusive"
     assert any("script figure-8: server 2 acknowledges no old entry" in line for line in map(str, judgement.skipped))
 
@@ -279,7 +279,7 @@ def test_progress_is_shown_during_a_batch(monkeypatch: pytest.MonkeyPatch) -> No
         texts.append(progress.text)
         raise KeyboardInterrupt
 
-    judge_adapter(ReferenceAdapter(), only=["random"], effort=0.001, progress=interrupt)
+    judge_adapter(ReferenceAdapter(), only=["random"], servers=3, effort=0.001, progress=interrupt)
     assert texts[0].endswith("now: random runs")
 
 

@@ -22,7 +22,6 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     pass_interval,
     replicate,
     split,
-    step_down,
 )
 from raftproof.oracle.trace_format import InstallSnapshot, Message
 
@@ -108,16 +107,6 @@ def transfer_to_lagging_follower(cluster: AdapterCluster) -> None:
     cluster.messages.set_all_aside()
     cluster.execute_at("transfer", LEADER, member=FOLLOWER)
     catch_up(cluster, LEADER, cluster.servers)
-
-
-def ask_for_outdated_pre_votes(cluster: AdapterCluster) -> None:
-    """Cut the leader off while the others hold two elections, and then let it campaign with its old term."""
-    for candidate in (FOLLOWER, THIRD):
-        campaign(cluster, candidate, [FOLLOWER, THIRD])
-        catch_up(cluster, candidate, [FOLLOWER, THIRD])
-    step_down(cluster, LEADER)
-    cluster.execute_at("timeout", LEADER)
-    deliver_waiting(cluster)
 
 
 # Snapshots
@@ -299,7 +288,6 @@ EXACT_ORDER_SCRIPTS = (
     ExactOrderScript(forward_read_into_next_term, ("read",)),
     ExactOrderScript(lose_transfer, ("transfer",)),
     ExactOrderScript(transfer_to_lagging_follower, ("transfer",)),
-    ExactOrderScript(ask_for_outdated_pre_votes, ("pre_vote",)),
     ExactOrderScript(overtake_snapshot, ("compact",)),
     ExactOrderScript(append_behind_snapshot, ("compact",)),
     ExactOrderScript(compact_unacknowledged, ("compact",)),

@@ -20,17 +20,27 @@ from raftproof.oracle.trace_format import AppendEntries, Fetch, Message, acknowl
 SERVERS = "12345"
 FOLLOWERS = "234"
 
-OLD_VALUES = ("a1", "a2", "a3", "a4")
-"""The values written in Figure 8's old term. They must fill a message, or the new leader's no-op would join them."""
+OLD_ENTRIES = 4
+"""How many values are written in the old term. They must fill a message, or the new leader's no-op would join them."""
+
+MANY_OLD_ENTRIES = (128, 512)
+"""The numbers to try next. Most libraries send 64, 100 or a few hundred entries in a message."""
 
 ROUNDS = 12
-"""The number of heartbeats in each half of stage (c) of Figure 8: enough to back up over all old entries one by one."""
+"""The number of heartbeats in each half of stage (c) of Figure 8, not counting those in which the leader backs up.
+
+Some leaders back up over hundreds of old entries one by one.
+"""
 
 
-def figure_8(cluster: ScriptedCluster) -> None:
+class ShortLogError(InconclusiveError):
+    """Raised if the old entries fit into one message with a new entry, so that no follower acknowledges them alone."""
+
+
+def figure_8(cluster: ScriptedCluster, old_entries: int = OLD_ENTRIES) -> None:
     """Run stages (a) to (d) of Figure 8 of the Raft paper on a cluster of `SERVERS`."""
     cluster.take_over("1", SERVERS)
-    append_alone(cluster, "1", *OLD_VALUES)
+    append_alone(cluster, "1", *(f"a{number}" for number in range(1, old_entries + 1)))
     cluster.note("(a) 1 leads, and appends entries that reach nobody")
 
     take_over(cluster, "5", rival="1")
@@ -82,12 +92,23 @@ def replicate_old_entries(cluster: ScriptedCluster) -> None:
         return fits and any(entry.term == term for entry in message.entries)
 
     cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
-    for _ in range(ROUNDS):
-        changes = cluster.changes
+    rounds_left = ROUNDS
+    while rounds_left:
+        changes, next_index = cluster.changes, lowest_next_index(cluster)
         pass_interval(cluster, "1", FOLLOWERS)
         cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
         if cluster.changes == changes and acknowledging_followers(cluster) >= set(FOLLOWERS):
             return  # more heartbeats would go unanswered, and a leader that checks its quorum would step down
+        rounds_left -= lowest_next_index(cluster) == next_index
+
+
+def lowest_next_index(cluster: ScriptedCluster) -> int:
+    """Return how far server 1 has backed up for its slowest follower, by the messages of its current term."""
+    lowest = dict.fromkeys(FOLLOWERS, len(cluster.logs["1"]))
+    for message in cluster.messages.sent:
+        if isinstance(message, AppendEntries) and message.term == cluster.states["1"].term and message.to in lowest:
+            lowest[message.to] = min(lowest[message.to], message.prev_index)
+    return 1 + max(lowest.values())
 
 
 def acknowledging_followers(cluster: ScriptedCluster) -> set[str]:
@@ -115,9 +136,9 @@ def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
         if any(entry.term == term for entry in cluster.logs[follower]):
             raise InconclusiveError(f"server {follower} gets an entry of the new term without an AppendEntries for it")
         if follower not in acknowledged_by:
-            raise InconclusiveError(
+            raise ShortLogError(
                 f"server {follower} acknowledges no old entry unless it also gets one of the new term; "
-                f"if the library can limit the entries in a message, set the limit to {len(OLD_VALUES)} or less"
+                f"if the library can limit the entries in a message, set the limit to {MANY_OLD_ENTRIES[-1]} or less"
             )
 
 

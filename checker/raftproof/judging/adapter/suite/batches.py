@@ -7,7 +7,7 @@ import math
 from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from itertools import cycle, takewhile
+from itertools import count, cycle, takewhile
 
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness import (
@@ -27,13 +27,18 @@ from raftproof.judging.adapter.protocol import (
 )
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
 from raftproof.judging.adapter.reproductions.reproduction import shrunk_reproduction
+from raftproof.judging.adapter.schedules.deposed_leaders import depose_leader, reach_old_leader
+from raftproof.judging.adapter.schedules.figure_8 import ShortLogError
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
+from raftproof.judging.adapter.schedules.short_reigns import ShortReigns
 from raftproof.judging.adapter.suite.batch_kinds import (
     SCRIPTS,
     CapabilityPart,
     ConfirmingPart,
+    DeposedLeadersPart,
     OrdinaryRunsPart,
     ScriptPart,
+    ShortReignsPart,
     ShortScriptsPart,
     ShrinkingPart,
     SweepPart,
@@ -51,6 +56,7 @@ from raftproof.judging.adapter.suite.tape_search import TapeSearch
 from raftproof.judging.adapter.sweep.disturbed_cluster import DisturbedCluster
 from raftproof.judging.adapter.sweep.pairs import find_pairs, try_pair
 from raftproof.judging.adapter.tapes.features import FAMILIES, RELATIONS, RunFeatures
+from raftproof.judging.adapter.tapes.generator import draw_options
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
 
 LEADER_DOWN_CHANCE = 0.25
@@ -58,6 +64,9 @@ LEADER_DOWN_CHANCE = 0.25
 
 SWEEP_LEADER_TEST_CHANCE = LEADER_TEST_CHANCE / 3
 """The share of the sweep's liveness tests that also check GOALS_OF_A_LEADER. It is low because these goals are slow."""
+
+REIGN_LIVENESS_CHANCE = 0.1
+"""The share of the runs with deposed leaders or short reigns that end in a liveness test, which doubles their cost."""
 
 
 class BatchRunner:
@@ -87,12 +96,16 @@ class BatchRunner:
             self._runs.describe_failures()
         return result
 
-    def _run_part(self) -> None:
+    def _run_part(self) -> None:  # noqa: C901 - one case for each kind of part
         match part := self._batch.part:
             case ScriptPart():
                 self._run_script(part)
             case ShortScriptsPart():
                 self._run_short_scripts(part)
+            case DeposedLeadersPart():
+                self._depose_leaders(part)
+            case ShortReignsPart():
+                self._run_short_reigns(part)
             case OrdinaryRunsPart():
                 self._find_pairs(part)
             case SweepPart():
@@ -124,27 +137,64 @@ class BatchRunner:
 
     def _run_script(self, part: ScriptPart) -> None:
         """Run a script as far as the library allows, and then replay its events with all checks enabled."""
-        setup = part.setup
-        cluster = ScriptedCluster(self._adapter, setup.members, setup.spares, judged=False, options=setup.options)
-        try:
-            SCRIPTS[part.name].run(cluster)
-        except NoResponseError:
-            raise
-        except InconclusiveError as error:
-            self.result.skip_reason = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
-        except (StoppedError, AdapterError):
-            self._runs.add(FinishedRun(cluster))  # the replay may not show it again
+        setup, script = part.setup, SCRIPTS[part.name]
+        for run in (script.run, *script.with_longer_log):
+            cluster = ScriptedCluster(self._adapter, setup.members, setup.spares, judged=False, options=setup.options)
+            self.result.skip_reason = ""
+            try:
+                run(cluster)
+            except NoResponseError:
+                raise
+            except InconclusiveError as error:
+                self.result.skip_reason = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
+                if isinstance(error, ShortLogError):
+                    continue
+            except (StoppedError, AdapterError):
+                self._runs.add(FinishedRun(cluster))  # the replay may not show it again
+            break
         self._run_schedule(Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events)))
 
     def _run_short_scripts(self, part: ShortScriptsPart) -> None:
         for script in takewhile(lambda _: self._runs.may_go_on(math.inf), part.short_scripts):
             batch = script.batch if "batch" in part.capabilities.can else None
-            options = ClusterOptions(batch=batch, pre_vote="pre_vote" in script.needs)
+            options = ClusterOptions(batch=batch)
             setup = part.setup.resized(script.members, script.spares)
             if cluster := self._begin(setup._replace(seed=self._runs.rng.below(2**31), options=options)):
                 with suppress(*END_OF_RUN):
                     script.run(cluster)
                 self._end_with_liveness_test(cluster)
+
+    def _depose_leaders(self, part: DeposedLeadersPart) -> None:
+        """Repeat each operation's run, until each kind of message has been the first to reach the old leader."""
+        for operation in part.operations:
+            setup = operation.setup(part.setup, "pre_vote" in part.capabilities.can)
+            for position in count():
+                if not (self._runs.may_go_on(math.inf) and (cluster := self._begin(setup))):
+                    break
+                messages = []
+                with suppress(*END_OF_RUN):
+                    messages = depose_leader(cluster, operation)[position:]
+                    if messages:
+                        reach_old_leader(cluster, messages[0])
+                self._end_reigns(cluster)
+                if len(messages) <= 1:
+                    break
+
+    def _run_short_reigns(self, part: ShortReignsPart) -> None:
+        rng, capabilities = self._runs.rng, part.capabilities
+        while self._runs.may_go_on(self._batch.requests):
+            options = draw_options(part.setup.options, capabilities.can, capabilities.options, rng)
+            if not (cluster := self._begin(part.setup._replace(seed=rng.below(2**31), options=options))):
+                return
+            with suppress(*END_OF_RUN):
+                ShortReigns(cluster, rng).play()
+            self._end_reigns(cluster)
+
+    def _end_reigns(self, cluster: AdapterCluster) -> None:
+        if self._runs.rng.chance(REIGN_LIVENESS_CHANCE):
+            self._end_with_liveness_test(cluster)
+        else:
+            self._runs.add_run(FinishedRun(cluster))
 
     def _find_pairs(self, part: OrdinaryRunsPart) -> None:
         for swept in takewhile(lambda _: self._runs.may_go_on(math.inf), part.runs):

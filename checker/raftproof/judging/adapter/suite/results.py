@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, fields
 from typing import Literal, NamedTuple
 
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation
+from raftproof.judging.adapter.capabilities import Observation
 from raftproof.judging.adapter.coverage.inputs import InputCounts
 from raftproof.judging.adapter.duties.monitor import DutyCounts
 from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
@@ -66,6 +67,7 @@ class BatchResult:
         abandoned_runs: The runs that ended early, because a deviation had left the state of a server unknown.
         played_steps: The number of events in the random runs that the adapter has executed by itself.
         hangs: The number of random runs in which the adapter stopped responding.
+        observed: What the runs have shown although the adapter need not declare it.
         pairs: The pairs of a step and a fault that an `OrdinaryRunsPart` has found.
         tried_pairs: The number of pairs whose fault a `SweepPart` has injected.
         open_conditions: A message for each failure that could not be reproduced. It makes the verdict inconclusive.
@@ -92,6 +94,7 @@ class BatchResult:
     played_tapes: int = 0
     played_steps: int = 0
     hangs: int = 0
+    observed: set[Observation] = field(default_factory=set)
     pairs: list[Pair] = field(default_factory=list)
     tried_pairs: int = 0
     suspicions: Counter[SuspicionStage] = field(default_factory=Counter)

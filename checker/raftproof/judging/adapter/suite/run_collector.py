@@ -8,6 +8,7 @@ from typing import Any
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.baseline.comparison import new_failures_in
 from raftproof.judging.adapter.baseline.file_format import is_accepted
+from raftproof.judging.adapter.capabilities import observed_in
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.coverage.inputs import count_inputs
 from raftproof.judging.adapter.liveness import live_sets
@@ -214,6 +215,7 @@ class RunCollector:
         cluster = run.cluster
         result = self.result
         result.unsupported |= cluster.unsupported
+        result.observed |= observed_in(cluster)
         result.inputs.update(count_inputs(cluster))
         result.examples = cluster.deviations | result.examples
         result.duties.update(cluster.duties.counts)

@@ -26,8 +26,9 @@ from raftproof.judging.adapter.baseline.comparison import (
     patterns_of,
 )
 from raftproof.judging.adapter.baseline.file_format import Baseline
-from raftproof.judging.adapter.capabilities import Capabilities
+from raftproof.judging.adapter.capabilities import Capabilities, Observation, observed_in
 from raftproof.judging.adapter.child_process import AdapterProcess
+from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.coverage.recording import CoverageRecording
 from raftproof.judging.adapter.duties.monitor import DutyCounts
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
@@ -38,12 +39,16 @@ from raftproof.judging.adapter.suite.batch_kinds import (
     CapabilityPart,
     ConfirmingPart,
     OrdinaryRunsPart,
+    RandomPart,
     ReplayPart,
+    ShortReignsPart,
     ShrinkingPart,
     SuitePart,
     SweepPart,
     TapePart,
+    deposed_leaders_parts,
     script_parts,
+    short_reigns_part,
     tape_parts,
 )
 from raftproof.judging.adapter.suite.batches import BatchRunner
@@ -92,6 +97,15 @@ FAIL_FAST = "--fail-fast"
 
 SCRIPT_REQUESTS = 600
 """The budget for liveness tests from the states that a script has reached."""
+
+QUICK_EFFORT = 0.1
+"""The effort of the job for each commit. From this effort on, a leader is deposed during every operation."""
+
+SHORT_REIGNS_SHARE = 0.2
+"""The share of the suite's budget that short reigns take from the other random runs."""
+
+SHORT_REIGNS_SHARE_OF_ITERATION = 0.6
+"""Short reigns get their share in the first iterations, because the sweep may leave no budget for later ones."""
 
 SWEEP_PAIRS = 4_000
 """The most pairs of a step and a fault that the sweep tries at effort 1."""
@@ -155,6 +169,7 @@ class AdapterSuite:
         self.questions: list[QuestionResult] = []
         self.results: list[BatchResult] = []
         self.early_end = ""
+        self._observed_by_self_check: set[Observation] = set()
         self._adapter = adapter
         self._progress = progress
         self._started = time.monotonic()
@@ -162,6 +177,7 @@ class AdapterSuite:
         # A run that continues a corpus must not write the same tapes as the run before it.
         self._positions = count(plan.corpus.runs << 32)
         self._tape_parts = list(tape_parts(capabilities, plan.setup, plan.servers, plan.methods))
+        self._reigns_part = short_reigns_part(capabilities, plan.setup, plan.servers, plan.methods)
         suits = {str(part): part.generator(Rng(0)).could_write for part in self._tape_parts}
         self._corpora = {name: plan.corpus.restore(plan.setup, suits[name]) for name in suits}
         self._unused_tapes = [
@@ -173,17 +189,25 @@ class AdapterSuite:
         self.entries: list[CheckedEntry] = []
         self.earlier: list[EarlierFinding] = []
         self.triage = FailureTriage()
-        self._granted_to_tapes = 0.0
+        self._granted_to_random_runs = 0.0
 
     @property
     def _spent(self) -> float:
         """The part of the budget that has been used, in requests."""
         return sum(result.cost for result in self.results if not isinstance(result.part, ShrinkingPart | ReplayPart))
 
+    def _spent_on(self, kind: type[SuitePart]) -> float:
+        return sum(result.cost for result in self.results if isinstance(result.part, kind))
+
     @property
     def _left_for_shrinking(self) -> int:
         budget = max(MIN_SHRINKING_BUDGET, SHRINKING_SHARE * REQUESTS * self.plan.effort)
-        return round(budget - sum(result.cost for result in self.results if isinstance(result.part, ShrinkingPart)))
+        return round(budget - self._spent_on(ShrinkingPart))
+
+    @property
+    def observed(self) -> set[Observation]:
+        """What the runs so far have shown although the adapter need not declare it."""
+        return self._observed_by_self_check.union(*(result.observed for result in self.results))
 
     @property
     def pairs(self) -> list[Pair]:
@@ -254,13 +278,16 @@ class AdapterSuite:
         has_spares = "change" in self.capabilities.can
         known = patterns_of(self.entries)
         is_known = partial(ends_in_known_violation, self._adapter, known) if known else None
-        for answer in run_self_check(self._adapter, self.plan.setup, has_spares, is_known):
+        for answer in run_self_check(self._adapter, self.plan.setup, has_spares, is_known, self._observe):
             self.questions.append(answer)
             if answer.answer == "no":
                 self._progress(SuiteProgress(f"self-check failed: {answer.question}", is_news=True))
             if self._is_late():
                 self.early_end = OUT_OF_TIME
                 return
+
+    def _observe(self, cluster: AdapterCluster) -> None:
+        self._observed_by_self_check |= observed_in(cluster)
 
     def _search(self, tasks: Tasks, checkpoint: Callable[[SavedCorpus], None] | None) -> None:
         for parts in self._iterations():
@@ -327,6 +354,7 @@ class AdapterSuite:
         parts: list[SuitePart] = []
         if "scripts" in plan.methods:
             parts += script_parts(self.capabilities, plan.setup, plan.servers)
+            parts += deposed_leaders_parts(self.capabilities, plan.setup, plan.servers, plan.effort / QUICK_EFFORT)
         if "sweep" in plan.methods:
             parts.append(OrdinaryRunsPart(tuple(swept_runs(self.capabilities, plan.setup, plan.servers))))
         yield [(part, SCRIPT_REQUESTS) for part in parts]
@@ -334,7 +362,7 @@ class AdapterSuite:
         limit = math.ceil(plan.effort * min(SWEEP_PAIRS, PAIRS_PER_KIND * len(kinds)))
         untried = iter(most_different_first(self.pairs, plan.setup.seed)[:limit])
         for number in count():
-            if not (batches := [*self._sweep_batches(untried), *self._tape_batches(number)]):
+            if not (batches := [*self._sweep_batches(untried), *self._random_batches(number)]):
                 break
             yield batches
         duty_counts: DutyCounts = sum((result.duties for result in self.results), Counter())
@@ -343,28 +371,33 @@ class AdapterSuite:
 
     def _sweep_batches(self, untried: Iterator[Pair]) -> Iterator[tuple[SuitePart, int]]:
         """Yield one iteration's batches of the sweep. Each takes some pairs of a step and a fault from `untried`."""
-        spent = sum(result.cost for result in self.results if isinstance(result.part, SweepPart))
-        if spent < (SWEEP_SHARE if self._tape_parts else 1) * REQUESTS * self.plan.effort:
+        if self._spent_on(SweepPart) < (SWEEP_SHARE if self._tape_parts else 1) * REQUESTS * self.plan.effort:
             for _ in range(SWEEP_BATCHES_PER_ITERATION):
                 if pairs := tuple(islice(untried, PAIRS_PER_BATCH)):
                     yield SweepPart(pairs), SCRIPT_REQUESTS
 
-    def _tape_batches(self, iteration: int) -> Iterator[tuple[SuitePart, int]]:
+    def _random_batches(self, iteration: int) -> Iterator[tuple[SuitePart, int]]:
         """Yield the batches of random runs for one iteration, each with its share of the remaining budget."""
         budget = REQUESTS * self.plan.effort
         left = budget - self._spent
-        tape_results = [result for result in self.results if isinstance(result.part, TapePart)]
-        if left < budget / 20 and tape_results:
+        results = [result for result in self.results if isinstance(result.part, RandomPart)]
+        if left < budget / 20 and results:
             return
         usual = max(ITERATION_REQUESTS[-1], min(MAX_ITERATION_REQUESTS, budget / MAX_ITERATIONS))
         # With a faulty library, a batch spends more than it was granted, because it follows up its failures.
-        overspending = max(1, sum(result.cost for result in tape_results) / max(1, self._granted_to_tapes))
+        overspending = max(1, sum(result.cost for result in results) / max(1, self._granted_to_random_runs))
         requests = min(
             left / overspending, ITERATION_REQUESTS[iteration] if iteration < len(ITERATION_REQUESTS) else usual
         )
-        self._granted_to_tapes += requests
+        self._granted_to_random_runs += requests
         # A part that could not begin a run would spend nothing, and so never end.
-        failed = {str(result.part) for result in tape_results if not result.runs}
+        failed = {str(result.part) for result in results if not result.runs}
+        left_for_reigns = SHORT_REIGNS_SHARE * budget - self._spent_on(ShortReignsPart)
+        if self._reigns_part and str(self._reigns_part) not in failed and left_for_reigns > 0:
+            for_reigns = min(left_for_reigns, SHORT_REIGNS_SHARE_OF_ITERATION * requests)
+            requests -= for_reigns
+            batches = max(1, round(for_reigns / BATCH_REQUESTS))
+            yield from batches * [(self._reigns_part, max(1, round(for_reigns / batches)))]
         parts = [part for part in self._tape_parts if str(part) not in failed]
         batches = max(TICKS_EVERY if len(parts) > 1 else 2, round(requests / BATCH_REQUESTS))
         for number in range(batches if parts else 0):
@@ -408,7 +441,7 @@ class AdapterSuite:
             if result.corpus is not None:
                 self._corpora[str(result.part)].merge(result.corpus)
                 result.corpus = None
-            is_repeated = isinstance(result.part, TapePart | SweepPart | ConfirmingPart | ShrinkingPart)
+            is_repeated = isinstance(result.part, RandomPart | SweepPart | ConfirmingPart | ShrinkingPart)
             earlier = next((total for total in kept if is_repeated and str(total.part) == str(result.part)), None)
             if earlier is None:
                 kept.append(result)

@@ -60,6 +60,33 @@ class RelaysStaleReads:
             self.answer(reader, name)
 
 
+class KeepsMatchIndexes:
+    """A leader that is elected again keeps each follower's match index until that follower answers."""
+
+    def count_vote(self, voter):
+        old_match = self.match
+        super().count_vote(voter)
+        if self.role == "leader":
+            self.match |= {peer: old_match.get(peer, 0) for peer in self.peers}
+            self.unheard = set(self.peers)
+
+    def count_match(self, server, index):
+        if server in self.unheard:
+            self.match[server] = 0
+        self.unheard.discard(server)
+        super().count_match(server, index)
+
+
+class CountsOldAcknowledgements:
+    """A leader counts an acknowledgement of an earlier term, if its log is long enough."""
+
+    def receive(self, sender, message):
+        is_acknowledgement = message.type == "AppendEntriesResponse" and message.ok
+        if is_acknowledgement and message.term < self.term and message.position <= len(self.log):
+            message = message._replace(term=self.term)
+        super().receive(sender, message)
+
+
 # Liveness bugs
 
 

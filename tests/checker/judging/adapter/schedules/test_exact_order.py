@@ -14,6 +14,7 @@ from tests.support.sizes import sized
 @pytest.fixture(autouse=True)
 def without_other_scripts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.judging.adapter.suite.batch_kinds.SCRIPTS", {})
+    monkeypatch.setattr("raftproof.judging.adapter.schedules.deposed_leaders.OPERATIONS", ())
 
 
 def by_scripts(adapter: Adapter, servers: int | None = None) -> AdapterJudgement:

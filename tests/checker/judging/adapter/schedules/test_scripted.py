@@ -12,8 +12,11 @@ from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reference import server as reference_adapter
 from raftproof.judging.adapter.replay import Schedule, replay
 from raftproof.judging.adapter.schedules.figure_8 import SERVERS, figure_8
+from raftproof.judging.adapter.suite.scheduler import AdapterSuite
 from raftproof.oracle.errors import InconclusiveError
 from tests.checker.judging.adapter.adapters import Ask, Changed, by_scripts, lying, mutant, responding
+from tests.checker.judging.adapter.designs.templates import PlainAdapter
+from tests.checker.judging.adapter.designs.templates import Raft as TinyRaft
 from tests.support.sizes import sized
 
 
@@ -90,6 +93,35 @@ def test_figure_8_accepts_the_bug_with_no_size_of_messages(batch: int, monkeypat
     else:
         with pytest.raises(InconclusiveError, match="acknowledges no old entry unless it also gets one of the new"):
             after_figure_8(mutant("commit-old-terms"))
+
+
+class CommitsOldTerms(TinyRaft):
+    """Appends a no-op at its election, backs up one entry at a time, and commits entries of any term by counting."""
+
+    def count_vote(self, voter: str) -> None:
+        super().count_vote(voter)
+        self.propose("no-op")
+
+    def receive(self, sender: str, message: Any) -> None:
+        if message.type == "AppendEntriesResponse" and not message.ok and self.role == "leader":
+            message = message._replace(position=max(0, self.next[sender] - 2))
+        super().receive(sender, message)
+
+    def count_match(self, server: str, index: int) -> None:
+        super().count_match(server, index)
+        self.commit = max(self.commit, sorted(self.match.values())[-self.majority])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("limit", sized([100], plus=[5, 128, 129, 512]))
+def test_the_suite_finds_figure_8_although_it_cannot_limit_the_messages(
+    limit: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(AdapterSuite, "_shrink_first_finding", lambda _: None)
+    settings = {"library": CommitsOldTerms, "can": (), "declared_options": {"max_entries": (limit,)}}
+    judgement = by_scripts(type("Unlimited", (PlainAdapter,), settings), 5, fail_fast=True)
+    assert judgement.violation.requirement == "Leader Completeness"
+    assert str(judgement).count("receives the write") < 5
 
 
 @pytest.mark.parametrize(

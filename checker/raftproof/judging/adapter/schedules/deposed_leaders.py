@@ -1,0 +1,138 @@
+"""Let a leader that was cut off hear of its successor's term, in every way in which that can happen.
+
+A server must step down at any message with a newer term. But libraries check that separately for each kind of message,
+and often again in each special state of a leader, such as a transfer. So there is one run for each pair of an
+operation that the leader has begun, and a kind of message that is the first to reach it.
+"""
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any, NamedTuple
+
+from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.duties.leader_state import TRANSFER_TIMEOUTS
+from raftproof.judging.adapter.duties.run_history import VOTE_REQUESTS
+from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup, EventKind
+from raftproof.judging.adapter.schedules.exact_order import FOLLOWER, LEADER, THIRD, hold_snapshot
+from raftproof.judging.adapter.schedules.macro_steps import (
+    campaign,
+    commits_write,
+    complete,
+    deliver_until_quiet,
+    deliver_waiting,
+    leaders_in_turn,
+    pass_interval,
+)
+from raftproof.oracle.trace_format import Message
+
+MEMBERS = LEADER, FOLLOWER, THIRD
+OTHERS = FOLLOWER, THIRD
+SPARE = "4"
+
+
+def ask_leader(do: EventKind, cluster: AdapterCluster, **fields: Any) -> None:
+    cluster.execute_at(do, LEADER, **fields)
+
+
+def add_server(cluster: AdapterCluster) -> None:
+    """Ask for a new voter, and also for a learner, because some libraries add only those."""
+    for to in ("voter", "learner"):
+        cluster.execute_at("change", LEADER, member=SPARE, to=to)
+
+
+def send_snapshot(cluster: AdapterCluster) -> None:
+    for _ in range(2):  # some libraries discard entries only at their second snapshot
+        commits_write(cluster, LEADER, [LEADER, THIRD])
+        cluster.execute_at("compact", LEADER)
+    hold_snapshot(cluster)
+
+
+def write_to_hanging_disk(cluster: AdapterCluster) -> None:
+    cluster.hanging_disks.add(LEADER)
+    commits_write(cluster, LEADER, MEMBERS)
+
+
+def commit_without_applying(cluster: AdapterCluster) -> None:
+    cluster.lagging.add(LEADER)
+    commits_write(cluster, LEADER, MEMBERS)
+
+
+class Operation(NamedTuple):
+    """How to begin something that the leader does not finish, and the capabilities that the adapter needs for it."""
+
+    begin: Callable[[AdapterCluster], None]
+    needs: tuple[str, ...] = ()
+    spares: int = 0
+
+    def setup(self, base: ClusterSetup, has_pre_vote: bool) -> ClusterSetup:
+        """Return the setup of the operation's runs. They use PreVote if they can, because it adds kinds of messages."""
+        options = ClusterOptions(
+            pre_vote=has_pre_vote, pending_writes="pending_writes" in self.needs, lagging_apply="apply" in self.needs
+        )
+        return base.resized(len(MEMBERS), self.spares)._replace(options=options)
+
+
+OPERATIONS = (
+    Operation(partial(ask_leader, "heartbeat")),
+    Operation(partial(ask_leader, "propose")),
+    Operation(partial(ask_leader, "read"), ("read",)),
+    Operation(partial(ask_leader, "transfer", member=FOLLOWER), ("transfer",)),
+    Operation(add_server, ("change",), spares=1),
+    Operation(partial(ask_leader, "change", member=LEADER, to="removed"), ("change",)),
+    Operation(partial(ask_leader, "change_voters", remove=(THIRD,)), ("change_voters",)),
+    Operation(send_snapshot, ("compact",)),
+    Operation(write_to_hanging_disk, ("pending_writes",)),
+    Operation(commit_without_applying, ("apply",)),
+)
+
+
+def depose_leader(cluster: AdapterCluster, operation: Operation) -> list[Message]:
+    """Cut a leader off during an operation, let the others go on, and return the different messages that they send it.
+
+    None of these messages has been delivered. The list is empty if the library elects no leader or no successor.
+    """
+    messages = cluster.messages
+    if not any(campaign(cluster, LEADER, group) for group in ([LEADER, FOLLOWER], MEMBERS)):
+        return []
+    messages.waiting[:] = (message for message in messages.waiting if not isinstance(message, VOTE_REQUESTS))
+    commits_write(cluster, LEADER, MEMBERS)
+    operation.begin(cluster)
+    pass_interval(cluster, LEADER, ())
+    messages.set_all_aside()
+    old_term = cluster.states[LEADER].term
+    successor = next((one for one in leaders_in_turn(cluster, OTHERS) if commits_write(cluster, one, OTHERS)), None)
+    if successor is None:
+        return []
+    provoke_messages(cluster, successor)
+    messages.set_all_aside()
+    return one_of_each_kind(message for message in messages.sent if message.to == LEADER and message.term > old_term)
+
+
+def provoke_messages(cluster: AdapterCluster, successor: str) -> None:
+    """Give the other servers every reason to write to the old leader: its delayed requests, and their own inputs."""
+    late = (message for message in cluster.messages.sent if message.sender == LEADER and message.to in OTHERS)
+    for request in one_of_each_kind(filter(cluster.messages.may_arrive, late)):
+        cluster.deliver(request)
+    cluster.execute_at("compact", successor)
+    cluster.execute_at("transfer", successor, member=LEADER)
+    pass_interval(cluster, successor, ())
+    cluster.execute_at("timeout", FOLLOWER if successor == THIRD else THIRD)
+    complete(deliver_until_quiet(cluster, OTHERS))
+
+
+def one_of_each_kind(messages: Iterable[Message]) -> list[Message]:
+    """Return the last message of each type. Vote requests also differ by their log, which decides the answer."""
+    kinds = {(type(one), getattr(one, "what", ""), getattr(one, "last_term", 0)): one for one in messages}
+    return list(kinds.values())
+
+
+def reach_old_leader(cluster: AdapterCluster, first: Message) -> None:
+    """Deliver one message to the old leader, and then let it act on its own, before and after its timers expire."""
+    cluster.deliver(first)
+    cluster.hanging_disks.clear()
+    cluster.lagging.clear()
+    for timeouts in (0, TRANSFER_TIMEOUTS):
+        complete(deliver_until_quiet(cluster, [LEADER]))  # completes its writes
+        for do in (*timeouts * ("timeout",), "heartbeat", "read", "propose"):
+            cluster.execute_at(do, LEADER)
+    deliver_waiting(cluster)
