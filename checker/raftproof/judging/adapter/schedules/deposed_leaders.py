@@ -131,8 +131,16 @@ def reach_old_leader(cluster: AdapterCluster, first: Message) -> None:
     cluster.deliver(first)
     cluster.hanging_disks.clear()
     cluster.lagging.clear()
-    for timeouts in (0, TRANSFER_TIMEOUTS):
-        complete(deliver_until_quiet(cluster, [LEADER]))  # completes its writes
-        for do in (*timeouts * ("timeout",), "heartbeat", "read", "propose"):
-            cluster.execute_at(do, LEADER)
+    use_as_leader(cluster)
+    for _ in range(TRANSFER_TIMEOUTS):
+        cluster.execute_at("timeout", LEADER)
+    use_as_leader(cluster)
     deliver_waiting(cluster)
+
+
+def use_as_leader(cluster: AdapterCluster) -> None:
+    """Give the old leader the inputs at which a leader acts, in case it still is one without reporting that."""
+    complete(deliver_until_quiet(cluster, [LEADER]))  # completes its writes, and applies its entries
+    cluster.execute_at("heartbeat", LEADER)
+    cluster.execute_at("read", LEADER)
+    cluster.execute_at("propose", LEADER)

@@ -72,6 +72,8 @@ class ShortReigns:
                 self._reign_briefly(leader)
         if leader := self._elect():
             self._reign_over_all(leader)
+        if self._has_rivals:  # only now do voters often have a reason to refuse a rival, before they vote in its term
+            self._elect()
 
     # Elections
 
@@ -167,9 +169,14 @@ class ShortReigns:
 
     def _depose(self, server: str) -> None:
         """End a server's reign, if possible without the restart that would erase its stale state."""
-        if self._cluster.states[server].role == "leader":
-            self._cluster.execute_at("check_quorum", server)
-        step_down(self._cluster, server)
+        cluster, states = self._cluster, self._cluster.states
+        newest = max(cluster.servers, key=lambda other: states[other].term)
+        if states[server].role == "leader" and states[server].term < states[newest].term:
+            cluster.messages.set_all_aside()
+            complete(replicate(cluster, server, [server, newest], max_quiet_heartbeats=1))
+        if states[server].role == "leader":
+            cluster.execute_at("check_quorum", server)
+        step_down(cluster, server)
 
     def _possible_voters(self, candidate: str) -> list[str]:
         positions = {server: last_position(log) for server, log in self._cluster.logs.items()}
@@ -205,7 +212,7 @@ class ShortReigns:
         if self._has_reads:
             cluster.execute_at("read", leader)
             complete(deliver_until_quiet(cluster, [leader, self._shuffled(others)[0]]))
-        if self._rng.chance(0.5):
+        if self._has_rivals or self._rng.chance(0.4):
             cluster.messages.set_all_aside()
             cluster.execute_at("propose", leader)
             complete(deliver_until_quiet(cluster, [leader, *self._shuffled(others)[: len(cluster.servers) // 2]]))

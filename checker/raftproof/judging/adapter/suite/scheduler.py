@@ -38,6 +38,7 @@ from raftproof.judging.adapter.self_check import QuestionResult, run_self_check
 from raftproof.judging.adapter.suite.batch_kinds import (
     CapabilityPart,
     ConfirmingPart,
+    DeposedLeadersPart,
     OrdinaryRunsPart,
     RandomPart,
     ReplayPart,
@@ -145,6 +146,13 @@ def adapter_of_worker(command: str, timeout: float, recording: CoverageRecording
 
 def run_in_worker(command: str, timeout: float, recording: CoverageRecording | None, batch: SuiteBatch) -> BatchResult:
     return BatchRunner(adapter_of_worker(command, timeout, recording), batch).run()
+
+
+def in_batches(parts: Sequence[RandomPart], requests: float, min_batches: int) -> Iterator[tuple[SuitePart, int]]:
+    """Divide a budget into equal batches. One in TICKS_EVERY goes to the last part, and the others to the first."""
+    batches = max(min_batches, round(requests / BATCH_REQUESTS))
+    for number in range(batches):
+        yield parts[-1 if number % TICKS_EVERY == 1 else 0], max(1, round(requests / batches))
 
 
 class AdapterSuite:
@@ -386,9 +394,10 @@ class AdapterSuite:
         usual = max(ITERATION_REQUESTS[-1], min(MAX_ITERATION_REQUESTS, budget / MAX_ITERATIONS))
         # With a faulty library, a batch spends more than it was granted, because it follows up its failures.
         overspending = max(1, sum(result.cost for result in results) / max(1, self._granted_to_random_runs))
-        requests = min(
-            left / overspending, ITERATION_REQUESTS[iteration] if iteration < len(ITERATION_REQUESTS) else usual
-        )
+        planned = ITERATION_REQUESTS[iteration] if iteration < len(ITERATION_REQUESTS) else usual
+        if iteration == 0:  # a quick job may have no second iteration in which to pay for the deposed leaders
+            planned = max(BATCH_REQUESTS, planned - self._spent_on(DeposedLeadersPart))
+        requests = min(left / overspending, planned)
         self._granted_to_random_runs += requests
         # A part that could not begin a run would spend nothing, and so never end.
         failed = {str(result.part) for result in results if not result.runs}
@@ -396,12 +405,9 @@ class AdapterSuite:
         if self._reigns_part and str(self._reigns_part) not in failed and left_for_reigns > 0:
             for_reigns = min(left_for_reigns, SHORT_REIGNS_SHARE_OF_ITERATION * requests)
             requests -= for_reigns
-            batches = max(1, round(for_reigns / BATCH_REQUESTS))
-            yield from batches * [(self._reigns_part, max(1, round(for_reigns / batches)))]
-        parts = [part for part in self._tape_parts if str(part) not in failed]
-        batches = max(TICKS_EVERY if len(parts) > 1 else 2, round(requests / BATCH_REQUESTS))
-        for number in range(batches if parts else 0):
-            yield parts[-1 if number % TICKS_EVERY == 1 else 0], max(1, round(requests / batches))
+            yield from in_batches([self._reigns_part], for_reigns, min_batches=1)
+        if parts := [part for part in self._tape_parts if str(part) not in failed]:
+            yield from in_batches(parts, requests, min_batches=TICKS_EVERY if len(parts) > 1 else 2)
 
     # One iteration
 
