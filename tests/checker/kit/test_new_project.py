@@ -68,6 +68,11 @@ def test_the_next_night_restores_the_folder_of_a_failed_run(tmp_path: Path) -> N
     assert Path(store["with"]["path"]).name == option_value(long_run, "--save")
 
 
+def test_the_project_for_cpp_is_that_for_c(tmp_path: Path) -> None:
+    assert new_project("C++", tmp_path) == 0
+    assert (tmp_path / "adapter.c").exists()
+
+
 def test_a_language_without_an_event_loop_is_refused(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert new_project("go", tmp_path, "event-loop") == 2
     assert "judge threads" in " ".join(capsys.readouterr().err.split())

@@ -49,7 +49,8 @@ class AdapterOptions(OptionsRecord):
         "METHOD",
         f"Run only this test method (repeatable): {', '.join(METHODS)}. `self-check` tests the adapter itself, "
         "`scripts` plays classic Raft scenarios, and `sweep` tries each fault at each step of a few ordinary runs. "
-        "`random` and `ticks` inject random faults; `ticks` also runs the library's own timers.",
+        "`random` injects random faults and lets leaders succeed each other, and `ticks` injects random faults while "
+        "the library's own timers run.",
     )
     servers: int | None = SUITE.option("N", "Test only clusters that start with N servers. [default: 1 to 7]")
     seed: int = SUITE.option(

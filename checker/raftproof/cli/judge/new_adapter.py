@@ -17,7 +17,7 @@ from raftproof.kit.projects import LANGUAGES, STYLES, write_project
 def adapter(
     directory: Path = o.argument("DIR", "A new or empty directory for the project."),
     language: str = o.OUTPUT.option(
-        "NAME", f"The library's language: {', '.join(LANGUAGES)}. For C++, use c.", default=...
+        "NAME", f"The library's language: {', '.join(LANGUAGES)}. The project for c++ is that for c.", default=...
     ),
     style: str = o.OUTPUT.option(
         "NAME",
@@ -36,7 +36,7 @@ def adapter(
       raftproof new adapter --language go my_adapter
       raftproof new adapter --language python --style event-loop my_adapter
     """
-    name = known_name("language", language, LANGUAGES)
+    name = "c" if language.lower() in ("c++", "cpp") else known_name("language", language, LANGUAGES)
     write_project(name, directory, known_name("style", style, STYLES))
     write_file(directory / "baseline.toml", HEADING)
     project = LANGUAGES[name]

@@ -13,22 +13,22 @@ from raftproof.oracle.trace_format import PreVote
 Observation = Literal["pre_vote", "match"]
 
 FEATURES: Mapping[Capability, str] = {
-    "crash_after": "crashes within a step",
     "read": "reads",
+    "lease_free_reads": "read quorums",
     "change": "membership changes",
     "change_voters": "joint changes",
-    "pending_writes": "pending and failing writes",
-    "tick": "the library's own timers",
     "compact": "snapshots",
+    "crash_after": "crashes within a step",
     "transfer": "transfers",
     "pre_vote": "PreVote",
+    "check_quorum": "lost quorums",
+    "pending_writes": "pending and failing writes",
+    "blocking_writes": "failures of blocking writes",
+    "tick": "the library's own timers",
+    "batch": "limited batches",
     "learners": "learners",
     "unreachable": "failed connections",
-    "blocking_writes": "failures of blocking writes",
     "apply": "a lagging state machine",
-    "batch": "limited batches",
-    "lease_free_reads": "read quorums",
-    "check_quorum": "lost quorums",
     "hears_leader": "vote requests during a lease",
 }
 """The feature that each adapter capability makes testable, in the order in which docs/guides/adapter.md adds them."""

@@ -257,7 +257,10 @@ def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
 def self_check_summary(judgement: AdapterJudgement) -> str:
     answers = [question.answer for question in judgement.questions]
     applicable = len(answers) - answers.count("not_applicable")
-    return f"The adapter passed {answers.count('yes')} of {counted(applicable, 'self-check question')}."
+    passed = f"The adapter passed {answers.count('yes')} of {counted(applicable, 'self-check question')}"
+    if unanswered := answers.count("not_asked") + answers.count("known"):
+        return f"{passed} and failed {answers.count('no')}; {unanswered} could not be answered."
+    return f"{passed}."
 
 
 def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:

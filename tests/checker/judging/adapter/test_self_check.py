@@ -12,7 +12,7 @@ from raftproof.judging.adapter import AdapterJudgement, judge_adapter
 from raftproof.judging.adapter.protocol import Adapter
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.self_check import QUESTIONS
-from raftproof.judging.report.adapters import adapter_facts
+from raftproof.judging.report.adapters import adapter_facts, self_check_summary
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
 from tests.checker.judging.adapter.adapters import REFERENCE, Ask, Changed, lying, responding
 
@@ -163,7 +163,9 @@ def test_each_part_of_the_disk_is_checked(fault: str) -> None:
 
 @pytest.mark.slow
 def test_questions_that_need_a_working_cluster_are_not_asked() -> None:
-    answers = answers_of(checked(Mistaken("delivers nothing")))
+    judgement = checked(Mistaken("delivers nothing"))
+    assert f"and failed 1; {len(BY_SCRIPT) - 5} could not be answered" in self_check_summary(judgement)
+    answers = answers_of(judgement)
     answered = {"begin_again": "yes", "committed": "no", "pending": "not_applicable", "spare": "yes"}
     answered["pre_vote"] = "not_applicable"
     assert answers == dict.fromkeys(BY_SCRIPT, "not_asked") | answered

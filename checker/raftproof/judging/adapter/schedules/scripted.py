@@ -105,7 +105,9 @@ class ScriptedCluster(AdapterCluster):
             reason = self.unsupported.get(event.do, 'it is not in "can"')
             raise InconclusiveError(f"the adapter does not support {event.do}: {reason}")
         if not is_executed and event.do != "deliver":
-            raise InconclusiveError(f"{event.do} is not possible at server {event.server} now")
+            is_ahead = event.do == "tick" and not self.clocks.may_tick(event.server)
+            reason = ": its clock is as far ahead as max_drift allows, so tick the other servers" if is_ahead else ""
+            raise InconclusiveError(f"{event.do} is not possible at server {event.server} now{reason}")
         return is_executed
 
     def _fail(self, requirement: str, reason: str) -> None:
@@ -220,6 +222,7 @@ def scripted(
     *,
     judged: bool = True,
     pending_writes: bool = False,
+    pre_vote: bool = False,
     timeout: float = RESPONSE_TIMEOUT_S,
 ) -> Iterator[ScriptedCluster]:
     """Start a cluster that you drive step by step, to test a Raft library in a scenario of your own.
@@ -236,6 +239,7 @@ def scripted(
         pending_writes: Whether disk writes are asynchronous. If True, a write completes later, for example when you
             call `cluster.settle`. To make a server's writes hang, add that server to the set
             `cluster.hanging_disks`.
+        pre_vote: Whether the servers use PreVote. The adapter must declare the capability "pre_vote".
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Yields:
@@ -254,5 +258,5 @@ def scripted(
         ([2, 2, 0], None)
     """
     with running(command, timeout) as adapter:
-        options = ClusterOptions(pending_writes=pending_writes)
+        options = ClusterOptions(pending_writes=pending_writes, pre_vote=pre_vote)
         yield ScriptedCluster(adapter, servers, spares, judged=judged, options=options)

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from raftproof.judging.adapter import ScriptedCluster
+from raftproof.judging.adapter import ScriptedCluster, scripted
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.protocol import AdapterError, ClusterSetup, single_entries
+from raftproof.judging.adapter.protocol import AdapterError, ClusterOptions, ClusterSetup, single_entries
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reference import server as reference_adapter
 from raftproof.judging.adapter.replay import Schedule, replay
@@ -26,6 +26,20 @@ def test_an_election_stops_when_it_is_won_and_leaves_other_messages_waiting() ->
     assert cluster.leaders() == {"1": 1}
     assert cluster.logs["2"] == []
     assert [type(message).__name__ for message in cluster.link("1", "3")] == ["RequestVote", "AppendEntries"]
+
+
+def test_a_script_can_turn_pre_vote_on() -> None:
+    with scripted(ReferenceAdapter(), pre_vote=True) as cluster:
+        cluster.ask("timeout", "1")
+        assert {type(message).__name__ for message in cluster.waiting} == {"PreVote"}
+
+
+def test_a_script_is_told_why_a_clock_cannot_tick() -> None:
+    cluster = ScriptedCluster(ReferenceAdapter(), options=ClusterOptions(ticks=True))
+    while cluster.clocks.may_tick("1"):
+        cluster.ask("tick", "1")
+    with pytest.raises(InconclusiveError, match="as far ahead as max_drift allows"):
+        cluster.ask("tick", "1")
 
 
 def test_a_minority_elects_no_leader() -> None:

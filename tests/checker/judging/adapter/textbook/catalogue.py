@@ -274,7 +274,7 @@ APPEND_ENTRIES = {
 }
 
 LEADERS = {
-    "commits-entries-of-older-terms": Mistake({IS_OF_OWN_TERM: ""}, ("batch",)),
+    "commits-entries-of-older-terms": Mistake({IS_OF_OWN_TERM: ""}),
     "commits-entries-of-older-terms-in-batches-of-64": Mistake({IS_OF_OWN_TERM: ""}, max_entries=64),
     "commits-entries-of-older-terms-in-batches-of-300": Mistake({IS_OF_OWN_TERM: ""}, max_entries=300),
     "keeps-the-first-index-of-its-earlier-term": Mistake(
