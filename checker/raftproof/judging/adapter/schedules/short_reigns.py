@@ -23,6 +23,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     replicate,
     step_down,
 )
+from raftproof.model import Network
 from raftproof.oracle.trace_format import (
     Message,
     PreVote,
@@ -64,6 +65,8 @@ class ShortReigns:
         self._has_restarts = rng.chance(0.25)
         self._has_snapshots = rng.chance(0.15)
         self._has_reads = rng.chance(0.4)
+        # Without duplicates, only an answer that was held back can arrive in a later term.
+        self._late_answer_chance = 0.2 if cluster.network is Network.DUPLICATING else 0.5
 
     def play(self) -> None:
         """Play a few short reigns, and a last one that reaches all servers. Raises the errors in END_OF_RUN."""
@@ -84,7 +87,9 @@ class ShortReigns:
         electable = [server for server in cluster.servers if len(self._possible_voters(server)) >= needed]
         successors = set(electable).difference(self._leaders[-1:]) if self._rng.chance(PREFERENCE) else ()
         leader = self._shuffled(successors or electable, preferred=self._leaders)[0]
-        voters = self._shuffled(self._possible_voters(leader))
+        # A vote would refresh what the leader knows of a diverged server, and overtake that server's late answers.
+        undiverged = set(cluster.servers).difference(self._diverged_from(leader)) if self._rng.chance(0.7) else ()
+        voters = self._shuffled(self._possible_voters(leader), preferred=undiverged)
         minority = self._shuffled(set(cluster.servers) - {leader, *voters[:needed]}, preferred=self._rivals[-1:])
         self._depose(leader)
         requests = self._start_rival(minority, leader, voters[0]) if self._has_rivals else []
@@ -193,7 +198,7 @@ class ShortReigns:
         first = self._shuffled(overwritten, preferred=self._leaders if rng.chance(0.5) else ())[:1]
         followers = self._shuffled(set(cluster.servers) - {leader}, preferred=first)
         for follower in followers[: rng.one_of(FOLLOWERS_REACHED)]:
-            self._update(follower, leader, loses_last_answer=rng.chance(0.25))
+            self._update(follower, leader, loses_last_answer=rng.chance(self._late_answer_chance))
         if len(cluster.committed_log) > committed:
             self._let_outsider_campaign()
         self._restart_followers(chance=0.5 * self._has_restarts)
