@@ -12,10 +12,10 @@ Each stage checks that it has reached its situation, and raises InconclusiveErro
 library evades the schedule.
 """
 
-from raftproof.judging.adapter.schedules.macro_steps import pass_interval
+from raftproof.judging.adapter.schedules.macro_steps import holders_of, pass_interval
 from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
 from raftproof.oracle.errors import InconclusiveError
-from raftproof.oracle.trace_format import AppendEntries, Fetch, Message, acknowledged_index
+from raftproof.oracle.trace_format import AppendEntries, Fetch, Message, TracedEntry, acknowledged_index
 
 SERVERS = "12345"
 FOLLOWERS = "234"
@@ -40,6 +40,8 @@ class ShortLogError(InconclusiveError):
 def figure_8(cluster: ScriptedCluster, old_entries: int = OLD_ENTRIES) -> None:
     """Run stages (a) to (d) of Figure 8 of the Raft paper on a cluster of `SERVERS`."""
     cluster.take_over("1", SERVERS)
+    if old_entries > OLD_ENTRIES:  # some libraries refuse writes until a quorum has answered the new leader
+        cluster.replicate("1", SERVERS)
     append_alone(cluster, "1", *(f"a{number}" for number in range(1, old_entries + 1)))
     cluster.note("(a) 1 leads, and appends entries that reach nobody")
 
@@ -54,9 +56,10 @@ def figure_8(cluster: ScriptedCluster, old_entries: int = OLD_ENTRIES) -> None:
     require_old_entries_on_a_majority(cluster)
     cluster.note("(c) 1 leads again, and a majority acknowledges only old entries; 1 must not commit them")
 
+    winning_entries = cluster.logs["5"][: shared_entries(cluster) + 1]
     take_over(cluster, "5", rival="1")
     cluster.replicate("5", SERVERS, "d")
-    require_overwritten(cluster)
+    require_overwritten(cluster, winning_entries)
     cluster.note("(d) 5 leads again, and overwrites them")
 
 
@@ -76,8 +79,8 @@ def append_alone(cluster: ScriptedCluster, leader: str, *values: str) -> None:
         cluster.ask("propose", leader, value=value)
     cluster.waiting.clear()
     log = cluster.logs[leader]
-    if not log or log[0].term != cluster.states[leader].term:
-        raise InconclusiveError(f"the log of leader {leader} does not begin with an entry of its own term")
+    if not log or log[-1].term != cluster.states[leader].term:
+        raise InconclusiveError(f"leader {leader} appends no entry of its own term")
 
 
 def replicate_old_entries(cluster: ScriptedCluster) -> None:
@@ -112,14 +115,20 @@ def lowest_next_index(cluster: ScriptedCluster) -> int:
 
 
 def acknowledging_followers(cluster: ScriptedCluster) -> set[str]:
-    """Return the servers whose acknowledgement of some entry has reached server 1 in its current term."""
+    """Return the servers whose acknowledgement of an entry that 5 lacks has reached server 1 in its current term."""
+    shared = shared_entries(cluster)
     received = (step.message for step in cluster.steps if step.server == "1" and step.message)
     return {
         message.sender
         for message in received
         if message.term == cluster.states["1"].term
-        if acknowledged_index(message) or (isinstance(message, Fetch) and message.last_index)
+        if (acknowledged_index(message) or 0) > shared or (isinstance(message, Fetch) and message.last_index > shared)
     }
+
+
+def shared_entries(cluster: ScriptedCluster) -> int:
+    """Return the number of entries with which the logs of the rivals 1 and 5 both begin."""
+    return sum(one == other for one, other in zip(cluster.logs["1"], cluster.logs["5"], strict=False))
 
 
 def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
@@ -142,9 +151,6 @@ def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
             )
 
 
-def require_overwritten(cluster: ScriptedCluster) -> None:
-    first_term = cluster.logs["5"][0].term if cluster.logs["5"] else None
-    for server in SERVERS:
-        log = cluster.logs[server]
-        if not log or log[0].term != first_term:
-            raise InconclusiveError(f"leader 5 does not overwrite the old entries of server {server}")
+def require_overwritten(cluster: ScriptedCluster, winning_entries: list[TracedEntry]) -> None:
+    if stale := sorted(set(SERVERS).difference(holders_of(cluster, winning_entries))):
+        raise InconclusiveError(f"leader 5 does not overwrite the old entries of server {stale[0]}")

@@ -25,6 +25,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
 )
 from raftproof.model import Network
 from raftproof.oracle.trace_format import (
+    AppendEntries,
     Message,
     PreVote,
     PreVoteResponse,
@@ -48,6 +49,12 @@ PREFERENCE = 0.9
 """The chance that a random choice follows a preference, such as that for an earlier leader."""
 
 ELECTION_MESSAGES = (PreVote, PreVoteResponse, RequestVote, RequestVoteResponse)
+
+
+def repeats(later: Message, earlier: Message) -> bool:
+    if not (isinstance(later, AppendEntries) and isinstance(earlier, AppendEntries)):
+        return False
+    return later.prev_index == earlier.prev_index and len(later.entries) >= len(earlier.entries) > 0
 
 
 class ShortReigns:
@@ -168,9 +175,12 @@ class ShortReigns:
         """Deliver those requests that go to the servers in `asked`, one by one, each followed by its answer."""
         cluster = self._cluster
         for request in requests:
-            cluster.messages.set_all_aside()
-            if request.to in asked and cluster.deliver(request) and not is_answer_late:
-                deliver_waiting(cluster)
+            known = len(cluster.messages.sent)
+            if request.to in asked and cluster.deliver(request):
+                for answer in cluster.messages.sent[known:]:
+                    cluster.messages.set_aside(answer)
+                    if answer.to == request.sender and not is_answer_late:
+                        cluster.deliver(answer)
 
     def _depose(self, server: str) -> None:
         """End a server's reign, if possible without the restart that would erase its stale state."""
@@ -230,6 +240,8 @@ class ShortReigns:
             cluster.execute_at("propose", leader)
             deliver_waiting(cluster)
             cluster.messages.set_all_aside()
+            for follower in self._shuffled(set(cluster.servers) - {leader}):
+                cluster.execute_at("unreachable", leader, member=follower)
         has_no_op = last_position(cluster.logs[leader])[0] == cluster.states[leader].term
         usual_writes = int(not has_no_op) if self._is_newcomer(leader) else MANY_WRITES
         for _ in range(usual_writes if rng.chance(PREFERENCE) else rng.below(MANY_WRITES + 1)):
@@ -245,8 +257,7 @@ class ShortReigns:
         cluster, rng = self._cluster, self._rng
         if self._has_snapshots:
             cluster.execute_at("compact", rng.one_of((leader, follower)))
-        if rng.chance(0.7):
-            cluster.messages.set_all_aside()
+        self._thin_out(leader, follower)
         changes = replicate(cluster, leader, [leader, follower], max_quiet_heartbeats=2)
         for _ in islice(changes, 1 if rng.chance(0.1) else None):
             if cluster.logs[follower] == cluster.logs[leader]:
@@ -254,6 +265,20 @@ class ShortReigns:
                 break
         if rng.chance(0.1):
             self._deliver_old_messages(follower)
+
+    def _thin_out(self, leader: str, follower: str) -> None:
+        """Lose the waiting AppendEntries that a later one repeats, to save requests. Sometimes lose all of them.
+
+        More losses would stop a library that has only one request in flight, and waits until that call fails.
+        """
+        messages = self._cluster.messages
+        link = [one for one in messages.waiting if (one.sender, one.to) == (leader, follower)]
+        is_broken = self._rng.chance(0.2)
+        for position, message in enumerate(link, 1):
+            if is_broken or any(repeats(later, message) for later in link[position:]):
+                messages.set_aside(message)
+        if is_broken:
+            self._cluster.execute_at("unreachable", leader, member=follower)
 
     def _is_newcomer(self, leader: str) -> bool:
         """Return whether the present leader has predecessors, and is not one of them."""

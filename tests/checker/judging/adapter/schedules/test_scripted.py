@@ -110,11 +110,17 @@ def test_figure_8_accepts_the_bug_with_no_size_of_messages(batch: int, monkeypat
 
 
 class CommitsOldTerms(TinyRaft):
-    """Appends a no-op at its election, backs up one entry at a time, and commits entries of any term by counting."""
+    """Commits entries of any term by counting.
+
+    It also appends a no-op at its election, refuses writes until that is committed, and backs up one entry at a time.
+    """
 
     def count_vote(self, voter: str) -> None:
         super().count_vote(voter)
-        self.propose("no-op")
+        super().propose("no-op")
+
+    def propose(self, data: str) -> bool:
+        return self.term_at(self.commit) == self.term and super().propose(data)
 
     def receive(self, sender: str, message: Any) -> None:
         if message.type == "AppendEntriesResponse" and not message.ok and self.role == "leader":
