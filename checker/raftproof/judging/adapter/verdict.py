@@ -479,8 +479,6 @@ def skipped_parts(suite: AdapterSuite) -> Iterator[SkippedPart]:
         yield SkippedPart("the state machine", 'the adapter does not report it ("applied")')
     if suite.results and not any(result.statistics[WRITES_ACKNOWLEDGED] for result in suite.results):
         yield SkippedPart("the answers to writes", 'the adapter reported none ("acknowledged")')
-    if "match" not in suite.observed:
-        yield SkippedPart("wrong match indexes that cause no commit", 'no leader reported its own ("match")')
     yield from (SkippedPart(f'the capability "{name}"', reason) for name, reason in suite.capabilities.cannot.items())
     for result in suite.results:
         yield from (SkippedPart(f"the request {do}", reason) for do, reason in result.unsupported.items())
@@ -490,6 +488,8 @@ def skipped_parts(suite: AdapterSuite) -> Iterator[SkippedPart]:
             yield SkippedPart(
                 f"{'the rest of ' if result.runs else ''}{result.part}", result.skip_reason or result.error
             )
+    if "match" not in suite.observed:
+        yield SkippedPart("wrong match indexes that cause no commit", 'no leader reported its match indexes ("match")')
     if any(isinstance(result.part, TapePart) for result in suite.results) and (missing := never_happened(suite)):
         yield SkippedPart("events that never happened", ", ".join(missing))
     yield ALWAYS_SKIPPED

@@ -33,6 +33,9 @@ FALLBACKS = 6
 FIRST_FINDING_REQUESTS = 200_000
 """The budget in adapter requests for shrinking a report's first finding. A fast adapter needs under a minute for it."""
 
+ENTRIES_PER_REQUEST = 20
+"""A message with this many entries takes about as long as a further request, and counts as one during shrinking."""
+
 TURNING_POINT = Mark("This step triggers the stall", "if the faults end before this step, the cluster does not stall")
 
 
@@ -273,6 +276,9 @@ class Shrinking:
             self.requests += 1
             return None
         self.requests += len(run.cluster.requests)
+        self.requests += sum(
+            len(getattr(one, "entries", ())) // ENTRIES_PER_REQUEST for one in run.cluster.messages.sent
+        )
         if run.cluster.violation is not None and run.cluster.violation.requirement == TIMELY_RESPONSES:
             raise LimitReachedError
         showing = self._schedule_with_failure(run)

@@ -72,6 +72,19 @@ def deliver_outdated_refusal(cluster: AdapterCluster) -> None:
     catch_up(cluster, LEADER, cluster.servers)
 
 
+def reelect_with_pending_read(cluster: AdapterCluster) -> None:
+    """Elect a leader again that was sent a read after its successor's commit, and does not know of that commit."""
+    campaign(cluster, FOLLOWER, [FOLLOWER, THIRD])
+    cluster.execute_at("propose", FOLLOWER)
+    before_the_commit = hold_messages(cluster, LEADER)
+    catch_up(cluster, FOLLOWER, [FOLLOWER, THIRD])
+    cluster.execute_at("read", LEADER)
+    deliver_all(cluster, before_the_commit)
+    cluster.messages.set_all_aside()
+    campaign(cluster, LEADER, [LEADER, THIRD])
+    catch_up(cluster, LEADER, cluster.servers)
+
+
 # Duties that the sweep rarely makes due. The final liveness test gives the leader a few rounds to meet them.
 
 
@@ -284,6 +297,7 @@ class ExactOrderScript(NamedTuple):
 
 EXACT_ORDER_SCRIPTS = (
     ExactOrderScript(deliver_outdated_refusal, batch=1),
+    ExactOrderScript(reelect_with_pending_read, ("read",)),
     ExactOrderScript(request_removal, ("change",)),
     ExactOrderScript(forward_read_into_next_term, ("read",)),
     ExactOrderScript(lose_transfer, ("transfer",)),

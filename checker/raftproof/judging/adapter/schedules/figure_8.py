@@ -23,8 +23,8 @@ FOLLOWERS = "234"
 OLD_ENTRIES = 4
 """How many values are written in the old term. They must fill a message, or the new leader's no-op would join them."""
 
-MANY_OLD_ENTRIES = (128, 512)
-"""The numbers to try next. Most libraries send 64, 100 or a few hundred entries in a message."""
+MANY_OLD_ENTRIES = (129, 513)
+"""How many values are written if fewer did not fill a message. Most libraries send 64 to a few hundred entries."""
 
 ROUNDS = 12
 """The number of heartbeats in each half of stage (c) of Figure 8, not counting those in which the leader backs up.
@@ -36,13 +36,21 @@ Some leaders back up over hundreds of old entries one by one.
 class ShortLogError(InconclusiveError):
     """Raised if the old entries fit into one message with a new entry, so that no follower acknowledges them alone."""
 
+    def __init__(self, problem: str, old_entries: int) -> None:
+        super().__init__(
+            f"{problem}; if the library can limit the entries in a message, set a limit below {old_entries}"
+        )
+
 
 def figure_8(cluster: ScriptedCluster, old_entries: int = OLD_ENTRIES) -> None:
     """Run stages (a) to (d) of Figure 8 of the Raft paper on a cluster of `SERVERS`."""
     cluster.take_over("1", SERVERS)
-    if old_entries > OLD_ENTRIES:  # some libraries refuse writes until a quorum has answered the new leader
+    is_long = old_entries > OLD_ENTRIES
+    if is_long:  # some libraries refuse writes until a quorum has answered the new leader
         cluster.replicate("1", SERVERS)
     append_alone(cluster, "1", *(f"a{number}" for number in range(1, old_entries + 1)))
+    if is_long and any(len(getattr(message, "entries", ())) >= old_entries for message in cluster.messages.sent):
+        raise ShortLogError("one message has room for all old entries", old_entries)  # the rest would only be slow
     cluster.note("(a) 1 leads, and appends entries that reach nobody")
 
     take_over(cluster, "5", rival="1")
@@ -97,21 +105,22 @@ def replicate_old_entries(cluster: ScriptedCluster) -> None:
     cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
     rounds_left = ROUNDS
     while rounds_left:
-        changes, next_index = cluster.changes, lowest_next_index(cluster)
+        changes, positions = cluster.changes, earliest_positions(cluster)
         pass_interval(cluster, "1", FOLLOWERS)
         cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
         if cluster.changes == changes and acknowledging_followers(cluster) >= set(FOLLOWERS):
             return  # more heartbeats would go unanswered, and a leader that checks its quorum would step down
-        rounds_left -= lowest_next_index(cluster) == next_index
+        if earliest_positions(cluster) == positions:
+            rounds_left -= 1
 
 
-def lowest_next_index(cluster: ScriptedCluster) -> int:
-    """Return how far server 1 has backed up for its slowest follower, by the messages of its current term."""
+def earliest_positions(cluster: ScriptedCluster) -> dict[str, int]:
+    """Return the index to which server 1 has backed up for each follower, by the messages of its current term."""
     lowest = dict.fromkeys(FOLLOWERS, len(cluster.logs["1"]))
     for message in cluster.messages.sent:
         if isinstance(message, AppendEntries) and message.term == cluster.states["1"].term and message.to in lowest:
             lowest[message.to] = min(lowest[message.to], message.prev_index)
-    return 1 + max(lowest.values())
+    return lowest
 
 
 def acknowledging_followers(cluster: ScriptedCluster) -> set[str]:
@@ -145,10 +154,9 @@ def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
         if any(entry.term == term for entry in cluster.logs[follower]):
             raise InconclusiveError(f"server {follower} gets an entry of the new term without an AppendEntries for it")
         if follower not in acknowledged_by:
-            raise ShortLogError(
-                f"server {follower} acknowledges no old entry unless it also gets one of the new term; "
-                f"if the library can limit the entries in a message, set the limit to {MANY_OLD_ENTRIES[-1]} or less"
-            )
+            problem = f"server {follower} acknowledges no old entry unless it also gets one of the new term"
+            unshared = cluster.logs["1"][shared_entries(cluster) :]
+            raise ShortLogError(problem, sum(entry.term < term for entry in unshared))
 
 
 def require_overwritten(cluster: ScriptedCluster, winning_entries: list[TracedEntry]) -> None:

@@ -5,6 +5,9 @@ servers, one answer completes a quorum, so it does no harm to count a stale answ
 five. Most reigns end when only a minority has the leader's entries, earlier leaders return, and old messages arrive.
 
 Unlike a tape, a run looks at the logs. So it knows who can win an election, and who must lose it.
+
+The chances in this module are compromises: a rare event keeps the runs short, and a frequent one finds its own bugs
+sooner. After you change one, measure the effect with `python -m benchmarks.textbook`.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -37,10 +40,10 @@ from raftproof.oracle.trace_format import (
 SERVERS = 5
 
 SHORT_REIGNS = (2, 2, 3)
-"""The numbers to draw for the reigns before the last one. State goes stale in one reign, and does harm two later."""
+"""How many short reigns a run may have. State goes stale in one reign, and does harm two later."""
 
 FOLLOWERS_REACHED = (0, 1, 1, 1, 1, 1, 1, 1, 2, 2)
-"""The numbers to draw for the followers that get the entries of a short reign. One is too few to commit them."""
+"""How many followers may get the entries of a short reign. Most often it is one, which is too few to commit them."""
 
 MANY_WRITES = 3
 """A leader usually writes more than a newcomer, so that its log becomes shorter when the newcomer overwrites it."""
@@ -182,16 +185,18 @@ class ShortReigns:
                     if answer.to == request.sender and not is_answer_late:
                         cluster.deliver(answer)
 
-    def _depose(self, server: str) -> None:
+    def _depose(self, server: str, may_restart: bool = True) -> None:
         """End a server's reign, if possible without the restart that would erase its stale state."""
         cluster, states = self._cluster, self._cluster.states
-        newest = max(cluster.servers, key=lambda other: states[other].term)
+        newest = max(cluster.servers, key=lambda other: (states[other].term, states[other].role != "leader"))
         if states[server].role == "leader" and states[server].term < states[newest].term:
-            cluster.messages.set_all_aside()
-            complete(replicate(cluster, server, [server, newest], max_quiet_heartbeats=1))
+            known = len(cluster.messages.sent)
+            cluster.execute_at("heartbeat", server)
+            self._exchange(cluster.messages.sent[known:], [newest])
         if states[server].role == "leader":
             cluster.execute_at("check_quorum", server)
-        step_down(cluster, server)
+        if may_restart:
+            step_down(cluster, server)
 
     def _possible_voters(self, candidate: str) -> list[str]:
         positions = {server: last_position(log) for server, log in self._cluster.logs.items()}
@@ -255,6 +260,8 @@ class ShortReigns:
     def _update(self, follower: str, leader: str, loses_last_answer: bool = False) -> None:
         """Replicate the leader's log to one follower. Sometimes the link fails after the first change."""
         cluster, rng = self._cluster, self._rng
+        if rng.chance(0.3):  # an old leader may learn of the new term from a refusal instead
+            self._depose(follower, may_restart=False)
         if self._has_snapshots:
             cluster.execute_at("compact", rng.one_of((leader, follower)))
         self._thin_out(leader, follower)

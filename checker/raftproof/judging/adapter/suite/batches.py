@@ -136,23 +136,33 @@ class BatchRunner:
                 search_after_unsafe_deviations(self._runs)
 
     def _run_script(self, part: ScriptPart) -> None:
-        """Run a script as far as the library allows, and then replay its events with all checks enabled."""
-        setup, script = part.setup, SCRIPTS[part.name]
-        for run in (script.run, *script.with_longer_log):
-            cluster = ScriptedCluster(self._adapter, setup.members, setup.spares, judged=False, options=setup.options)
-            self.result.skip_reason = ""
-            try:
-                run(cluster)
-            except NoResponseError:
-                raise
-            except InconclusiveError as error:
-                self.result.skip_reason = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
-                if isinstance(error, ShortLogError):
-                    continue
-            except (StoppedError, AdapterError):
-                self._runs.add(FinishedRun(cluster))  # the replay may not show it again
-            break
-        self._run_schedule(Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events)))
+        """Run a script as far as the library allows, and then replay its events with all checks enabled.
+
+        If the script needs a longer log, its slower variants are tried, and the first that gets further is replayed.
+        """
+        script = SCRIPTS[part.name]
+        schedule, is_too_short = self._attempt_script(script.run, part.setup)
+        for run in script.with_longer_log:
+            if is_too_short and self._runs.may_go_on(math.inf):
+                longer, is_too_short = self._attempt_script(run, part.setup)
+                schedule = schedule if is_too_short else longer
+        self._run_schedule(schedule)
+
+    def _attempt_script(self, run: Callable[[ScriptedCluster], None], setup: ClusterSetup) -> tuple[Schedule, bool]:
+        """Run a script without checks. Return its events, and whether it ended because its log was too short."""
+        cluster = ScriptedCluster(self._adapter, setup.members, setup.spares, judged=False, options=setup.options)
+        self.result.skip_reason = ""
+        is_too_short = False
+        try:
+            run(cluster)
+        except NoResponseError:
+            raise
+        except InconclusiveError as error:
+            self.result.skip_reason = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
+            is_too_short = isinstance(error, ShortLogError)
+        except (StoppedError, AdapterError):
+            self._runs.add(FinishedRun(cluster))  # the replay may not show it again
+        return Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events)), is_too_short
 
     def _run_short_scripts(self, part: ShortScriptsPart) -> None:
         for script in takewhile(lambda _: self._runs.may_go_on(math.inf), part.short_scripts):
@@ -176,7 +186,7 @@ class BatchRunner:
                     messages = depose_leader(cluster, operation)[position:]
                     if messages:
                         reach_old_leader(cluster, messages[0])
-                self._end_reigns(cluster)
+                self._end_perhaps_with_liveness_test(cluster)
                 if len(messages) <= 1:
                     break
 
@@ -188,9 +198,9 @@ class BatchRunner:
                 return
             with suppress(*END_OF_RUN):
                 ShortReigns(cluster, rng).play()
-            self._end_reigns(cluster)
+            self._end_perhaps_with_liveness_test(cluster)
 
-    def _end_reigns(self, cluster: AdapterCluster) -> None:
+    def _end_perhaps_with_liveness_test(self, cluster: AdapterCluster) -> None:
         if self._runs.rng.chance(REIGN_LIVENESS_CHANCE):
             self._end_with_liveness_test(cluster)
         else:

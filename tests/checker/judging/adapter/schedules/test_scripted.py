@@ -11,8 +11,9 @@ from raftproof.judging.adapter.protocol import AdapterError, ClusterOptions, Clu
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reference import server as reference_adapter
 from raftproof.judging.adapter.replay import Schedule, replay
-from raftproof.judging.adapter.schedules.figure_8 import SERVERS, figure_8
+from raftproof.judging.adapter.schedules.figure_8 import SERVERS, ShortLogError, figure_8
 from raftproof.judging.adapter.suite.scheduler import AdapterSuite
+from raftproof.kit import Cluster
 from raftproof.oracle.errors import InconclusiveError
 from tests.checker.judging.adapter.adapters import Ask, Changed, by_scripts, lying, mutant, responding
 from tests.checker.judging.adapter.designs.templates import PlainAdapter
@@ -142,6 +143,19 @@ def test_the_suite_finds_figure_8_although_it_cannot_limit_the_messages(
     judgement = by_scripts(type("Unlimited", (PlainAdapter,), settings), 5, fail_fast=True)
     assert judgement.violation.requirement == "Leader Completeness"
     assert str(judgement).count("receives the write") < 5
+
+
+@pytest.mark.parametrize(
+    ("max_uncommitted", "advice"), [(16, "gets one of the new term; .* 16"), (999, "has room.* 129")]
+)
+def test_a_long_figure_8_names_the_limit_that_it_needs(max_uncommitted: int, advice: str) -> None:
+    class Capped(CommitsOldTerms):
+        def propose(self, data: str) -> bool:
+            return len(self.log) - self.commit < max_uncommitted and super().propose(data)
+
+    settings = {"library": Capped, "can": (), "declared_options": {"max_entries": (999,)}}
+    with pytest.raises(ShortLogError, match=advice):
+        figure_8(ScriptedCluster(Cluster("capped", type("Capped", (PlainAdapter,), settings)), SERVERS), 129)
 
 
 @pytest.mark.parametrize(

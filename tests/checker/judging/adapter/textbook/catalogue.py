@@ -293,6 +293,16 @@ LEADERS = {
             **after(COUNTS_VOTE, "r->old_match[voter] = 0;"),
         }
     ),
+    "keeps-its-match-indexes-if-a-refusal-deposes-it": Mistake(
+        {
+            **remembers_match_indexes("r->old_match[m->from] = m->index;"),
+            **before(
+                "        become(r, RAFT_FOLLOWER);\n        set_vote(",
+                "if (r->role == RAFT_LEADER && m->type != RAFT_APPEND_RESPONSE)"
+                "    memset(r->old_match, 0, sizeof r->old_match);",
+            ),
+        }
+    ),
     "keeps-the-acknowledgements-of-overwritten-entries": Mistake(
         {
             HOLDS_ENTRY: "if (r->by_index[index] & only(id)) holders",
@@ -337,6 +347,7 @@ EXTENSIONS = {
         },
         ("applied", "read"),
     ),
+    "keeps-its-pending-reads": Mistake({"    r->read_round = 0;\n    r->read_count = 0;\n": ""}, ("applied", "read")),
     "installs-an-outdated-snapshot": Mistake(
         {
             "if (m->index > r->commit) install_snapshot": "if (m->index > r->snapshot.index) install_snapshot",
