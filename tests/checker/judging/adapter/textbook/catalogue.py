@@ -61,6 +61,9 @@ def caches_the_last_term(condition: str) -> Edits:
     return {**after(APPENDS, update), LAST_TERM: use}
 
 
+STARTS_WITH_A_HEARTBEAT = {STARTS_NEXT_INDEX: "r->progress[id].next = r->last + 1;"}
+"""No mistake, but a common design: a new leader's first message has no entries."""
+
 TRACKS_TRANSFERS = {
     **after(BECOMES, "r->is_transferring = false;"),
     **after("    send_to(r, target, (RaftMessage){.type = RAFT_TIMEOUT_NOW});\n", "r->is_transferring = true;"),
@@ -237,7 +240,7 @@ APPEND_ENTRIES = {
     "checks-only-the-length-of-its-log": Mistake({IS_CONSISTENT: "} else if (m->index <= r->last) {"}),
     "does-not-check-a-heartbeat": Mistake(
         {
-            STARTS_NEXT_INDEX: "r->progress[id].next = r->last + 1;",  # so that a heartbeat comes first
+            **STARTS_WITH_A_HEARTBEAT,
             IS_CONSISTENT: "} else if (m->entry_count ? has_entry(r, m->index, m->index_term) : m->index <= r->last) {",
         }
     ),
@@ -250,12 +253,14 @@ APPEND_ENTRIES = {
     "keeps-conflicting-entries": Mistake(
         {"has_entry(r, m->index + known + 1, m->entries[known].term)": "m->index + known < r->last"}
     ),
-    "commits-up-to-its-last-entry": Mistake({FOLLOWER_COMMITS: "commit_up_to(r, min(m->commit, r->last));"}),
+    "commits-up-to-its-last-entry": Mistake(
+        {FOLLOWER_COMMITS: "commit_up_to(r, min(m->commit, r->last));"}, ("batch",)
+    ),
     "commits-after-a-refusal": Mistake(
         after("        response.ok = false;\n", "commit_up_to(r, min(m->commit, r->last));")
     ),
     "commits-what-it-appends": Mistake({FOLLOWER_COMMITS: "commit_up_to(r, response.index);"}),
-    "acknowledges-its-whole-log": Mistake(after(FOLLOWER_COMMITS, "response.index = r->last;")),
+    "acknowledges-its-whole-log": Mistake(after(FOLLOWER_COMMITS, "response.index = r->last;"), ("batch",)),
     "skips-the-check-up-to-its-match-with-the-previous-leader": Mistake(TRUSTS_ITS_MATCH),
     "commits-up-to-its-match-with-the-previous-leader": Mistake(
         {
@@ -263,7 +268,8 @@ APPEND_ENTRIES = {
                 "r->matched = min(r->last, max(r->matched, response.index));"
                 "commit_up_to(r, min(m->commit, r->matched));"
             )
-        }
+        },
+        ("batch",),
     ),
     "keeps-its-match-if-the-same-leader-returns": Mistake(
         {
@@ -324,7 +330,7 @@ LEADERS = {
     ),
     "takes-its-last-index-for-the-acknowledged-one": Mistake({RECORDS_MATCH: "progress->match = r->last;"}),
     "takes-a-refusal-for-an-acknowledgement": Mistake(
-        {"    if (m->ok) {\n": "    if (m->ok || m->hint == r->commit) {\n"}
+        {**STARTS_WITH_A_HEARTBEAT, "    if (m->ok) {\n": "    if (true) {\n"}
     ),
     "starts-match-indexes-at-the-next-index": Mistake(before(STARTS_NEXT_INDEX, "r->progress[id].match =")),
     "commits-after-one-acknowledgement": Mistake(
@@ -363,7 +369,7 @@ EXTENSIONS = {
     "changes-members-before-its-first-commit": Mistake({" && r->commit >= r->no_op_index": ""}, ("change",)),
     "keeps-the-members-of-an-overwritten-change": Mistake(
         {"r->members = members_at(r, last);": "if (last == r->snapshot.index) r->members = members_at(r, last);"},
-        ("change",),
+        ("change", "change_voters"),
     ),
 }
 

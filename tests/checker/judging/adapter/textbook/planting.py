@@ -13,7 +13,7 @@ Edits = Mapping[str, str]
 
 
 class Mistake(NamedTuple):
-    """The edits of raft.c that plant a mistake, and the capabilities without which no run can show its harm.
+    """The edits of raft.c that plant a mistake, and the capabilities that the judge needs to show its harm.
 
     If `max_entries` is set, the library sends that many entries in a message, and its adapter cannot change the limit.
     """
