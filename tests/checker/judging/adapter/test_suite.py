@@ -292,5 +292,5 @@ def test_a_run_that_ends_early_does_not_blame_the_adapter() -> None:
 def test_not_covered_begins_with_the_missing_capabilities() -> None:
     template = [sys.executable, str(TEMPLATES / "python" / "adapter.py")]
     first = judge_adapter(template, only=["self-check"], workers=1).skipped[0]
-    assert "pending and failing writes, the library's own timers" in first.name
+    assert "pending and failing writes, failures of blocking writes, the library's own timers" in first.name
     assert "crashes within a step" not in first.name

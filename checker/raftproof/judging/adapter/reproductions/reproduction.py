@@ -33,7 +33,7 @@ FALLBACKS = 6
 FIRST_FINDING_REQUESTS = 200_000
 """The budget in adapter requests for shrinking a report's first finding. A fast adapter needs under a minute for it."""
 
-ENTRIES_PER_REQUEST = 20
+ENTRIES_PER_REQUEST = 50
 """A message with this many entries takes about as long as a further request, and counts as one during shrinking."""
 
 TURNING_POINT = Mark("This step triggers the stall", "if the faults end before this step, the cluster does not stall")
