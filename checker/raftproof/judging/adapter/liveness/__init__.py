@@ -18,7 +18,6 @@ from raftproof.judging.adapter.liveness.fair_schedule import NEEDED_REQUESTS
 from raftproof.judging.adapter.liveness.goals import GOALS_OF_A_LEADER
 from raftproof.judging.adapter.liveness.quorums import (
     find_blocked_set,
-    last_position,
     live_sets,
     members_of,
     must_recover,
@@ -38,7 +37,6 @@ __all__ = [
     "NEEDED_REQUESTS",
     "Stall",
     "find_blocked_set",
-    "last_position",
     "live_sets",
     "members_of",
     "must_recover",

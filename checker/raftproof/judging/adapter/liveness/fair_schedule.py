@@ -16,13 +16,17 @@ from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties.run_history import FROM_LEADER
 from raftproof.judging.adapter.liveness.quorums import (
     is_established,
-    last_position,
     may_be_transferring,
     must_recover,
     once_removed_servers,
     removed_servers,
 )
-from raftproof.judging.adapter.schedules.macro_steps import QUIET_DELIVERIES, complete, deliver_until_quiet
+from raftproof.judging.adapter.schedules.macro_steps import (
+    QUIET_DELIVERIES,
+    complete,
+    deliver_until_quiet,
+    last_position,
+)
 from raftproof.oracle import trace_format as msg
 
 NEEDED_REQUESTS = ("timeout", "heartbeat")

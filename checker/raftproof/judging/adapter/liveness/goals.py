@@ -4,7 +4,8 @@ from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
 from raftproof.judging.adapter.liveness.fair_schedule import FairSchedule, tells_hearing
-from raftproof.judging.adapter.liveness.quorums import last_position, members_of, once_removed_servers
+from raftproof.judging.adapter.liveness.quorums import members_of, once_removed_servers
+from raftproof.judging.adapter.schedules.macro_steps import last_position
 
 Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "stability", "change", "transfer"]
 

@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness.fair_schedule import FairSchedule
-from raftproof.judging.adapter.liveness.quorums import configurations_in_use, last_position, lasting_voters, members_of
+from raftproof.judging.adapter.liveness.quorums import configurations_in_use, lasting_voters, members_of
+from raftproof.judging.adapter.schedules.macro_steps import last_position
 from raftproof.oracle.trace_format import TimeoutNow
 
 FAULTLESS_EVENTS = ("deliver", "propose", "read", "change", "change_voters", "compact", "apply", "sync", "complete")

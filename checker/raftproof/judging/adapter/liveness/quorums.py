@@ -1,9 +1,10 @@
 """Decide when Raft guarantees progress: which servers form the necessary quorums, and which leader must stay."""
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator
 from itertools import combinations, pairwise
 
 from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.schedules.macro_steps import last_position
 from raftproof.oracle import trace_format as msg
 
 
@@ -98,8 +99,3 @@ def is_established(cluster: AdapterCluster, server: str, live: Collection[str]) 
 def may_be_transferring(cluster: AdapterCluster, term: int) -> bool:
     """Return whether the leader of `term` may have been asked to transfer leadership, directly or via a follower."""
     return any(executed.event.do == "transfer" and executed.before.term == term for executed in cluster.executed)
-
-
-def last_position(log: Sequence[msg.TracedEntry]) -> tuple[int, int]:
-    """Return the term and the index of the last entry, by which Raft compares logs (section 5.4.1)."""
-    return log[-1].term if log else 0, len(log)

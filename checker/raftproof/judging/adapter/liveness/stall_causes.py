@@ -10,7 +10,8 @@ from collections.abc import Iterator, Sequence
 from raftproof.judging.adapter.cluster import AdapterCluster, Executed
 from raftproof.judging.adapter.duties.run_history import FROM_LEADER, VOTE_REQUESTS
 from raftproof.judging.adapter.liveness.goals import UnmetGoal
-from raftproof.judging.adapter.liveness.quorums import last_position, members_of
+from raftproof.judging.adapter.liveness.quorums import members_of
+from raftproof.judging.adapter.schedules.macro_steps import last_position
 from raftproof.oracle import trace_format as msg
 
 VOTE_RESPONSES = (msg.RequestVoteResponse, msg.PreVoteResponse)

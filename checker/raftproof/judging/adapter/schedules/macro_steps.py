@@ -248,6 +248,11 @@ def replicate(
             return
 
 
+def last_position(log: Sequence[TracedEntry]) -> tuple[int, int]:
+    """Return the term and the index of the last entry, by which Raft compares logs (section 5.4.1)."""
+    return log[-1].term if log else 0, len(log)
+
+
 def holders_of(cluster: AdapterCluster, entries: list[TracedEntry]) -> list[str]:
     return [server for server in cluster.servers if cluster.logs[server][: len(entries)] == entries]
 

@@ -15,7 +15,6 @@ from itertools import islice
 
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.liveness.quorums import last_position
 from raftproof.judging.adapter.schedules.macro_steps import (
     ELECTION_ATTEMPTS,
     campaign,
@@ -23,6 +22,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     deliver_until_quiet,
     deliver_waiting,
     holders_of,
+    last_position,
     replicate,
     step_down,
 )

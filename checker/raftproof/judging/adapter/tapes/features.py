@@ -23,7 +23,8 @@ from zlib import crc32
 import msgspec
 
 from raftproof.judging.adapter.cluster import AdapterCluster, Executed
-from raftproof.judging.adapter.liveness import find_blocked_set, last_position
+from raftproof.judging.adapter.liveness import find_blocked_set
+from raftproof.judging.adapter.schedules.macro_steps import last_position
 from raftproof.judging.adapter.tapes.interpreter import TapeInterpreter
 from raftproof.judging.adapter.tapes.operations import Tape
 from raftproof.oracle.trace_format import (

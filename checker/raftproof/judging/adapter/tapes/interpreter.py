@@ -11,10 +11,10 @@ from typing import Any, cast
 from msgspec.structs import replace
 
 from raftproof.judging.adapter.cluster import AdapterCluster, Executed
-from raftproof.judging.adapter.liveness import find_blocked_set, last_position, must_recover, removed_servers
+from raftproof.judging.adapter.liveness import find_blocked_set, must_recover, removed_servers
 from raftproof.judging.adapter.network import Link
 from raftproof.judging.adapter.protocol import ClusterEvent, EventKind, Membership
-from raftproof.judging.adapter.schedules.macro_steps import sticky_followers
+from raftproof.judging.adapter.schedules.macro_steps import last_position, sticky_followers
 from raftproof.judging.adapter.tapes.operations import (
     EVERYONE,
     FAILS_CALLS,
