@@ -60,7 +60,7 @@ def measure_mutants(names: Sequence[str], seeds: int) -> None:
         for number in range(seeds):
             with patch.object(clusters, "narrate", wraps=clusters.narrate) as narrate:
                 if fails(check, schedules(servers=3), 100, number):
-                    narrated_run, _ = narrate.call_args.args
+                    _, narrated_run, _ = narrate.call_args.args
                     events.append(len(narrated_run.schedule.events))
         print(f"{name}: found with {len(events)} of {seeds} seeds; events: {events}", flush=True)
         lengths += events
