@@ -435,7 +435,10 @@ def check_position(sequence: ActionSequence, message: msg.AppendEntriesResponse 
     if type(message) is msg.AppendEntriesResponse:
         matched = sequence.acknowledged_in(sequence.now.current_term)
         if message.success and message.index > matched:
-            reason = f"it acknowledges index {message.index}, but its log is known to match only up to index {matched}"
+            reason = (
+                f"it acknowledges index {message.index} to server {message.to} in term {message.term}, but its "
+                f"log is known to match that of the term's leader only up to index {matched}"
+            )
             sequence.deviate(StepViolation("HandleAppendEntries", reason, "acknowledge-unmatched-entries"))
     elif type(message) is msg.Fetch and not sequence.now.log.contains(message.last_index, message.last_term):
         entry = f"entry {message.last_index} of term {message.last_term}"

@@ -13,12 +13,12 @@ from raftproof.oracle.server_state import SpecServer
 
 def reason_about_elections(guard: str, server: SpecServer, given: Mapping[str, Any]) -> str:  # noqa: C901
     """Explain why an election guard is false, or return "" for other guards. `given` holds the action's parameters."""
-    term = server.current_term
+    term, role = server.current_term, server.reported_role
     match guard:
         case "time-out-while-leading":
             return f"it starts an election, although it leads term {term}"
         case "ask-for-votes-as-follower":
-            return f"it asks for votes in term {term}, although it is a {server.role}"
+            return f"it asks for votes in term {term}, although it is a {role}"
         case "skip-terms":
             return f"it moves from term {term} to term {given['t']}, in which no server has started an election"
         case "vote-in-another-term":
@@ -40,7 +40,7 @@ def reason_about_elections(guard: str, server: SpecServer, given: Mapping[str, A
         case "grant-pre-vote-for-an-old-term":
             return f"it grants a pre-vote for term {given['t']}, although it has already reached term {term}"
         case "lead-without-candidacy":
-            return f"it becomes the leader of term {term}, although it is a {server.role} and not a candidate"
+            return f"it becomes the leader of term {term}, although it is a {role} and not a candidate"
         case "lead-without-a-quorum":
             votes = f"the votes of only {servers_text(given['q'])}" if given["q"] else "no votes"
             return f"it becomes the leader of term {term} with {votes}, which is no quorum of {server.configuration}"
@@ -54,7 +54,8 @@ def reason_about_logs(guard: str, server: SpecServer, given: Mapping[str, Any]) 
         case "append-of-any-term":
             return f"it appends an entry of term {given['e'].term} as the leader of term {term}"
         case "append-entries-from-anyone":
-            return f"it sends AppendEntries in term {request.term}, although it is a {server.role} and not the leader"
+            role = server.reported_role
+            return f"it sends AppendEntries in term {request.term}, although it is a {role} and not the leader"
         case "send-more-than-the-log":
             return f"it sends a request that ends at index {given['last']}, but its log ends at index {log.last}"
         case "claim-more-as-committed":
@@ -114,6 +115,11 @@ def reason_about_commits(guard: str, server: SpecServer, given: Mapping[str, Any
             return f"it appends a membership change before it has committed an entry of its own term {term}"
         case "know-more-after-restart":
             return f"it restarts with the commit index {given['commit']}, but had only reached {server.commit_index}"
+        case "apply-more-on-restart":
+            members = f"the members of entry {given['i']}, {server.configuration_at(given['i'])}"
+            reason = f"it restarts with {members}, but its commit index is {given['commit']}"
+            advice = "; if the library saves its committed members, report a commit index that includes their entry"
+            return reason + (advice if given["i"] <= server.commit_index else "")
     return ""
 
 

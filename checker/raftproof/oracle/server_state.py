@@ -56,12 +56,25 @@ class SpecServer(msgspec.Struct, frozen=True, gc=False):
     """Whether the server has led this term without recording a vote, which counts as a vote for itself."""
     has_late_entry: bool = False
     """Whether the server is the only voter, and may have stored its last entry after that entry's term had ended."""
+    is_pre_candidate: bool = False
+    is_campaign_open: bool = False
+    """Whether the server has stopped campaigning only to ask for pre-votes, so that it may still win its term."""
 
     @property
     def role(self) -> str:
         if self.leader:
             return "leader"
         return "candidate" if self.candidate else "follower"
+
+    @property
+    def reported_role(self) -> str:
+        """The role as the trace names it. In the specification, a pre-candidate is a follower."""
+        return "pre-candidate" if self.is_pre_candidate and self.role == "follower" else self.role
+
+    @property
+    def last_committed(self) -> int:
+        """The last entry that the server may apply. A library may store a commit index that is ahead of its log."""
+        return min(self.commit_index, self.log.last)
 
     @property
     def first_configuration(self) -> TraceConfiguration:
@@ -89,7 +102,7 @@ class SpecServer(msgspec.Struct, frozen=True, gc=False):
         known: dict[str, Any] = {
             "term": self.current_term,
             "vote": self.voted_for or "none",
-            "role": self.role,
+            "role": self.reported_role,
             "commit": self.commit_index,
             "log": str(self.log),
             "configuration": str(self.configuration),

@@ -280,6 +280,11 @@ class TraceState(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown
     votes: frozenset[ServerName] | None = None
     configuration: TraceConfiguration | None = None
 
+    @property
+    def last_committed(self) -> int:
+        """The last entry that the server may apply. A library may store a commit index that is ahead of its log."""
+        return min(self.commit, self.last)
+
     def described(self) -> dict[str, Any]:
         return {
             "term": self.term,

@@ -276,7 +276,7 @@ class AdapterCluster:
 
         Always False unless the `lagging_apply` option is on.
         """
-        return self.setup.options.lagging_apply and self.applied[server] < self.states[server].commit
+        return self.setup.options.lagging_apply and self.applied[server] < self.states[server].last_committed
 
     def supports(self, do: str) -> bool:
         """Return whether the adapter supports a request in this run. `do` is the request's name, such as "compact"."""
@@ -518,7 +518,7 @@ class AdapterCluster:
 
     def _view_of(self, server: str) -> ReportedServer:
         state = self.states[server]
-        applied = self.applied[server] if "applied" in self.can else state.commit
+        applied = self.applied[server] if "applied" in self.can else state.last_committed
         return view_of(server, state, self.logs[server], applied, self.pending[server], self._first_configuration)
 
     def deviation_of(self, neglect: Neglect) -> Deviation:
@@ -551,7 +551,7 @@ class AdapterCluster:
                 self.clocks.tick(server)
             case "compact":
                 is_behind = self.has_unapplied_entries(server)
-                self.snapshots[server] = self.applied[server] if is_behind else self.states[server].commit
+                self.snapshots[server] = self.applied[server] if is_behind else self.states[server].last_committed
             case "sync":
                 self._synced[server] += 1
             case "complete":
@@ -614,11 +614,15 @@ class AdapterCluster:
             self.applied[server] = step.applied.keep + len(step.applied.entries)
         elif step.event == "start":
             self.applied[server] = 0
-        if type(step.message) is InstallSnapshot and before is not None and state.commit > before.commit:
+        if (
+            type(step.message) is InstallSnapshot
+            and before is not None
+            and state.last_committed > before.last_committed
+        ):
             index = self.snapshots[server] = step.message.index
             if step.log is None and state.last == index:  # a step need not report the entries of a snapshot
                 log[:] = self.committed_log[:index]
-        if state.commit > len(self.committed_log):
+        if state.last_committed > len(self.committed_log):
             self.committed_log = log[: state.commit]
 
 

@@ -9,14 +9,17 @@ and gets the earliest one that is left. That choice demands the least of the ser
 
 import re
 from collections import Counter, OrderedDict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
+from typing import NamedTuple
 
 import msgspec
 
 from raftproof.judging.trace.guards import ANSWER_WRITE, UNCOMMITTED_WRITE
+from raftproof.judging.trace.missing_servers import MissingServers, UnprovedDeviation
 from raftproof.judging.trace.network import MAX_REMEMBERED
 from raftproof.judging.trace.properties import EntryId, violation
 from raftproof.oracle import trace_format as msg
+from raftproof.oracle.action_inference import FROM_LEADER
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import SpecLog
@@ -31,9 +34,6 @@ MAX_OPEN_WRITES = 1_000
 MAX_COPIES = 1_000
 """The maximum number of log entries to remember per written value, for acknowledged and for other entries alike."""
 
-UNKNOWN_VALUE = ""
-"""A placeholder for the value of an entry that may contain a write, but whose `data` was not recorded."""
-
 
 def contains_value(data: str | None, value: str) -> bool:
     """Return whether a log entry's `data` equals a written value, or contains that value as a word."""
@@ -42,25 +42,40 @@ def contains_value(data: str | None, value: str) -> bool:
     return value in VALUE.findall(data) or bool(re.search(rf"(?<![^\W_]){re.escape(value)}(?![^\W_])", data))
 
 
+class Answer(NamedTuple):
+    """An acknowledgement whose entry is not committed yet.
+
+    `entries` are those that it can be about, because they existed when `server` answered. If there were too few, the
+    set is empty, and any later entry may be meant.
+    """
+
+    server: str
+    value: str
+    entries: frozenset[EntryId]
+
+
 class Writes(msgspec.Struct, gc=False):
     """The log entries that contain one written value, and the acknowledgements to clients that they must justify.
 
     Attributes:
         free: The entries that are not yet matched with an acknowledgement.
         taken: The indexes of the committed entries that are matched with acknowledgements, in ascending order.
-        waiting: For each acknowledgement whose entry is not yet committed, the server that has answered.
+        waiting: The acknowledgements whose entries are not yet committed, oldest first.
         has_forgotten: Whether `free` has lost an entry because of MAX_COPIES.
     """
 
     free: tuple[EntryId, ...] = ()
     taken: tuple[int, ...] = ()
-    waiting: tuple[str, ...] = ()
+    waiting: tuple[Answer, ...] = ()
     has_forgotten: bool = False
 
     def add(self, entry: EntryId) -> None:
         if entry not in self.free and not (self.taken and entry.at <= self.taken[-1]):
             self.has_forgotten |= len(self.free) == MAX_COPIES
             self.free = (*self.free[1 - MAX_COPIES :], entry)
+
+    def remove(self, entry: EntryId) -> None:
+        self.free = tuple(other for other in self.free if other != entry)
 
     def take_committed(self, committed: SpecLog) -> list[int]:
         """Match the waiting acknowledgements with the earliest committed entries, and return their indexes."""
@@ -78,6 +93,49 @@ class Writes(msgspec.Struct, gc=False):
             for entry in self.free
             if committed.contains(entry.at, entry.term) or not is_displaced(entry, committed)
         ]
+
+
+class EntriesWithoutData:
+    """Tells the no-ops in a recording from the writes whose `data` was not recorded. Both lack that field.
+
+    The step that first shows an entry decides. What a leader appends at its election is never a write.
+
+    Attributes:
+        requested: The entries that are probably writes, because a request has caused them, or may have.
+        possible: Those entries, and the other ones that may be writes, such as a no-op that a leader appends late.
+    """
+
+    def __init__(self) -> None:
+        self.requested = Writes()
+        self.possible = Writes()
+        self._last_seen: dict[int, int] = {}
+        self._last_at_election: dict[int, int] = {}
+
+    def is_from_election(self, entry: EntryId) -> bool:
+        return entry.at <= self._last_at_election.get(entry.term, 0)
+
+    def note(self, index: int, entry: msg.TracedEntry, step: msg.TraceStep, before: SpecServer) -> None:
+        """Classify an entry that `step` reports. `before` is the state of its server before the step."""
+        entry_id = EntryId(index, entry.term)
+        state = step.state
+        last_seen = self._last_seen.get(entry.term, 0)
+        is_own = state.role == "leader" or (state.vote == step.server and type(step.message) not in FROM_LEADER)
+        if before.log.contains(index, entry.term) or (index <= last_seen and not is_own):
+            if entry.data and entry_id in self.possible.free:
+                self.possible.remove(entry_id)
+                self.requested.remove(entry_id)
+            return
+        self._last_seen[entry.term] = index
+        is_in_office = before.leader and before.current_term == entry.term
+        is_proposal = step.event == "propose" and (is_in_office or index == state.last)  # a sole voter may do both
+        if is_own and not is_in_office and not is_proposal:
+            self._last_at_election[entry.term] = index
+        elif not (entry.data or entry.configuration):
+            self.possible.add(entry_id)
+            is_forwarded = type(step.message) is msg.Other
+            # If the leader's own step is not recorded, only the first entry of its term looks like a no-op.
+            if is_proposal or (is_forwarded if is_own else last_seen > 0):
+                self.requested.add(entry_id)
 
 
 class AcknowledgedWrites:
@@ -101,32 +159,35 @@ class AcknowledgedWrites:
         self._owners = OrderedDict[int, str]()  # the value whose acknowledgement has taken each index
         self._requests = Counter[str]()
         self._disks: dict[str, SpecLog] = {}
-        self._has_data = False
+        self._without_data = EntriesWithoutData()
 
     def note_request(self, value: str) -> None:
         """Count a client's request to write `value`, so that surplus acknowledgements are recognized as repeats."""
         self._requests[value] += 1
 
-    def note_logs(self, step: msg.TraceStep, is_elected: bool) -> None:
-        """Remember the entries that a step stores. `is_elected` is true if its server has just become the leader."""
+    def note_logs(self, step: msg.TraceStep, before: SpecServer) -> None:
+        """Remember the entries that a step stores. `before` is the state of its server before the step."""
         if step.disk and (change := step.disk.log):
             disk = self._disks.get(step.server, SpecLog())
             self._disks[step.server] = disk.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
         for index, entry in enumerate(step.log.entries, step.log.keep + 1) if step.log else ():
-            for value in self._values_in(entry, step, is_elected):
+            if self._is_recording:
+                self._without_data.note(index, entry, step, before)
+            for value in (entry.data, *VALUE.findall(entry.data)) if entry.data else ():
                 self._by_value.setdefault(value, Writes()).add(EntryId(index, entry.term))
         while len(self._by_value) > MAX_REMEMBERED:
             self._by_value.popitem(last=False)
 
-    def _values_in(self, entry: msg.TracedEntry, step: msg.TraceStep, is_elected: bool) -> list[str]:
-        if entry.data:
-            self._has_data = True
-            return [entry.data, *VALUE.findall(entry.data)]
-        # A no-op has no data either. It is what a leader appends at its election, and its followers then store.
-        may_be_write = step.event == "propose" or (
-            not is_elected and (step.state.role == "leader" or not self._has_data)
-        )
-        return [UNKNOWN_VALUE] if self._is_recording and may_be_write and not entry.configuration else []
+    def excuse_missing_data(self, entry: EntryId, applied: str | None) -> bool:
+        """Return whether a gap in the recording may explain why an entry has `data` either in the logs or when applied.
+
+        If so, the trace is inconclusive, because the state machine may also have received the wrong command.
+        """
+        if not self._is_recording or (applied is not None and self._without_data.is_from_election(entry)):
+            return False
+        where = "in the logs" if applied else 'in "applied"'
+        self.doubts.setdefault("applied", f'entry {entry.at} has no "data" {where}, so its command cannot be compared')
+        return True
 
     def check(
         self,
@@ -135,28 +196,37 @@ class AcknowledgedWrites:
         servers: Mapping[str, SpecServer],
         committed: SpecLog,
         uses_disks: bool,
-    ) -> list[StepViolation]:
+        missing: MissingServers,
+    ) -> list[UnprovedDeviation]:
         """Note the acknowledgements of a step. Return a deviation for each write that is not committed yet.
 
         `before` is the state of the step's server before the step, and `servers` are all states after it.
         """
-        newly_committed = range(before.commit_index + 1, servers[step.server].commit_index + 1)
+        newly_committed = range(before.last_committed + 1, servers[step.server].last_committed + 1)
         logs = {name: self._disks.get(name, SpecLog()) if uses_disks else each.log for name, each in servers.items()}
 
-        def count_committed(writes: Writes) -> int:
-            return sum(is_committed(entry, step.server, servers, logs) for entry in writes.free)
+        def count_committed(writes: Writes, trusts_missing: bool = False) -> int:
+            return sum(
+                committed.contains(entry.at, entry.term)
+                or is_committed(
+                    entry, step.server, servers, logs, missing.possible_holders(entry) if trusts_missing else ()
+                )
+                for entry in writes.free
+            )
 
         deviations = []
+        relays = () if before.leader or step.state.role == "leader" else missing.relays
         for value, count in Counter(filter(None, step.acknowledged)).items():  # a no-op has no client
             writes = self._writes_of(value, count_committed)
+            if relays and count_committed(writes) < len(writes.waiting) + count:
+                # A missing leader may have committed the write in an entry that no recorded server has seen.
+                deviations.append(uncommitted_write(value, writes, relays))
+                continue
             for _ in range(count - self._count_repetitions(value, count, writes, newly_committed, committed)):
                 self._add_acknowledgement(value, step.server, writes, committed)
             if writes.waiting and count_committed(writes) < len(writes.waiting):
-                why = (
-                    "a leader without it can still be elected" if writes.free else "no entry's data contains that value"
-                )
-                reason = f"it tells a client that write {value} is committed, but {why}"
-                deviations.append(StepViolation(ANSWER_WRITE, reason, UNCOMMITTED_WRITE))
+                may_be_stored = count_committed(writes, trusts_missing=True) >= len(writes.waiting)
+                deviations.append(uncommitted_write(value, writes, missing.names if may_be_stored else ()))
         return deviations
 
     def _writes_of(self, value: str, count_committed: Callable[[Writes], int]) -> Writes:
@@ -164,8 +234,15 @@ class AcknowledgedWrites:
         writes = self._by_value.get(value)
         if writes is None or not VALUE.fullmatch(value):  # a script may propose any value, which a library may wrap
             writes = self._with_wrapped_entries(value, writes or Writes())
-        unknown = None if writes.taken or writes.waiting else self._by_value.get(UNKNOWN_VALUE)
-        if unknown and (not writes.free or (count_committed(unknown) and not count_committed(writes))):
+        if writes.free or writes.taken or writes.waiting:
+            # The recording shows this value's data, so only a second request for it can have caused another entry.
+            unknown = self._without_data.requested
+            is_unjustified = bool(writes.free and unknown.free) and count_committed(writes) <= len(writes.waiting)
+            needs_unknown = is_unjustified and count_committed(unknown) > 0
+        else:
+            unknown = self._without_data.possible
+            needs_unknown = bool(unknown.free or unknown.taken)
+        if needs_unknown:
             self.doubts.setdefault(
                 "data", f'write {value} is acknowledged, but the entry that may contain it has no "data"'
             )
@@ -205,7 +282,8 @@ class AcknowledgedWrites:
         return recommitted
 
     def _add_acknowledgement(self, value: str, server: str, writes: Writes, committed: SpecLog) -> None:
-        writes.waiting += (server,)
+        has_entry = len(writes.possible(committed)) > len(writes.waiting)
+        writes.waiting += (Answer(server, value, frozenset(writes.free if has_entry else ())),)
         self._waiting[value] = writes
         self._settle(value, writes, committed)
 
@@ -232,24 +310,45 @@ class AcknowledgedWrites:
     def check_losses(self, committed: SpecLog) -> None:
         """Raise StepViolation if an acknowledged write is lost, because another entry was committed in its place."""
         for value, writes in list(self._waiting.items()):
+            possible = frozenset(writes.possible(committed))
+            displaced = [entry for entry in writes.free if entry not in possible]
+            for earlier, answer in enumerate(writes.waiting if displaced else ()):
+                entries = answer.entries or frozenset(writes.free)
+                if len(entries & possible) <= earlier and (lost := [entry for entry in displaced if entry in entries]):
+                    raise lost_write(answer, lost[-1], committed)
             self._settle(value, writes, committed)
-            lost = [entry for entry in writes.free if is_displaced(entry, committed)] if writes.waiting else []
-            if lost and len(writes.free) - len(lost) < len(writes.waiting):
-                index = min(lost[-1].at, committed.last)
-                reason = (
-                    f"server {writes.waiting[-1]} told a client that write {value} is committed, but its entry "
-                    f"{lost[-1].at} of term {lost[-1].term} is lost: entry {index} of term {committed.term_at(index)} "
-                    "is committed"
-                )
-                raise violation(properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST, reason)
+
+
+def lost_write(answer: Answer, entry: EntryId, committed: SpecLog) -> StepViolation:
+    index = min(entry.at, committed.last)
+    reason = (
+        f"server {answer.server} told a client that write {answer.value} is committed, but its entry {entry.at} of "
+        f"term {entry.term} is lost: entry {index} of term {committed.term_at(index)} is committed"
+    )
+    return violation(properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST, reason)
+
+
+def uncommitted_write(value: str, writes: Writes, missing: Collection[str]) -> UnprovedDeviation:
+    why = "a leader without it can still be elected" if writes.free else "no entry's data contains that value"
+    reason = f"it tells a client that write {value} is committed, but {why}"
+    return UnprovedDeviation(ANSWER_WRITE, reason, UNCOMMITTED_WRITE, missing)
 
 
 def is_displaced(entry: EntryId, committed: SpecLog) -> bool:
     return entry.at <= committed.last or entry.term < committed.term_at(committed.last)
 
 
-def is_committed(entry: EntryId, server: str, servers: Mapping[str, SpecServer], logs: Mapping[str, SpecLog]) -> bool:
-    """Return whether an entry can never be overwritten: a quorum stores it, and would elect no server without it."""
+def is_committed(
+    entry: EntryId,
+    server: str,
+    servers: Mapping[str, SpecServer],
+    logs: Mapping[str, SpecLog],
+    presumed: Collection[str],
+) -> bool:
+    """Return whether an entry can never be overwritten: a quorum stores it, and would elect no server without it.
+
+    The `presumed` servers are not recorded, and count as a part of that quorum.
+    """
     positions = {name: (log.term_at(log.last), log.last) for name, log in logs.items()}
     holders = {name for name, log in logs.items() if log.contains(entry.at, entry.term)}
     rivals = [
@@ -257,7 +356,7 @@ def is_committed(entry: EntryId, server: str, servers: Mapping[str, SpecServer],
         for name, state in servers.items()
         if name not in holders and not state.log.contains(entry.at, entry.term)
     ]
-    ahead = frozenset(name for name in holders if all(positions[name] > rival for rival in rivals))
+    ahead = frozenset(name for name in holders if all(positions[name] > rival for rival in rivals)).union(presumed)
     # A trace need not show when a change takes effect, so any configuration that the server may be using counts.
     own = servers[server]
     changes = [own.log.last_change(own.commit_index), *own.log.changes_after(own.commit_index)]

@@ -26,7 +26,7 @@ from raftproof.oracle.action_sequence import ActionSequence
 from raftproof.oracle.actions import ActionEvaluator, Append, GuardViolation, OnDeviation, StepViolation
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server_state import AppliedConfiguration, SpecServer, TermIndex
-from raftproof.oracle.trace_format import InstallSnapshot, Message, RequestVote, RequestVoteResponse, TraceStep
+from raftproof.oracle.trace_format import InstallSnapshot, Message, PreVote, RequestVote, RequestVoteResponse, TraceStep
 
 QUORUM_GUARDS = ("lead-without-a-quorum", "commit-without-a-quorum")
 
@@ -194,6 +194,30 @@ class ObservedStep(ActionSequence):
         self._campaign_in_current_term()
         if self._before.candidate and self._before.current_term == self.now.current_term:
             self.now = replace(self.now, votes_granted=self._before.votes_granted)
+
+    def return_from_pre_votes(self) -> None:
+        """Let a candidate that has asked for pre-votes act in its term again. It could have been one all along."""
+        state = self._step.state
+        returns = self.now.is_campaign_open and state.role in ("candidate", "leader")
+        if returns and state.term == self.now.current_term and self._stays_in_campaign():
+            self.now = replace(self.now, candidate=True)
+
+    def note_pre_votes(self, sends: Iterable[Message]) -> None:
+        """Remember whether the server is asking for pre-votes, and whether it may still win its current term."""
+        before, now = self._before, self.now
+        is_pre_candidate = self._step.state.role == "pre-candidate"
+        if not (is_pre_candidate or before.is_pre_candidate or before.candidate or before.is_campaign_open):
+            return
+        asks = is_pre_candidate or any(type(message) is PreVote for message in sends)
+        was_open = before.is_campaign_open or (before.candidate and asks)
+        is_unchanged = (now.current_term, now.log) == (before.current_term, before.log)
+        is_open = was_open and now.role == "follower" and is_unchanged and self._stays_in_campaign()
+        self.now = replace(now, is_pre_candidate=is_pre_candidate, is_campaign_open=is_open)
+
+    def _stays_in_campaign(self) -> bool:
+        """Return whether the step's input lets a candidate remain one: it is no restart, and no news of a winner."""
+        step = self._step
+        return step.event != "start" and not (type(step.message) in FROM_LEADER and is_term_received(step))
 
     def _campaign_in_current_term(self) -> None:
         """Make the server a candidate without changing its term.
@@ -507,6 +531,10 @@ class ObservedStep(ActionSequence):
         match violation.action, violation.guard:
             case "Restart", "last index" if state.last > now.log.last and self._log.cut(now.log.last) == now.log:
                 return StepViolation(violation.action, violation.reason, "longer-log-after-restart")
+            case _, "commit index" if self._is_commit_ahead():
+                advice = "if the library stores the leader's commit index but applies only its log, report the smaller"
+                reason = f"its commit index is {state.commit}, but its log ends at index {state.last}; {advice} number"
+                return StepViolation(violation.action, reason, violation.guard)
             case "HandleRequestVote", "vote" if received is not RequestVote:
                 return StepViolation(UNCHANGED, violation.reason, "vote-changes-without-a-request")
             case "HandleAppendEntries", "log" | "last index" if received not in FROM_LEADER:
@@ -520,6 +548,11 @@ class ObservedStep(ActionSequence):
                         "commit-by-the-members-of-the-entry",
                     )
         return violation
+
+    def _is_commit_ahead(self) -> bool:
+        """Return whether a follower has stored a commit index that its leader has sent, but that its log lacks."""
+        state, message = self._step.state, self._step.message
+        return state.role != "leader" and state.last < state.commit <= getattr(message, "commit", 0)
 
     def _take_over(self, log: SpecLog, leader_log: SpecLog | None) -> None:
         """Adopt the state that the server reported after a deviation, so that its later steps can still be checked.

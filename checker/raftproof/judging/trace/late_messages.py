@@ -193,7 +193,7 @@ def reveals_more_than(disk: SpecServer, step: msg.TraceStep, log: SpecLog) -> bo
     """Return whether a step commits or sends something that proves that the server has saved more than `disk`."""
     state, saved = step.state, log.common_with(disk.log)
     if not step.sends:
-        return state.commit > saved
+        return state.last_committed > saved
     if state.role == "leader" or (disk.leader and state.term == disk.current_term):
         return True
     for message in step.sends:

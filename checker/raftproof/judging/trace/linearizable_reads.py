@@ -26,11 +26,12 @@ class LinearizableReads:
         """For each server and pending read, the log entry that the answer must include in order to be linearizable."""
         self._has_forgotten = False
 
-    def check(self, step: TraceStep, applied: int, acknowledged: int) -> None:
+    def check(self, step: TraceStep, applied: int, acknowledged: int, may_be_relayed: bool) -> None:
         """Raise StepViolation if `step` answers a read with stale data.
 
         `applied` is the number of entries that the step's server has applied, and `acknowledged` is the index of the
-        latest write that a client was told about before this step.
+        latest write that a client was told about before this step. `may_be_relayed` says that an answer may come from
+        a server that is not recorded.
         """
         if step.read is not None:
             is_unapplied = acknowledged > self._most_applied
@@ -46,7 +47,7 @@ class LinearizableReads:
         self._most_applied = max(self._most_applied, applied)
         for answer in step.answers:
             # A server may relay an answer from another server's state machine.
-            if answer.applied > self._most_applied:
+            if answer.applied > self._most_applied and not may_be_relayed:
                 raise MalformedStepError(
                     f'a read returns the entries up to {answer.applied}, but the field "applied" has reported only '
                     f"{self._most_applied} on any server"
@@ -64,6 +65,7 @@ class LinearizableReads:
                     f"but entry {needed.at} was {needed.because} before it began"
                 )
                 raise violation(properties.LINEARIZABLE_READS, reason)
+            self._most_applied = max(self._most_applied, answer.applied)
             self._needed[step.server, answer.read] = NeededEntry(0)  # the client ignores further answers
 
     def _unrequested_answer(self, server: str, read: str) -> Exception:

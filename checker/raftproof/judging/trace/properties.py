@@ -4,11 +4,11 @@ These checks do not depend on the specification's actions, so they also find vio
 `raftspec.properties` names and defines the properties.
 
 A vote or an acknowledgement binds a server only once it is sent: until then no other server relies on it, and a crash
-may undo it.
+may undo it. An acknowledgement must also go to the leader of its term, because no other server can count it.
 """
 
 from collections import OrderedDict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -77,6 +77,8 @@ class SafetyProperties:
         self._votes: dict[str, Vote] = {}
         self._acknowledged: dict[str, Acknowledged] = {}
         self._led_terms: dict[str, LedTerm] = {}
+        self._in_office: dict[str, int] = {}
+        """The servers that still lead, as far as the trace shows, each with its term."""
         self._commits: dict[str, TermIndex] = {}
         """Each server's highest commit index, with the term in which the server first reached it."""
         self._must_keep: dict[str, int] = {}
@@ -145,12 +147,14 @@ class SafetyProperties:
         self._check_state(server, before, after, starts)
         if acknowledges:
             for message in sends:
-                if (index := msg.acknowledged_index(message)) is not None:
+                index = msg.acknowledged_index(message)
+                if index is not None and self._in_office.get(message.to) == message.term:
                     self._check_acknowledgement(server, message.term, index, after.log)
 
     def _check_state(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
         term = after.current_term
-        commit = after.commit_index
+        commit = after.last_committed
+        old_commit = before.last_committed
         if term < before.current_term:
             raise violation(properties.TERMS_NEVER_GO_BACK, f"its term went back from {before.current_term} to {term}")
         vote = self._votes.get(server)
@@ -159,10 +163,11 @@ class SafetyProperties:
         if after.log is not before.log:
             self._check_entries_kept(server, before, after, starts)
             self._check_log_matching(server, after.log)
-        if commit < before.commit_index and not starts:
-            reason = f"its commit index went back from {before.commit_index} to {commit}"
+        if after.commit_index < old_commit and not starts:
+            reason = f"its commit index went back from {before.commit_index} to {after.commit_index}"
             raise violation(properties.COMMIT_INDEX_NEVER_GOES_BACK, reason)
         if after.leader:
+            self._in_office[server] = term
             led = self._led_terms.get(server)
             if led is None or led.term != term:
                 self._check_leader(server, term)
@@ -170,8 +175,10 @@ class SafetyProperties:
                 self._check_complete(server, self._commits)
             elif led.log is not after.log:
                 self._led_terms[server] = LedTerm(term, after.log)
-        if commit > before.commit_index:
-            self._check_committed(server, after, before.commit_index)
+        else:
+            self._in_office.pop(server, None)
+        if commit > old_commit:
+            self._check_committed(server, after, old_commit)
             self._must_keep[server] = max(commit, self._must_keep.get(server, 0))
 
     def lose_unsynced(self, server: str, kept: int = 0) -> None:
@@ -226,6 +233,14 @@ class SafetyProperties:
         for term in [term for term, leader in self._leaders.items() if leader == server and term > after_term]:
             if term not in self._last_sent:
                 del self._leaders[term]
+
+    def note_unrecorded_leader(self, server: str, term: int) -> None:
+        """Remember that a server without steps leads `term`, because it has sent a message that only leaders send."""
+        self._in_office[server] = max(term, self._in_office.get(server, 0))
+
+    def leader_of(self, term: int) -> str | None:
+        """Return the server whose steps show that it has led `term`, or None."""
+        return self._leaders.get(term)
 
     def log_of_leader(self, term: int) -> SpecLog | None:
         """Return the log of the leader of `term`, or None if that leader is unknown or has since led a later term."""
@@ -301,10 +316,7 @@ class SafetyProperties:
     def _check_committed(self, server: str, after: SpecServer, old_commit: int) -> None:
         """Check the entries that a server has newly committed against those that any server has committed."""
         log = after.log
-        commit = after.commit_index
-        if commit > log.last:
-            reason = f"entry {commit} is committed, but the log ends at {log.last}"
-            raise violation(properties.STATE_MACHINE_SAFETY, reason)
+        commit = after.last_committed
         common = min(commit, self._committed.last)
         different = log.first_difference(self._committed, old_commit, common)
         if different <= common:
@@ -338,8 +350,13 @@ class SafetyProperties:
     def applied_by(self, server: str) -> int:
         return self._applied.get(server, 0)
 
-    def check_applied(self, step: msg.TraceStep, after: SpecServer) -> None:
-        """Check that a state machine gets committed entries of its server's log, in order and each once."""
+    def check_applied(
+        self, step: msg.TraceStep, after: SpecServer, excuse_missing_data: Callable[[EntryId, str | None], bool]
+    ) -> None:
+        """Check that a state machine gets committed entries of its server's log, in order and each once.
+
+        `excuse_missing_data` receives an entry and its applied `data`, if either that or the log's `data` is absent.
+        """
         starts = step.event == "start"
         if starts:
             self._applied[step.server] = 0
@@ -355,14 +372,18 @@ class SafetyProperties:
         if last > after.commit_index:
             reason = f"it applies entry {last}, but its commit index is {after.commit_index}"
             raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
+        if last > after.log.last:
+            reason = f"it applies entry {last}, but its log ends at {after.log.last}"
+            raise violation(properties.STATE_MACHINE_SAFETY, reason)
         for index, entry in enumerate(step.applied.entries, keep + 1):
             if entry.term != after.log.term_at(index) or entry.configuration != after.log.change_at(index):
                 logged = after.log.entry(index)
                 applied = LogEntry(entry.term, entry.configuration)
                 reason = f"at index {index}, it applies {applied}, but its log has {logged}"
                 raise violation(properties.STATE_MACHINE_SAFETY, reason)
-            data = self._data_of(EntryId(index, entry.term))
-            if entry.data != data:
+            entry_id = EntryId(index, entry.term)
+            data = self._data_of(entry_id)
+            if entry.data != data and not (None in (entry.data, data) and excuse_missing_data(entry_id, entry.data)):
                 reason = f"at index {index}, it applies {entry.data!r}, but its log has {data!r}"
                 raise violation(properties.STATE_MACHINE_SAFETY, reason)
         self._applied[step.server] = last

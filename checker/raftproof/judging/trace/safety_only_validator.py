@@ -15,11 +15,12 @@ from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.trace.acknowledged_writes import AcknowledgedWrites
 from raftproof.judging.trace.late_messages import ServerPast, possible_disks, undo_steps
 from raftproof.judging.trace.linearizable_reads import LinearizableReads
+from raftproof.judging.trace.missing_servers import MissingServers
 from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.judging.trace.properties import SafetyProperties, check_installed
 from raftproof.model import Network
 from raftproof.oracle import trace_format as msg
-from raftproof.oracle.action_inference import FROM_LEADER, Content, content_of
+from raftproof.oracle.action_inference import Content, content_of
 from raftproof.oracle.actions import Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError, UnknownStateError
 from raftproof.oracle.log import SpecLog
@@ -57,6 +58,8 @@ class SafetyValidator:
         self._has_pending_writes = header.pending_writes
         self._when_appended = header.configuration_from == "appended"
         self._servers: dict[str, SpecServer] = {}
+        self._names = [*header.servers, *header.learners]
+        self._missing = MissingServers(self._names if is_recording else (), self._servers)
         self._initial = SpecServer(configuration=members, configurations=(AppliedConfiguration(0, members),))
         self._properties = SafetyProperties()
         self._reads = LinearizableReads()
@@ -115,8 +118,9 @@ class SafetyValidator:
             properties.check(step.server, known, after, self._without_old_guarantees(step, after), starts)
         if type(step.message) is msg.InstallSnapshot:
             check_installed(step.message, known, after, step.state.configuration)
+        self.client_writes.note_logs(step, known)
         if starts or step.applied is not None or step.read is not None or step.answers:
-            properties.check_applied(step, after)
+            properties.check_applied(step, after, self.client_writes.excuse_missing_data)
             self._check_reads(step)
         for message in step.sends:
             if type(message) is msg.AppendEntries and message.entries:
@@ -127,13 +131,11 @@ class SafetyValidator:
     def _check_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
         writes = self.client_writes
         committed = self._properties.committed
-        if step.log or step.disk:
-            writes.note_logs(step, is_elected=after.leader and not before.leader)
         if step.acknowledged:
             servers = self._servers | {step.server: after}
-            for deviation in writes.check(step, before, servers, committed, self._has_pending_writes):
+            for deviation in writes.check(step, before, servers, committed, self._has_pending_writes, self._missing):
                 self._note_deviation(deviation)
-        if step.acknowledged or after.commit_index > before.commit_index:
+        if step.acknowledged or after.last_committed > before.last_committed:
             writes.check_losses(committed)
 
     def _note_deviation(self, violation: StepViolation) -> None:
@@ -193,21 +195,17 @@ class SafetyValidator:
     def _check_with_pending_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
         """Check the safety properties for one step of a library that writes to disk asynchronously.
 
-        Such a library may send a vote request before its own vote is on disk, and may send a response from an earlier
-        term once a slow write finishes. Neither is unsafe in itself, so these messages are not checked.
+        Such a library may send a vote request before its own vote is on disk. That does not bind it to its vote yet.
         """
         starts = step.event == "start"
         if step.disk and step.disk.log:
             self._properties.check_entries(step.disk.log.keep, step.disk.log.entries)
         if starts:
             before = self._properties.lose_pending_writes(step.server, before, after)
-        binding = []
         for message in step.sends:
             if type(message) is msg.AppendEntries:
                 self._properties.note_sent(message)
-            is_late = message.term < after.current_term and type(message) not in FROM_LEADER
-            if not (is_late or type(message) is msg.RequestVote):
-                binding.append(message)
+        binding = [sent for sent in self._without_old_guarantees(step, after) if type(sent) is not msg.RequestVote]
         self._properties.check(step.server, before, after, binding, starts)
 
     def _state_before_first_start(self, step: msg.TraceStep) -> SpecServer:
@@ -279,7 +277,8 @@ class SafetyValidator:
         return content_of(message, self._servers.get(message.sender, self._initial))
 
     def _check_reads(self, step: msg.TraceStep) -> None:
-        self._reads.check(step, self._properties.applied_by(step.server), self.client_writes.last_index)
+        applied = self._properties.applied_by(step.server)
+        self._reads.check(step, applied, self.client_writes.last_index, may_be_relayed=bool(self._missing.relays))
 
     def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
         """Return `step`, with the initial members filled in if a joining server reports an empty configuration.
@@ -301,7 +300,7 @@ class SafetyValidator:
             if type(step.message) is msg.InstallSnapshot and isinstance(content, Append):
                 sent = content.entries
                 has_new_entries = log.first_difference(sent) <= sent.last
-                if has_new_entries and step.state.commit >= sent.last:
+                if has_new_entries and step.state.last_committed >= sent.last:
                     return sent
             return log
         if change.keep > log.last:

@@ -24,8 +24,9 @@ from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation, OpenCondition, Violation
 from raftproof.judging.trace.deviations import ObservedStep
 from raftproof.judging.trace.formats import SUPPORTED_FORMATS, require_no_history
-from raftproof.judging.trace.guards import UNCOMMITTED_WRITE, JudgedGuard, allowed_guards, guard_of
+from raftproof.judging.trace.guards import JudgedGuard, allowed_guards, guard_of
 from raftproof.judging.trace.late_messages import find_unsent, is_timely
+from raftproof.judging.trace.missing_servers import UnprovedDeviation
 from raftproof.judging.trace.network import MAX_REMEMBERED, NETWORKS, DuplicatingNetwork
 from raftproof.judging.trace.pending_writes import DiskGuarantees, own_count
 from raftproof.judging.trace.properties import SafetyMonitorState, Vote
@@ -36,6 +37,7 @@ from raftproof.judging.trace.voters import last_change_of_voters
 from raftproof.model import Network
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.action_inference import (
+    FROM_LEADER,
     PRE_VOTES,
     Content,
     LeaderNotice,
@@ -112,11 +114,8 @@ class TraceValidator(SafetyValidator):
         self._allowed = allowed_guards(allow)
         self._is_strict = strict
         self._is_recording = is_recording
-        self._excused: dict[tuple[frozenset[str], str], Deviation] = {}
-        """The deviations that servers missing from the trace could justify, keyed by those servers and the guard."""
         self._confirmations = confirmations
-        for server in (*header.servers, *header.learners):
-            self._actions.add_server(server)
+        self._actions.servers = self._names  # the list grows when a step mentions another server
 
     @property
     def details(self) -> TraceDetails:
@@ -127,18 +126,14 @@ class TraceValidator(SafetyValidator):
     def open_conditions(self) -> tuple[str, ...]:
         """The reasons why the verdict is inconclusive: data or servers that the trace lacks, but that a check needs."""
         gaps = list(self.client_writes.doubts.values())
-        if self._excused:
-            missing = sorted({server for servers, _ in self._excused for server in servers})
-            first, *_ = self._excused.values()
-            gaps.append(
-                f"nothing was recorded for {'servers' if missing[1:] else 'server'} {', '.join(missing)}, so "
-                f"{first.first.where} cannot be checked: merge the traces of all servers"
-            )
+        is_decided = any(not deviation.is_allowed for deviation in self.deviations.values())
+        if not is_decided and (gap := self._missing.describe_gap()):  # otherwise, a caveat names the servers
+            gaps.append(gap)
         return tuple(gaps)
 
     @property
     def caveats(self) -> tuple[str, ...]:
-        caveats = list(self._properties.find_caveats(set(self._actions.servers) - self._servers.keys()))
+        caveats = list(self._properties.find_caveats(self._missing.names))
         if self._properties.lacks_data:
             caveats.append('no entry has "data", so the commands were not compared')
         if entry := self._properties.copy_without_data:
@@ -231,8 +226,8 @@ class TraceValidator(SafetyValidator):
             return  # a guard counts once per step, even if the message to each follower violates it
         step = self._step
         false_guard = FalseGuard(guard, violation, step, self._servers.get(step.server), self.checked + 1)
-        if unrecorded := self._unrecorded_servers(guard):
-            self._excused.setdefault((unrecorded, guard.name), self._deviation(false_guard))
+        if guard.name not in self._allowed and (missing := self._could_justify(violation)):
+            self._missing.excuse(self._deviation(false_guard), missing)
             return
         self._false_guards.append(false_guard)
         if self._is_strict and guard.name not in self._allowed:
@@ -243,14 +238,21 @@ class TraceValidator(SafetyValidator):
         known = self.deviations.get(deviation.guard)
         self.deviations[deviation.guard] = with_fields(known, count=known.count + 1) if known else deviation
 
-    def _unrecorded_servers(self, guard: JudgedGuard) -> frozenset[str]:
-        """Return the servers that the trace has not shown yet, but whose steps could justify a broken guard."""
-        if not self._is_recording or guard.name in self._allowed:
+    def _could_justify(self, violation: StepViolation) -> frozenset[str]:
+        """Return the servers that the trace has not shown yet, but whose steps could justify a deviation."""
+        if type(violation) is UnprovedDeviation:
+            return violation.missing
+        step, missing = self._step, self._missing.names
+        if violation.guard == "skip-terms":  # they may have started an election in that term
+            return missing
+        if not may_be_interrupted(step):
             return frozenset()
-        involved = {self._step.message.sender} if self._step.message else set()
-        if guard.name == UNCOMMITTED_WRITE:  # they may store the entry
-            involved |= set(self._actions.servers)
-        return frozenset(involved - self._servers.keys() - {self._step.server})
+        # The step does not report its input, which may have been their entries or their votes.
+        before = self._servers[step.server]
+        if violation.guard == "lead-without-a-quorum":
+            return missing if before.configuration.is_quorum(before.votes_granted | missing) else frozenset()
+        is_new_log = violation.guard == "log-changes-without-entries"
+        return missing if is_new_log and not self._properties.leader_of(step.state.term) else frozenset()
 
     def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
         """Check `step` against the specification, note its deviations, and return the server's state after it."""
@@ -276,10 +278,8 @@ class TraceValidator(SafetyValidator):
         server = super()._state_before_first_start(step)
         self._actions.reached.add(server.current_term)
         self._writes[step.server] = DiskGuarantees(server.current_term)
-        for (servers, guard), deviation in list(self._excused.items()):
-            if servers <= {*self._servers, step.server}:  # they were recorded after all, and had not started yet
-                del self._excused[servers, guard]
-                self._count_deviation(deviation)
+        for deviation in self._missing.withdraw_excuses(step.server):
+            self._count_deviation(deviation)
         return server
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
@@ -305,7 +305,7 @@ class TraceValidator(SafetyValidator):
 
     def _explained(self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog) -> ObservedStep:
         """Reproduce `step` with actions of the specification, note each deviation, and return those actions."""
-        may_have_crashed = step.event == "other" and step.log is not None and not step.sends
+        may_have_crashed = may_be_interrupted(step)
         if may_have_crashed and step.state.role == "candidate" and log.term_at(log.last) == step.state.term:
             step = replace(step, state=replace(step.state, role="follower"))  # it has won, so its campaign is over
         sequence = ObservedStep(self._actions, step, before, log, self._note_deviation)
@@ -316,6 +316,7 @@ class TraceValidator(SafetyValidator):
             sequence.delete_divergent_entries(content for _, content in self._deliverable_to(step.server))
         elif type(content) is LeaderNotice:
             sequence.delete_divergent_entries([content])
+        sequence.return_from_pre_votes()
         if step.event != "start":
             infer_actions(sequence, step, content, log)
         else:
@@ -327,6 +328,7 @@ class TraceValidator(SafetyValidator):
             sequence.note_commit(content)
         if state.match is not None or state.votes is not None:
             self._check_counts(sequence, state)
+        sequence.note_pre_votes(self._step.sends)
         if sequence.led is not None and sequence.led is not before:
             self._remember(step, sequence.led, log)
         return sequence
@@ -419,8 +421,10 @@ class TraceValidator(SafetyValidator):
             start = self._actions.configured(writes.after_crash(before, has_campaigned))
         elif step.event == "fail":
             start = self._actions.configured(writes.after_rollback(before, log))
-        # The sent messages are checked separately below, because they may answer messages of earlier steps.
-        sequence = self._explained(replace(step, sends=()), start, content, log)
+        # Other messages are checked separately below, because they may have waited for the writes of earlier steps.
+        pre_votes = [sent for sent in step.sends if type(sent) in PRE_VOTES and not self._earlier_origin(sent, before)]
+        own_step = replace(step, sends=tuple(pre_votes))
+        sequence = self._explained(own_step, start, content, log)
         if type(content) is Append:
             sequence.note_matching_entries(content)
         now = sequence.now
@@ -430,25 +434,28 @@ class TraceValidator(SafetyValidator):
             writes.forget_past()
         for violation in writes.invented_state(start, before, now):
             self._note_deviation(violation)
-        past = self._pasts[step.server]
-        for message in step.sends:
-            origin = past.origin_of(message, now).server
-            self._check_sent(ActionSequence(self._actions, step.server, origin, self._note_unless_pre_vote), message)
+        self._check_queued_sends(sequence, own_step)
         leader = now if now.leader else sequence.led
         counted_itself = own_count(step.server, start, leader) if leader else 0
-        for violation in writes.broken_guarantees(step, now, past, counted_itself):
+        for violation in writes.broken_guarantees(step, now, self._pasts[step.server], counted_itself):
             self._note_deviation(violation)
         self.queue_steps[writes.is_within_queue_model(step)] += 1
         return sequence
 
-    def _note_unless_pre_vote(self, violation: StepViolation) -> None:
-        """Record a deviation, unless it concerns a pre-vote message.
-
-        A pre-vote message may be sent long after it was built, when we no longer know the log to check it against.
-        Ignoring it is safe, because pre-votes change no persistent state.
-        """
-        if violation.action not in ("RequestPreVote", "HandleRequestPreVote"):
-            self._note_deviation(violation)
+    def _check_queued_sends(self, sequence: ActionSequence, own_step: msg.TraceStep) -> None:
+        """Check each sent message against the state in which it was built. Those in `own_step` were built just now."""
+        server, now = sequence.n, sequence.now
+        past = self._pasts[server]
+        for message in self._step.sends:
+            origin = past.origin_of(message, now).server
+            if message in own_step.sends:
+                self._check_sent(sequence, message)
+            elif type(message) in PRE_VOTES:  # `_earlier_origin` has found the step that built it
+                self._send(message, content_of(message, origin))
+            else:
+                self._check_sent(ActionSequence(self._actions, server, origin, self._note_deviation), message)
+        if own_step.state.role == "pre-candidate" or type(own_step.message) is msg.PreVote:
+            self._pasts[server] = past.with_unsent(find_unsent(own_step, now))
 
     def _start(self, sequence: ObservedStep, server: str) -> None:
         self._actions.add_server(server)
@@ -460,12 +467,17 @@ class TraceValidator(SafetyValidator):
         link = (message.sender, message.to)
         message = without_id(message)
         self._network.send(link, message, content)
+        if self._is_recording and message.to not in self._servers:
+            self._actions.add_server(message.to)
+            self._missing.note_shared(content)
         if self._all_sent is not None:
             self._all_sent.send(link, message, content)
 
     def _receive(self, message: msg.Message) -> Content:
         """Remove a received message from the simulated network, and return what it carried when it was sent."""
         message = without_id(message)
+        if message.sender not in self._servers and type(message) in FROM_LEADER:
+            self._properties.note_unrecorded_leader(message.sender, message.term)
         try:
             content: Content = self._network.receive((message.sender, message.to), message)
         except StepViolation:
@@ -477,7 +489,9 @@ class TraceValidator(SafetyValidator):
 
         The message was either never sent, or was duplicated or reordered by a network that should not do so.
         """
-        self._actions.add_server(message.sender)
+        sender = message.sender
+        self._actions.add_server(sender)
+        missing = self._missing.names & {sender}
         try:
             content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)
         except StepViolation:
@@ -485,16 +499,29 @@ class TraceValidator(SafetyValidator):
             has_finding = any(found.is_unsafe and not found.is_allowed for found in self.deviations.values())
             if (self.unsent or not has_finding) and len(self.unsent) < MAX_REMEMBERED:
                 self.unsent.setdefault(message, self._line)
-            self._note_deviation(
-                StepViolation("Network", "the sender has sent no such message", "receive-what-nobody-sent")
-            )
-            return self._content_if_sent_now(message)
+            reason = "the sender has sent no such message"
+            self._note_deviation(UnprovedDeviation("Network", reason, "receive-what-nobody-sent", missing))
+            return self._receive_from_missing(message) if missing else self._content_if_sent_now(message)
         self._note_deviation(
             StepViolation(
                 "Network", "the message has already arrived, or a later one has", "repeat-or-reorder-messages"
             )
         )
         return content
+
+    def _receive_from_missing(self, message: msg.Message) -> Content:
+        """Return what a message may carry if its sender has no steps in the recording."""
+        step = self._step
+        before = self._servers[step.server]
+        logs = [self._log_after(before.log, step, None), self._properties.committed]
+        logs += (server.log for server in self._servers.values())
+        is_installed = step.log is None and step.state.last_committed > before.last_committed
+        content = self._missing.receive(message, logs, is_installed)
+        leader = self._properties.leader_of(message.term)
+        if leader and type(message) in FROM_LEADER:
+            reason = f"the message comes from server {message.sender}, but server {leader} leads term {message.term}"
+            self._note_deviation(StepViolation("AppendEntries", reason, "append-entries-from-anyone"))
+        return None if leader and type(content) is LeaderNotice else content
 
     def _check_counts(self, sequence: ActionSequence, state: msg.TraceState) -> None:
         """Check that a leader's match indexes and a candidate's votes are justified by the replies it has received."""
@@ -523,6 +550,11 @@ class TraceValidator(SafetyValidator):
             for follower, index in matches.by_server.items()
             if members.is_voter(follower) or follower in members.learners
         }
+
+
+def may_be_interrupted(step: msg.TraceStep) -> bool:
+    """Return whether a step looks like the writes that a server has made for an unreported input before a crash."""
+    return step.event == "other" and step.log is not None and not step.sends
 
 
 def with_reported_counts(server: SpecServer, state: msg.TraceState) -> SpecServer:

@@ -319,8 +319,8 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "an acknowledgement that nobody asked for": (
         follower(1, (NO_OP,)), HeartbeatTimeout(), follower(1, (NO_OP,)), (Send(1, ACK),),
-        "HandleAppendEntries is violated: it acknowledges index 1, but its log is known to match only up to index"
-        " 0",
+        "HandleAppendEntries is violated: it acknowledges index 1 to server s1 in term 1, but its log is known to "
+        "match that of the term's leader only up to index 0",
     ),
     "a commit index beyond what matches": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 1, 1, (), 2)), follower(1, (NO_OP, W1), commit_index=2),

@@ -8,7 +8,9 @@ import pytest
 from raftproof import Judgement, judge_trace
 from raftproof.judging.trace.acknowledged_writes import MAX_COPIES
 from tests.checker.judging.trace.sample_traces import (
+    FIRST,
     SAMPLES,
+    SECOND,
     STARTED,
     Record,
     append,
@@ -18,6 +20,7 @@ from tests.checker.judging.trace.sample_traces import (
     gets,
     header,
     log,
+    message,
     state,
     step,
     success,
@@ -133,6 +136,11 @@ def test_an_earlier_entry_of_the_same_command_excuses_no_acknowledgement(data: s
     assert outcome(run.fail_over("y").judged()) == LOST
 
 
+def test_a_later_entry_of_the_same_command_excuses_no_loss() -> None:
+    assert outcome(Run().propose("x", acknowledged=["x"]).fail_over("x").judged()) == LOST
+    assert outcome(Run().propose("x").fail_over("x", acknowledged=["x"]).judged()) == ("accept",)
+
+
 def test_an_acknowledgement_for_which_no_entry_is_left_is_inconclusive() -> None:
     for run in (
         Run().propose("x").replicate(1, acknowledged=["x", "x"]),
@@ -163,10 +171,109 @@ def test_a_correct_run_without_some_servers_accuses_nobody(name: str, strict: bo
         assert "nothing was recorded for server" in str(judgement)
 
 
-def test_a_missing_server_may_have_stored_an_acknowledged_write() -> None:
-    run = Run().propose("w1", acknowledged=["w1"])
-    assert outcome(run.judged()) == ("deviates", UNCOMMITTED)
+def test_a_missing_server_may_have_stored_only_what_was_sent_to_it() -> None:
+    run = Run().propose("w1").then("heartbeat", acknowledged=["w1"])
+    assert outcome(run.judged(without="c")) == ("deviates", UNCOMMITTED)
+    run.steps[-1]["sends"] = [append("ac", 1, (0, 0), run.entries, 0)]
     assert outcome(run.judged(without="c")) == ("inconclusive",)
+    assert outcome(run.judged()) == ("deviates", UNCOMMITTED)
+
+
+def test_a_missing_server_must_complete_a_quorum_to_excuse_an_acknowledgement() -> None:
+    """Of four voters, only c is missing. It may have the entry, but b and d do not."""
+    others = [step("d", "start", state(0, None, "follower", 0, 0))]
+    run = Run()
+    run.steps[-1:] = [*others, gets(vote("ca", 1), state(1, "a", "candidate", 0, 0)), run.steps[-1]]
+    run.propose("w1").then("heartbeat", sends=[append("ac", 1, (0, 0), run.entries, 0)], acknowledged=["w1"])
+    recorded = (each for each in run.steps if each["server"] != "c")
+    assert outcome(judge_trace([header(servers=[*"abcd"]), *recorded])) == ("deviates", UNCOMMITTED)
+
+
+HAS_FIRST = state(1, "a", "follower", 0, 1)
+FOLLOWS = [STARTED[1], gets(append("ab", 1, (0, 0), [FIRST], 0), state(1, None, "follower", 0, 1), log=log(0, FIRST))]
+"""Only b is recorded. It has stored an entry from a."""
+
+
+def of_b(term: int, commit: int = 0, last: int = 1, voted: str | None = None) -> Record:
+    return state(term, voted, "follower", commit, last)
+
+
+SNAPSHOT = message("InstallSnapshot", "cb", 2, index=1, index_term=2)
+RELAYED = message("Other", "ab", 1)
+ANSWER = [{"read": "r", "applied": 2}]
+
+WITHOUT_SENDERS: dict[str, tuple[list[Record], tuple[str, ...]]] = {
+    "a vote for a complete log": ([gets(ask("cb", 2, 1, 1), of_b(2, voted="c"), vote("bc", 2))], ("inconclusive",)),
+    "a vote for an outdated log": (
+        [gets(ask("cb", 2), of_b(2, voted="c"), vote("bc", 2))], ("deviates", "no-up-to-date-check")),
+    "entries after a gap": (
+        [gets(append("cb", 2, (1, 2), [entry(2)], 0), of_b(2, last=2), log=log(1, entry(2)))],
+        ("deviates", "no-previous-entry-check")),
+    "a heartbeat's commit index": ([gets(message("Heartbeat", "ab", 1, commit=1), of_b(1, 1))], ("inconclusive",)),
+    "more than a heartbeat's commit index": (
+        [gets(message("Heartbeat", "ab", 1, commit=0), of_b(1, 1))], ("deviates", "HandleAppendEntries.commit-index")),
+    "a snapshot with its entries": ([gets(SNAPSHOT, of_b(2, 1), log=log(0, entry(2)))], ("inconclusive",)),
+    "a snapshot without its entries": (
+        [gets(SNAPSHOT, of_b(2, 1), success("bc", 2, 1)), gets(append("cb", 2, (1, 2), [], 1), of_b(2, 1))],
+        ("inconclusive",)),
+    "a truncation for a later leader": (
+        [gets(message("Other", "cb", 2), of_b(2, last=0), log=log(0))], ("inconclusive",)),
+    "a truncation of the leader's own entry": (
+        [gets(RELAYED, of_b(1, last=0), log=log(0))], ("deviates", "truncate-what-matches")),
+    "a crash while it stores entries": ([step("b", "other", of_b(1, last=2), log=log(1, SECOND))], ("inconclusive",)),
+    "entries out of a timeout": (
+        [step("b", "heartbeat", of_b(1, last=2), log=log(1, SECOND))], ("deviates", "log-changes-without-entries")),
+    "a relayed answer to a write": ([gets(RELAYED, of_b(1), acknowledged=["w1"])], ("inconclusive",)),
+    "an answer that nobody has relayed": (
+        [step("b", "other", of_b(1), acknowledged=["w1"])], ("deviates", UNCOMMITTED)),
+    "a relayed answer to a read": (
+        [step("b", "read", of_b(1), read="r"), gets(RELAYED, of_b(1), answers=ANSWER)], ("inconclusive",)),
+    "a later read that returns less": (
+        [step("b", "read", of_b(1), read="r"), gets(RELAYED, of_b(1), answers=ANSWER),
+         step("b", "read", of_b(1), read="s"), gets(RELAYED, of_b(1), answers=[{"read": "s", "applied": 1}])], STALE),
+    "a lost entry that it has acknowledged": (
+        [gets(append("ab", 1, (1, 1), [], 0), of_b(1), success("ba", 1, 1)),
+         step("b", "start", of_b(1, last=0), log=log(0))], ("reject", "Acknowledged Entries Stay")),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("name", WITHOUT_SENDERS)
+def test_a_missing_sender_excuses_its_message_but_not_the_receiver(name: str) -> None:
+    steps, expected = WITHOUT_SENDERS[name]
+    assert outcome(judge_trace([header(), *FOLLOWS, *steps])) == expected
+
+
+@pytest.mark.parametrize(
+    ("term", "expected"), [(2, ("inconclusive",)), (1, ("deviates", "append-entries-from-anyone"))]
+)
+def test_a_missing_server_cannot_lead_the_term_of_a_recorded_one(term: int, expected: tuple[str, ...]) -> None:
+    run = Run()
+    run.steps.append(gets(append("cb", term, (0, 0), [], 0), of_b(term, last=0, voted="a" if term == 1 else None)))
+    assert outcome(run.judged(without="c")) == expected
+
+
+@pytest.mark.parametrize(("term", "expected"), [(2, ("inconclusive",)), (1, ("reject", "One Vote per Term"))])
+def test_a_missing_server_has_one_vote_in_a_term(term: int, expected: tuple[str, ...]) -> None:
+    steps = [step(name, "timeout", state(1, name, "candidate", 0, 0)) for name in "ab"]
+    steps += [step("b", "timeout", state(2, "b", "candidate", 0, 0))]
+    votes = [gets(vote("ca", 1), steps[0]["state"]), gets(vote("cb", term), steps[-1]["state"])]
+    assert outcome(judge_trace([header(), *STARTED[:2], *steps, *votes])) == expected
+
+
+@pytest.mark.parametrize(
+    ("servers", "expected"), [("abc", ("inconclusive",)), ("abcde", ("deviates", "lead-without-a-quorum"))]
+)
+def test_missing_voters_may_have_elected_a_candidate_that_crashed(servers: str, expected: tuple[str, ...]) -> None:
+    others = [step(name, "start", of_b(0, last=0)) for name in servers[1:-1]]
+    campaign = step("a", "timeout", state(1, "a", "candidate", 0, 0))
+    crash = step("a", "other", HAS_FIRST, log=log(0, FIRST))
+    assert outcome(judge_trace([header(servers=[*servers]), STARTED[0], *others, campaign, crash])) == expected
+
+
+def test_only_a_missing_server_can_have_reached_an_unknown_term() -> None:
+    jump = step("b", "heartbeat", of_b(5, last=0))
+    assert outcome(judge_trace([header(), *STARTED[:2], jump])) == ("inconclusive",)
+    assert outcome(judge_trace([header(), *STARTED, jump])) == ("deviates", "skip-terms")
 
 
 def test_a_server_that_starts_later_explains_no_earlier_message() -> None:
@@ -179,6 +286,63 @@ def test_an_acknowledgement_without_data_is_inconclusive() -> None:
         judgement = run.replicate(len(run.entries), acknowledged=["w1"]).judged()
         assert outcome(judgement) == ("inconclusive",)
         assert '"data"' in judgement.headline
+
+
+def after_no_ops(event: str, count: int) -> Run:
+    """Return a run in which b has stored the leader's no-ops, which it appends at its election or in a later event."""
+    run = Run().propose(*[None] * count)
+    if event == "election":
+        run.steps[-2:] = [run.steps[-1] | {"event": "receive", "message": vote("ba", 1)}]
+    else:
+        run.steps[-1]["event"] = event
+    return run.replicate(count)
+
+
+@pytest.mark.parametrize("without", ["", "b", "c"])
+@pytest.mark.parametrize(("event", "count"), [("election", 1), ("election", 2), ("other", 1), ("heartbeat", 2)])
+def test_a_no_op_does_not_stand_in_for_a_lost_write(event: str, count: int, without: str) -> None:
+    run = after_no_ops(event, count).propose("set x=1", acknowledged=["set x=1"]).fail_over("y")
+    run.steps.append(
+        gets(append("bc", 2, (count + 1, 2), [], count + 1), state(2, "b", "follower", count + 1, count + 1))
+    )
+    run.steps[-2]["sends"] = [run.steps[-1]["message"]]
+    assert outcome(run.judged(without)) == LOST
+
+
+def test_the_entries_of_an_election_are_no_writes_even_if_nothing_has_data() -> None:
+    assert outcome(after_no_ops("election", 1).then(acknowledged=["x"]).judged()) == ("deviates", UNCOMMITTED)
+    assert outcome(after_no_ops("election", 1).propose(None, acknowledged=["x"]).fail_over(None).judged()) == LOST
+    assert outcome(after_no_ops("propose", 1).then(acknowledged=["x"]).judged()) == ("inconclusive",)
+
+
+@pytest.mark.parametrize(
+    ("event", "expected"), [("propose", ("inconclusive",)), ("timeout", ("deviates", UNCOMMITTED))]
+)
+def test_a_sole_voter_may_be_elected_by_a_write(event: str, expected: tuple[str, ...]) -> None:
+    leads = step("a", event, state(1, "a", "leader", 2, 2), log=log(0, entry(1), entry(1)), acknowledged=["x"])
+    assert outcome(judge_trace([header(servers=["a"]), STARTED[0], leads])) == expected
+
+
+def test_an_entry_whose_copy_has_data_is_no_other_write() -> None:
+    run = Run().propose("w0")
+    run.steps[-1]["log"] = log(0, entry(1))
+    assert outcome(run.replicate(1).propose("w1", acknowledged=["w1"]).fail_over("w2").judged()) == LOST
+
+
+@pytest.mark.parametrize(
+    ("event", "logged", "applied", "verdict"),
+    [
+        ("propose", "x", None, "inconclusive"),
+        ("propose", None, "x", "inconclusive"),
+        ("propose", "x", "y", "reject"),
+        ("election", None, "x", "reject"),
+    ],
+)
+def test_a_write_may_lack_its_data_in_one_place(
+    event: str, logged: str | None, applied: str | None, verdict: str
+) -> None:
+    run = Run().propose(logged).replicate(1) if logged else after_no_ops(event, 1)
+    assert run.then(applied=log(0, entry(1, applied))).judged().verdict == verdict
 
 
 def test_what_the_recorded_steps_prove_is_still_rejected() -> None:

@@ -92,7 +92,7 @@ CHANGES = [
     ("election", -2, "sends.0.to", "c", "HandleRequestVote", "One Vote per Term"),
     ("election", -2, "message.last_index", 1, "Network", "deviates"),
     ("election", -2, "state.role", "leader", "BecomeLeader", "Election Safety"),
-    ("election", -2, "state.commit", 1, "AdvanceCommitIndex", "State Machine Safety"),
+    ("election", -2, "state.commit", 1, "AdvanceCommitIndex", "deviates"),
     ("election", -1, "message.granted", False, "Network", "deviates"),
     ("election", -1, "state.commit", 1, "AdvanceCommitIndex", "deviates"),
     ("election", -1, "state.match.b", 1, "HandleAcknowledgement", "deviates"),
@@ -110,7 +110,7 @@ CHANGES = [
     ("commitment", -3, "sends.0.success", False, "RefuseAppendEntries", "deviates"),
     ("commitment", -2, "state.match.b", 2, "HandleAcknowledgement", "deviates"),
     ("commitment", -2, "state.match.c", 1, "HandleAcknowledgement", "deviates"),
-    ("commitment", -2, "state.commit", 2, "AdvanceCommitIndex", "State Machine Safety"),
+    ("commitment", -2, "state.commit", 2, "AdvanceCommitIndex", "deviates"),
     ("commitment", -1, "state.commit", 0, "HandleAppendEntries", "deviates"),
     # truncation
     (
@@ -127,7 +127,7 @@ CHANGES = [
     # restart
     ("restart", -2, "state.vote", None, "Restart", "One Vote per Term"),
     ("restart", -2, "state.term", 0, "Restart", "Terms Never Go Back"),
-    ("restart", -2, "state.commit", 2, "Restart", "State Machine Safety"),
+    ("restart", -2, "state.commit", 2, "Restart", "Commit Index Never Goes Back"),
     ("restart", -2, "state.last", 0, "Restart", "Applied Entries Stay"),
     ("restart", -2, "state.role", "candidate", "Restart", "deviates"),
     ("restart", -1, "sends.0.last_index", 0, "RequestVote", "deviates"),
@@ -139,7 +139,7 @@ CHANGES = [
     # heartbeat
     ("heartbeat", -2, "sends.0.commit", 2, "AppendEntries", "deviates"),
     ("heartbeat", -2, "sends.0.to", "c", "AppendEntries", "deviates"),
-    ("heartbeat", -1, "state.commit", 2, "HandleAppendEntries", "State Machine Safety"),
+    ("heartbeat", -1, "state.commit", 2, "HandleAppendEntries", "deviates"),
     # pre-vote
     ("pre-vote", -3, "sends.0.term", 0, "RequestPreVote", "deviates"),
     ("pre-vote", -3, "sends.0.last_index", 1, "RequestPreVote", "deviates"),
@@ -156,7 +156,7 @@ CHANGES = [
     ("membership", -2, "state.configuration.voters", ["a", "b", "d"], "Apply", "deviates"),
     ("membership", -5, "state.commit", 2, "HandleAppendEntries", "deviates"),
     # joint consensus
-    ("joint consensus", -6, "state.commit", 3, "AdvanceCommitIndex", "State Machine Safety"),
+    ("joint consensus", -6, "state.commit", 3, "AdvanceCommitIndex", "deviates"),
     ("joint consensus", -6, "state.configuration.outgoing", ["b"], "Apply", "deviates"),
     ("joint consensus", -3, "state.commit", 3, "AdvanceCommitIndex", "deviates"),
     ("joint consensus", -1, "state.configuration.voters", ["a", "b", "c"], "Apply", "deviates"),
@@ -228,8 +228,8 @@ MORE = {
         "RequestVote", "deviates"),
     "a vote that nobody has asked for": ([step("b", "other", FOLLOWS, vote("bc", 1))],
         "HandleRequestVote", "One Vote per Term"),
-    "an acknowledgement of what it has not": ([step("c", "other", state(0, None, "follower", 0, 0),
-                                                    success("ca", 0, 1))],
+    "an acknowledgement of what it has not": ([step("c", "other", state(1, None, "follower", 0, 0),
+                                                    success("ca", 1, 1))],
         "HandleAppendEntries", "Acknowledged Entries Stay"),
     "a refusal of what it has": (
         [gets(append("ab", 1, (1, 1), [], 1), FOLLOWS, refusal("ba", 1))], "RefuseAppendEntries", "deviates"),

@@ -132,7 +132,7 @@ class LivenessGoals:
                 [member for member in members if last_position(cluster.logs[member][:index]) != (term, index)],
             ),
             ("commit", [leader] if states[leader].commit < index else []),
-            ("catch-up", [member for member in members if states[member].commit < index]),
+            ("catch-up", [member for member in members if states[member].last_committed < index]),
             ("apply", [member for member in members if "applied" in cluster.can and cluster.applied[member] < index]),
         ]
         return next((UnmetGoal(goal, behind[0]) for goal, behind in stages if behind), None)

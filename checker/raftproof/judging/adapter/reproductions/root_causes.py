@@ -110,7 +110,7 @@ class CauseSearch:
         for step in self._steps:
             if (term := led_term(step)) is not None:
                 self._elections.setdefault((step.server, term), step)
-            for index in range(step.before.commit + 1, min(step.after.commit, len(step.log)) + 1):
+            for index in range(step.before.last_committed + 1, min(step.after.commit, len(step.log)) + 1):
                 self._first_commits.setdefault(index, step)
 
     # The contradictions
@@ -146,9 +146,9 @@ class CauseSearch:
         lost = self._missing(last, range(1, min(last.after.commit, len(self._first_commits)) + 1))
         if type(last.received) is msg.InstallSnapshot and not lost:  # only its members can be wrong
             yield unsafe_in([self._sender_of(last)], is_about_members)
-        if last.after.commit <= last.before.commit or not lost:  # no other commit contradicts the step
+        if last.after.last_committed <= last.before.last_committed or not lost:  # no other commit contradicts the step
             yield unsafe_in([last], is_about_entries) or unsafe_in([last], is_about_members)
-            yield find_apply_mistake(self._steps)
+            yield self._commits_ahead(last) or find_apply_mistake(self._steps)
             yield self._grounds_of(last) if last.after.commit > last.before.commit else []
             return
         yield from self._of_lost_entries(lost, [last], self._election_behind(last))
@@ -233,6 +233,8 @@ class CauseSearch:
 
         For a leader, look at the acknowledgements that it counted. For a follower, look at its leader's message.
         """
+        if commit.before.commit > commit.before.last:
+            return self._commits_ahead(commit)
         index = commit.before.commit + 1
         if commit.before.role != "leader" and commit.after.role != "leader":
             sender = self._sender_of(commit)
@@ -243,6 +245,11 @@ class CauseSearch:
         acknowledgements = [step for step in map(self._sender_of, term) if step and acknowledges(step, index)]
         counted = unsafe_in(term, named(["count-acknowledgements-nobody-sent"]))
         return counted + unsafe_in(acknowledgements, is_about_entries)
+
+    def _commits_ahead(self, end: NumberedStep) -> Causes:
+        """Return the deviations in which a server has raised its commit index beyond the end of its log."""
+        steps = (step for step in self._history(end) if step.after.commit > max(step.before.commit, step.after.last))
+        return unsafe_in(steps, is_about_commits)
 
     def _of_logs(self, ends: Sequence[NumberedStep]) -> Iterator[Causes]:
         """Yield possible reasons why some servers' logs are corrupt. `ends` has the last step to examine for each.
@@ -310,7 +317,7 @@ class CauseSearch:
 
     def _commit_of(self, server: str, index: int, end: NumberedStep) -> NumberedStep | None:
         own = (step for step in reversed(self._history(end)) if step.server == server)
-        return next((step for step in own if step.before.commit < index <= step.after.commit), None)
+        return next((step for step in own if step.before.last_committed < index <= step.after.last_committed), None)
 
     def _missing(self, step: NumberedStep, indexes: Iterable[int]) -> list[int]:
         """Return the `indexes` at which the server's log after `step` lacks the originally committed entry."""

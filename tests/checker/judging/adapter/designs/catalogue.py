@@ -31,6 +31,7 @@ DESIGNS = {
     "term-1": Design(elections.LeadsTheBootstrapTerm, elections.BootstrapAdapter),
     "quorum-check": Design(elections.ChecksItsQuorum, IntervalAdapter, liveness_bug=bugs.OverlooksItsQuorum),
     "pre-vote": Design(elections.AsksForPreVotes, safety_bug=bugs.CommitsAlone),
+    "late-win": Design(elections.WinsDuringPreVotes, safety_bug=bugs.CommitsAlone),
     "poll": Design(replication.Polls, IntervalAdapter, liveness_bug=bugs.NeverAsksAgain),
     "fetch": Design(replication.Fetches, IntervalAdapter, bugs.CountsDivergingFetches, bugs.IgnoresDivergence),
     "quiet-leader": Design(replication.SpeaksWhenAsked, IntervalAdapter, bugs.CommitsAlone, bugs.NeverAsksAgain),

@@ -166,3 +166,23 @@ class AsksForPreVotes(Raft):
         is_up_to_date = (request.position_term, request.position) >= (self.term_at(len(self.log)), len(self.log))
         is_granted = request.term > self.term and is_up_to_date and not (self.has_leader or self.role == "leader")
         self.io.send(candidate, Message("PreVoteResponse", request.term if is_granted else self.term, ok=is_granted))
+
+
+class WinsDuringPreVotes(AsksForPreVotes):
+    """A candidate whose election times out asks for pre-votes, but still counts the votes for its current term."""
+
+    campaign: tuple[int, frozenset[str]] = (0, frozenset())
+
+    def timeout(self):
+        if self.role == "candidate":
+            self.campaign = (self.term, frozenset(self.votes))
+        super().timeout()
+
+    def receive(self, sender, message):
+        term, votes = self.campaign
+        if message.type == "AppendEntries" and message.term == term:
+            self.campaign = (0, frozenset())
+        is_vote = message.type == "RequestVoteResponse" and message.ok and message.term == term == self.term
+        if is_vote and self.role == "pre-candidate":
+            self.role, self.votes = "candidate", set(votes)
+        super().receive(sender, message)

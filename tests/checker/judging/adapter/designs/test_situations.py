@@ -4,14 +4,17 @@ import pytest
 from msgspec.structs import replace
 
 from raftproof import judge_adapter, scripted
+from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.reproductions.numbered_steps import number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
 from raftproof.judging.adapter.schedule_labels import describe_difference
-from raftproof.kit import ObservedVote
+from raftproof.kit import Cluster, ObservedVote
 from raftproof.oracle.trace_format import Other
+from tests.checker.judging.adapter.adapters import random_run
 from tests.checker.judging.adapter.designs.catalogue import DESIGNS, Design
 from tests.checker.judging.adapter.designs.clients import ForwardsReads, ReadAdapter, ReadsFromAQuorum
-from tests.checker.judging.adapter.designs.templates import Durable, PlainAdapter
+from tests.checker.judging.adapter.designs.templates import Durable, PlainAdapter, Raft
+from tests.support.seeds import discover
 
 
 @pytest.mark.parametrize("name", ["async-log", "term-1"])
@@ -90,3 +93,38 @@ def test_a_write_that_undoes_an_acknowledgement_is_the_cause_of_its_loss():
         cluster.reboot("2")
         causes = causes_of(cluster.violation.requirement, number_steps(cluster, len(cluster.executed)))
     assert [cause.deviation.guard for cause in causes] == ["overwrite-a-promise"]
+
+
+class StoresTheLeadersCommit(Raft):
+    """A follower whose whole log matches its leader's also remembers a commit index beyond that log."""
+
+    heard = 0
+
+    @property
+    def stored_commit(self):
+        return max(self.commit, self.heard)
+
+    def handle_append_entries(self, leader, message):
+        super().handle_append_entries(leader, message)
+        end = message.position + len(message.entries)
+        is_whole_log = end == len(self.log) and self.term_at(message.position) == message.position_term
+        if message.term == self.term and is_whole_log:
+            self.heard = max(self.heard, message.commit)
+
+
+class StoredCommitAdapter(PlainAdapter):
+    field_names = PlainAdapter.field_names | {"commitIndex": "stored_commit"}
+
+
+@pytest.mark.slow
+def test_a_commit_index_ahead_of_the_log_only_deviates():
+    server = Design(StoresTheLeadersCommit, StoredCommitAdapter).build()
+
+    def run(seed):
+        cluster = random_run(
+            Cluster("stored commit", server), ClusterSetup(options=ClusterOptions(batch=1), seed=seed), 600
+        )
+        assert cluster.violation is None
+        return cluster.validator.deviations
+
+    assert "report the smaller number" in discover(run, bool)["HandleAppendEntries.commit-index"].first.reason
