@@ -382,9 +382,9 @@ class ObservedStep(ActionSequence):
     def handle(self, append: Append) -> None:
         """Accept an AppendEntries request, tolerating safe differences in the follower's new commit index.
 
-        Raft advances the commit index to min(leaderCommit, index of the last new entry). A follower may commit less, or
-        commit more because of earlier messages from the same leader. Both are harmless deviations, because the leader
-        could have sent a request with exactly that result.
+        Raft advances the commit index to min(leaderCommit, index of the last new entry). Committing less is a harmless
+        deviation, because the leader could have sent a request with exactly that result. For more, see
+        `commit_acknowledged`.
         """
         commit = self._step.state.commit
         specified = append.commit if append.commit < append.entries.last else append.entries.last
@@ -399,13 +399,6 @@ class ObservedStep(ActionSequence):
         log = self.now.log
         if log is not before:
             self._note_last_entry(is_late=log.term_at(log.last) != append.term)
-        if self.now.commit_index >= commit:
-            return
-        heard = max(self.now.leader_commit, TermIndex(append.term, append.commit)).index
-        if commit <= min(heard, self.acknowledged_in(append.term), log.last):
-            reason = f"the message commits up to {specified}, but it commits {commit}, known from other messages"
-            self.deviate(StepViolation("HandleAppendEntries", reason, "commit-acknowledged-entries"))
-            super().handle(Append(append.term, append.leader, log.term_at(commit), log.part(commit, commit), commit))
 
     def commit_acknowledged(self, content: Content) -> None:
         """Let a follower adopt a commit index that its leader sent earlier, for example once a disk write has finished.
@@ -419,7 +412,7 @@ class ObservedStep(ActionSequence):
         heard = now.leader_commit.index if now.leader_commit.term == term else 0
         follows = now.role == "follower" and self._step.event != "start" and log == self._log
         if follows and now.commit_index < commit <= min(heard, self.acknowledged_in(term), log.last):
-            reason = f"it commits {commit}, known from earlier messages"
+            reason = f"it commits {commit}, known from other messages"
             self.deviate(StepViolation("HandleAppendEntries", reason, "commit-acknowledged-entries"))
             self.now = replace(now, commit_index=commit)
 
