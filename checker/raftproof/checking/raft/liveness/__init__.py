@@ -14,6 +14,7 @@ Recovery runs the real timers together with the real core:
 - `markov_chain`: the Markov chain of all runs, for up to three servers.
 - `recovery_survey`: the faults that are tried from a state, and the limit on the expected recovery time.
 - `forecast`: the same question for one fault that the user describes.
+- `extensions`: the extensions of basic Raft on which such an answer may rest.
 
 `stuck_runs`, `failed_recovery` and `changed_rules` explain a run that does not recover. `survivors` has the exhaustive
 search behind the table of `raftproof fault-tolerance`.

@@ -18,10 +18,12 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.timers import TimerState
+from raftproof.checking.raft.liveness.extensions import Extension, rules_without
 from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, RecoveryChains
 from raftproof.checking.raft.liveness.recovery_survey import HORIZON_IN_LIMITS
 from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS, SampledRun, sample_run
+from raftproof.checking.raft.liveness.survivors import UnfinishedError
 from raftproof.checking.raft.liveness.timed_cluster import (
     MAX_EVENTS_PER_TICK,
     TEST_WRITE_HEARTBEATS,
@@ -160,6 +162,20 @@ class Forecast(NamedTuple):
         return max(leaders, key=lambda leader: leader.commit_index)
 
 
+def watched_alternatives(forecast: Forecast) -> int:
+    """Return how many runs from each other start are watched for relapses: all, if the forecast has shown one."""
+    return RUNS_PER_ALTERNATIVE if any(run.outages for run in forecast.runs) else 0
+
+
+class Dependence(NamedTuple):
+    """The evidence that an answer rests on an extension: without the extension, a scenario has another outcome."""
+
+    extension: Extension
+    scenario: FaultScenario
+    outcome: WriteOutcome | None
+    """The outcome without the extension; None if a run then violates safety, or the rules raise an exception."""
+
+
 class UnsafeRunError(Exception):
     """A run violates a safety property, so it does not matter whether its writes resume."""
 
@@ -190,6 +206,8 @@ class ForecastDriver(ModelDriver):
         super().__init__(raft)
         self.events = 0
         self.poll = poll
+        self.used_extensions: set[Extension] = set()
+        """The extensions that have acted so far. Switching off any other extension would change no run."""
 
     def observe(self, before: Servers, after: Servers) -> None:
         if after != before:
@@ -202,6 +220,13 @@ class ForecastDriver(ModelDriver):
             self.poll()
         self.events += 1
         timers, inputs = super().run_timers(state, timers, event, draw, writes)
+        if timers.has_had_grace:
+            self.used_extensions.add(Extension.GRACE_PERIOD)
+        for input in inputs:
+            if isinstance(input, core.CheckQuorum):
+                self.used_extensions.add(Extension.CHECK_QUORUM)
+            elif isinstance(input, core.Receive) and self.raft.ignores_candidate(input):
+                self.used_extensions.add(Extension.STICKINESS)
         if event is Ticked.PAUSED and timers.check_in == 0:
             timers = replace(timers, check_in=-TICK_S / 2)  # on average, a pause begins halfway between two checks
         return timers, inputs
@@ -302,13 +327,46 @@ class Forecaster:
             failed = scenario._replace(fault=scenario.fault._replace(down=scenario.fault.down | {scenario.leader}))
             repaired = scenario.neighbourhood(scenario.leader).intersection(self.possible_leaders(failed))
             others += [failed._replace(stale=scenario.stale | {server}) for server in sorted(repaired)]
-        watched = RUNS_PER_ALTERNATIVE if any(run.outages for run in forecast.runs) else 0
+        watched = watched_alternatives(forecast)
         forecasts = [self.sample(other, RUNS_PER_ALTERNATIVE, watched) for other in others]
         alternatives = [other for other in forecasts if other.scenario.fault == scenario.fault or not other.recovers]
         if forecast.recovers and not self.connected_quorum(scenario):
             hardest = [self.sample(start, RUNS_PER_ALTERNATIVE, watched) for start in self._hardest_starts(scenario)]
             alternatives += [other for other in hardest if not other.recovers]
         return alternatives
+
+    def find_dependences(self, forecast: Forecast, alternatives: Sequence[Forecast]) -> list[Dependence]:
+        """Return the extensions without which the forecast, or one of its `alternatives`, has another outcome."""
+        used = [extension for extension in Extension if extension in self._driver.used_extensions]
+        found = (self._try_without(extension, forecast, alternatives) for extension in used)
+        return [dependence for dependence in found if dependence]
+
+    def _try_without(
+        self, extension: Extension, forecast: Forecast, alternatives: Sequence[Forecast]
+    ) -> Dependence | None:
+        rules = rules_without(extension, type(self._raft))
+        plain = Forecaster(rules, forecast.scenario.servers, self._raft.pre_vote, self._driver.poll)
+
+        def trials() -> Iterator[tuple[Forecast, Forecast]]:
+            """Yield forecasts with and without the extension, cheapest first. Each pair has the same seeds."""
+            first_runs = forecast._replace(runs=forecast.runs[:RUNS_PER_ALTERNATIVE], exact_mean=None)
+            # A few runs can show that a good outcome gets worse, but not that a failure disappears.
+            if forecast.recovers:
+                yield first_runs, plain.sample(forecast.scenario, len(first_runs.runs))
+                for other in alternatives:
+                    yield other, plain.sample(other.scenario, len(other.runs), watched_alternatives(forecast))
+            yield forecast, plain.predict(forecast.scenario, len(forecast.runs))
+
+        try:
+            for known, changed in trials():
+                # Luck decides in which way a few runs fail, so two kinds of failure count as the same outcome.
+                if changed.outcome != known.outcome and (changed.recovers or known.recovers):
+                    return Dependence(extension, changed.scenario, changed.outcome)
+        except (UnfinishedError, MemoryError):
+            raise
+        except Exception:  # these are not the user's rules, so their failure must not become the verdict
+            return Dependence(extension, plain.latest_scenario or forecast.scenario, None)
+        return None
 
     def _hardest_starts(self, scenario: FaultScenario) -> Iterator[FaultScenario]:
         """Yield for each first leader the scenario in which every other server that could lead has a stale log."""

@@ -15,6 +15,7 @@ from raftproof.checking.raft.liveness.forecast import (
     HORIZON_TIMEOUTS,
     PERCENTILE,
     RUNS_PER_ALTERNATIVE,
+    Dependence,
     FaultScenario,
     Forecast,
     Forecaster,
@@ -67,6 +68,7 @@ class SettingAnswer(NamedTuple):
     forecast: Forecast
     cause: OutageCause | None
     alternatives: Sequence[Forecast]
+    dependences: Sequence[Dependence] = ()
 
     @property
     def differing(self) -> list[Forecast]:
@@ -141,9 +143,10 @@ class FaultAnswer(BaseResult):
     def _failing_starts(self) -> list[FaultScenario]:
         """The scenarios (first leader and stale logs) within the user's question in which the fault stops writes."""
         failing = [other.scenario for setting in self.settings for other in setting.alternatives if not other.recovers]
-        return [start for start in dict.fromkeys(failing) if self._asks_about(start)]
+        return [start for start in dict.fromkeys(failing) if self.asks_about(start)]
 
-    def _asks_about(self, start: FaultScenario) -> bool:
+    def asks_about(self, start: FaultScenario) -> bool:
+        """Return whether the user's question includes a scenario with another first leader or other stale logs."""
         fits_leader = start.leader == self.scenario.leader or not self.is_leader_given
         fits_logs = start.stale == self.scenario.stale or not self.are_logs_given
         return start.fault == self.scenario.fault and fits_leader and fits_logs
@@ -171,7 +174,11 @@ def find_answer(
             answer.possible_leaders = forecaster.possible_leaders(scenario)
             forecast = forecaster.predict(scenario, runs)
             cause = None if forecast.recovers else forecaster.find_cause(forecast)
-            answer.settings.append(SettingAnswer(pre_vote, forecast, cause, forecaster.try_alternatives(forecast)))
+            alternatives = forecaster.try_alternatives(forecast)
+            covered = [other for other in alternatives if answer.asks_about(other.scenario)]
+            # No extension can make up for a missing quorum.
+            dependences = [] if cause == "no quorum" else forecaster.find_dependences(forecast, covered)
+            answer.settings.append(SettingAnswer(pre_vote, forecast, cause, alternatives, dependences))
             answer.differs_from_raft |= forecaster.differs_from_raft
     except UnsafeRunError as violation:
         conditions = conditions_of([forecaster.latest_scenario or scenario], scenario)
@@ -193,9 +200,10 @@ def find_answer(
 def answer_text(answer: FaultAnswer, verbose: bool) -> str:
     """Return the report. Unless `verbose`, the links and the method are only summarized."""
     describe_scenario = topology_text if verbose else scenario_summary
-    sections: list[Iterable[Block]] = [[Paragraph(first_line(answer))], [describe_scenario(answer.scenario)]]
+    headline = first_line(answer) + extensions_sentence(answer.settings)
+    sections: list[Iterable[Block]] = [[Paragraph(headline)], [describe_scenario(answer.scenario)]]
     if answer.settings:
-        findings = [*cause_lines(answer), *alternative_lines(answer)]
+        findings = [*cause_lines(answer), *alternative_lines(answer), *(dependence_lines(answer) if verbose else ())]
         limits = [*caveat_lines(answer), *(method_lines(answer) if verbose else [coverage_line(answer)])]
         sections += [[forecast_table(answer.settings)], map(Paragraph, findings), map(Paragraph, limits)]
     if answer.violation:
@@ -228,6 +236,24 @@ def first_line(answer: FaultAnswer) -> str:
     elif others and first.forecast.outcome == others[0].forecast.outcome == "resumes":
         clauses = [f"{first.summary} with PreVote, and {others[0].forecast.mean:.1f} without"]
     return f"{'UNAVAILABLE' if answer.verdict == 'violated' else 'AVAILABLE'}{subject}: {'; '.join(clauses)}."
+
+
+def extensions_sentence(settings: Sequence[SettingAnswer]) -> str:
+    """Return a sentence to append to an answer, which names the extensions on which it rests; empty if none."""
+    titles = dict.fromkeys(dependence.extension.title for setting in settings for dependence in setting.dependences)
+    return f" This rests on {listed(list(titles))}." if titles else ""
+
+
+def dependence_lines(answer: FaultAnswer) -> Iterator[str]:
+    """Yield what would happen without each extension on which the answer rests."""
+    settings_by_clause = defaultdict(list)
+    for setting in answer.settings:
+        for extension, start, outcome in setting.dependences:
+            effect = OUTCOMES[outcome] if outcome else "a run violates safety or raises an exception"
+            clause = " if ".join([f"Without {extension.value}, {effect}", *conditions_of([start], answer.scenario)])
+            settings_by_clause[clause].append(SETTING_NAMES[setting.pre_vote])
+    for clause, names in settings_by_clause.items():
+        yield f"{clause}." if len(names) == len(answer.settings) else f"{clause} ({names[0]})."
 
 
 def any_of(servers: Iterable[int]) -> str:
@@ -388,7 +414,7 @@ def answer_picture(answer: FaultAnswer) -> str:
         (
             setting.forecast.recovers,
             "With PreVote" if setting.pre_vote else "Without PreVote",
-            sentence(setting.summary),
+            sentence(setting.summary) + extensions_sentence([setting]),
         )
         for setting in answer.settings
     ]
@@ -436,5 +462,9 @@ def setting_document(setting: SettingAnswer) -> dict[str, Any]:
         "endings": [{"leader": leader, "serving": sorted(group)} for leader, group in forecast.serving.items()],
         "alternatives": [
             {**start_document(other.scenario), "outcome": other.outcome} for other in setting.alternatives
+        ],
+        "rests_on": [
+            {"extension": extension.value, **start_document(start), "outcome_without": outcome}
+            for extension, start, outcome in setting.dependences
         ],
     }
