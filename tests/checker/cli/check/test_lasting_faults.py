@@ -1,6 +1,7 @@
 """`raftproof fault-tolerance` with a lasting fault, and its agreement with whole simulated servers."""
 
 import json
+import re
 from pathlib import Path
 from statistics import fmean
 from xml.etree import ElementTree
@@ -27,6 +28,13 @@ class Unsticky(Raft):
 class NeverStepsDown(Raft):
     def handle_check_quorum(self, state: core.ServerState) -> core.Step:
         return core.Step(state)
+
+
+class NeedsStickiness(Raft):
+    def handle_request_vote(self, state: core.ServerState, sender: int, request: core.RequestVote) -> core.Step:
+        if state.log.last_index > request.last_log_index:
+            raise KeyError("oops")
+        return super().handle_request_vote(state, sender, request)
 
 
 class RaisesAtCheckQuorum(Raft):
@@ -100,6 +108,53 @@ def test_answers(options: str, code: int, phrases: list[str], capsys: Capture) -
     assert out.startswith(phrases[0])
     for phrase in phrases:
         assert phrase in out
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("options", "evidence"),
+    [
+        ("--cut 0>2,1>2 --no-pre-vote --leader 0", ["Without leader stickiness, writes stop again and again."]),
+        ("--cut 1-2 --no-pre-vote", ["Without leader stickiness, writes resume after an election if s1 starts as"]),
+        ("--cut 1>0,2>0 --pre-vote", ["Without CheckQuorum, writes do not resume."]),
+        ("--pause 0,1,2:1.4/3 --pre-vote --leader 0", ["Without the grace period after a pause, writes"]),
+        (
+            f"--cut 0>2,1>2 --no-pre-vote --leader 0 --rules {__name__}:NeedsStickiness",
+            ["Without leader stickiness, a run violates safety or raises an exception."],
+        ),
+        # No extension acts.
+        ("--down 0", []),
+        ("--cut 1-2 --no-pre-vote --leader 0", []),
+        (f"--cut 0>2,1>2 --no-pre-vote --leader 0 --rules {__name__}:Unsticky", []),
+        # The followers ignore the requests of s2, but would refuse them anyway.
+        ("--cut 0>2,1>2 --pre-vote --leader 0", []),
+    ],
+)
+def test_an_answer_names_exactly_the_extensions_without_which_it_differs(
+    options: str, evidence: list[str], capsys: Capture
+) -> None:
+    _, out = ask(options, capsys)
+    headline = out.partition("Scenario")[0]
+    assert not headline.startswith("VIOLATED")
+    assert ("This rests on" in headline) == bool(evidence)
+    assert len(re.findall(r"Without (?!PreVote)", out)) == len(evidence)
+    for sentence in evidence:
+        assert sentence in out
+
+
+@pytest.mark.slow
+def test_the_short_report_the_document_and_the_picture_name_stickiness(tmp_path: Path, capsys: Capture) -> None:
+    files = f"--json {tmp_path}/fault.json --picture {tmp_path}/fault.svg"
+    code, out = run_on_screen(f"fault-tolerance --cut 0>2,1>2 --leader 0 --runs 2 {files}", capsys)
+    sentence = "This rests on leader stickiness (thesis 4.2.3)."
+    assert code == 0
+    assert sentence in " ".join(out.partition("\n\n")[0].split())
+    picture = " ".join(" ".join(ElementTree.parse(tmp_path / "fault.svg").getroot().itertext()).split())
+    assert picture.count(sentence) == 1
+    with_pre_vote, without = json.loads((tmp_path / "fault.json").read_bytes())["forecasts"]
+    start = {"leader": 0, "stale": [], "down": []}
+    assert with_pre_vote["rests_on"] == []
+    assert without["rests_on"] == [{"extension": "leader stickiness", **start, "outcome_without": "recurring outages"}]
 
 
 @pytest.mark.parametrize(
