@@ -56,6 +56,25 @@ class OptionsRecord:
                     keywords[name] = value
         return keywords | overrides
 
+    def arguments_for(self, *names: str) -> list[str]:
+        """Return the words that set the named options again, for a command that a report suggests.
+
+        An option that has its default value needs no word.
+        """
+        parameters = {parameter.name: parameter for parameter in self.context.command.params}
+        words = []
+        for name in names:
+            value = getattr(self, name)
+            if name not in parameters or value == parameters[name].default:
+                continue
+            parameter = parameters[name]
+            if isinstance(value, bool):
+                words.append((parameter.opts if value else parameter.secondary_opts)[0])
+            else:
+                for item in value if isinstance(value, list | tuple) else [value]:
+                    words += [parameter.opts[0], str(item)]
+        return words
+
     def refuse(self, names: Collection[str], other: str) -> None:
         """Raise UsageError if the user has set one of the named fields, which cannot be combined with `other`."""
         for parameter in self.context.command.params:

@@ -1,5 +1,6 @@
 """The reports of `raftserver data inspect` and `raftserver data salvage`."""
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -199,7 +200,7 @@ def last_resort(best: DirectoryReport | None) -> str:
     if best is None:
         return "inspect the cluster's other directories, or restore a backup."
     if best.damage:
-        return f"run: raftserver data salvage {best.path} NEW_DIR"
+        return f"run: raftserver data salvage {shlex.quote(str(best.path))} NEW_DIR"
     return f"start {best.path} with --force-new-cluster (force_new_cluster=True)."
 
 

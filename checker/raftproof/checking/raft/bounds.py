@@ -14,7 +14,7 @@ Until you declare otherwise, a check with the new bound does not go term by term
 
 import re
 import shlex
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields
 from inspect import getdoc
 from typing import Any, Literal, NamedTuple, TypeVar
@@ -383,8 +383,12 @@ class Bounds:
 
     def as_options(self) -> str:
         """Return the command-line options that make `raftproof check` use these bounds."""
-        names = dict.fromkeys([*MAIN_BOUNDS, *self.changed])
-        return " ".join(option_text(name.replace("_", "-"), getattr(self, name)) for name in names)
+        return shlex.join(self.as_arguments())
+
+    def as_arguments(self, also: Iterable[str] = ()) -> list[str]:
+        """Return `as_options` as unquoted words. The bounds named in `also` appear even if they have their defaults."""
+        names = dict.fromkeys([*MAIN_BOUNDS, *self.changed, *also])
+        return [word for name in names for word in option_words(name.replace("_", "-"), getattr(self, name))]
 
     def to_dict(self) -> dict[str, Any]:
         """Return the bounds as plain JSON values."""
@@ -418,18 +422,18 @@ def description_of(name: str) -> str:
     return " ".join(entry[1].split()) if entry else ""
 
 
-def option_text(name: str, value: Any) -> str:
+def option_words(name: str, value: Any) -> list[str]:
     """Return the command-line option that sets a bound to a value, such as "--cut s0-s1"."""
     match value:
         case bool():
-            return f"--{name}" if value else f"--no-{name}"
+            return [f"--{name}" if value else f"--no-{name}"]
         case dict():
-            return f"--{name} " + ",".join(f"{term}:s{server}" for term, server in value.items())
+            return [f"--{name}", ",".join(f"{term}:s{server}" for term, server in value.items())]
         case tuple():
-            return f"--{name} " + ",".join(f"s{one}-s{other}" for one, other in value)
+            return [f"--{name}", ",".join(f"s{one}-s{other}" for one, other in value)]
         case Network():
-            return f"--{name} {value.value}"
-    return f"--{name} {shlex.quote(str(value))}"
+            return [f"--{name}", value.value]
+    return [f"--{name}", str(value)]
 
 
 def number_faults(bounds: Bounds) -> Iterator[str]:

@@ -8,6 +8,7 @@ import ast
 import hashlib
 import inspect
 import re
+import shlex
 import sys
 import sysconfig
 from functools import cache
@@ -93,6 +94,14 @@ def variant_options(name: str | None) -> list[str]:
     mutant, rules = split_name(name)
     options = ["--mutant", mutant] if mutant else []
     return [*options, "--rules", rules] if rules else options
+
+
+def command_for(variant: str | None, *words: str) -> str:
+    """Return a command line to suggest: `raftproof` with these words, and the options that select the variant.
+
+    Without those options, the command would check the unchanged Raft, and could report HOLDS for broken rules.
+    """
+    return shlex.join(["raftproof", *words, *variant_options(variant)])
 
 
 def variant_text(name: Variant) -> str:

@@ -68,6 +68,7 @@ class RaftNarrator(Narrator):
         ghost: bool = False,
     ) -> None:
         rules = variant_named(variant)
+        self._variant = variant
         super().__init__(raft_properties(bounds, rules) if properties is None else properties, LABELS, ghost=ghost)
         self._bounds = bounds
         self._rules = rules
@@ -123,7 +124,7 @@ class RaftNarrator(Narrator):
         narration.title = f"{name} is violated: the cluster can get stuck {start}"
         narration.explanation = f"{'Then' if transitions else 'From the start'}, {summary.rstrip('.:')}."
         narration.stuck_run += self._earlier_changes(transitions, explanation)
-        if lifting := lifting_text(self._bounds, [name]):
+        if lifting := lifting_text(self._bounds, [name], self._variant):
             narration.remarks.append(lifting)
 
     def _earlier_changes(self, transitions: Sequence[ExecutedEvent], explanation: str) -> list[str]:

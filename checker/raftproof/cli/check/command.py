@@ -186,7 +186,7 @@ def check_suite(options: CheckOptions) -> int:
     only = suite_property_names(options.only)
     suite = select_explorations(only, options.exploration or (), has_changed_rules=options.variant is not None)
     if options.list_only:
-        typer.echo(suite_as_commands(suite))
+        typer.echo(suite_as_commands(suite, only, options.arguments_for("mutant", "rules", "mode_name", "symmetry")))
         return SUCCESS
 
     def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
@@ -213,7 +213,7 @@ def watch_suite(
     write = partial(print, end="", file=sys.stderr if options.json == STDOUT else sys.stdout, flush=True)
     printer = SuitePrinter(suite, options.verbose, write, options.variant)
     with tasks_on(options.workers, options.ray) as tasks:
-        printer.start()
+        printer.start(options.command_with("--servers", "3"))
         try:
             with pulsing(printer.show_life):
                 results = collect_results(suite, run(tasks), printer.add)
@@ -266,9 +266,12 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) 
 def require_few_permutations(bounds: Bounds, options: CheckOptions) -> None:
     """Raise UsageError if the cluster has too many servers for symmetry reduction, and suggest other options."""
     if factorial(bounds.servers) * factorial(bounds.spares) > MAX_PERMUTATIONS:
+        remedies = ["give fewer --servers", "add --no-symmetry for a very long check"]
+        if command := simulate_command(bounds, options):
+            remedies.append(f"take random walks with `{command}`")
         raise UsageError(
-            f"{bounds.all_servers} servers are too many for symmetry reduction: give fewer --servers, add "
-            f"--no-symmetry for a very long check, or take random walks with `{simulate_command(bounds, options)}`"
+            f"{bounds.all_servers} servers are too many for symmetry reduction: {', '.join(remedies[:-1])}, or "
+            f"{remedies[-1]}"
         )
 
 

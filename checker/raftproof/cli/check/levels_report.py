@@ -11,7 +11,7 @@ import typer
 from raftproof.checking.engine import Mode, Result
 from raftproof.checking.engine.case_split import Case
 from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
-from raftproof.checking.raft.rules_loader import variant_options
+from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.checking.raft.stages.pipeline import CheckObserver, LevelResult, RaftCheck, ShowProgress, plan_levels
 from raftproof.checking.raft.term_by_term import UNCOUNTED
 from raftproof.checking.report.commands.levels import (
@@ -26,6 +26,7 @@ from raftproof.common.errors import UsageError
 from raftproof.common.report.model import Paragraph, Report
 from raftproof.common.report.wrapping import wrapped
 from raftproof.common.resource_limits import LimitKind
+from raftproof.common.wording import find_name
 
 EXACT_MODE: Mode = "abstraction"
 """The --mode to suggest for checking exactly the given bounds, instead of any number of crashes and other events."""
@@ -90,7 +91,10 @@ def levels_report(
         known = f"So far, the properties hold for {level_words(largest)}." if largest else "No check was completed."
         report.add_section(Paragraph(known), *advice_lines(problem, levels, options))
     elif larger and last.result.conclusion.is_positive:
-        report.ending += ["The next larger check takes several times as long:", f"  {check_command(larger, options)}"]
+        report.ending += [
+            "The next larger check takes several times as long:",
+            f"  {check_command(larger, options)}",
+        ]
     return report
 
 
@@ -103,17 +107,30 @@ def advice_lines(problem: RaftCheck, levels: Sequence[LevelResult], options: Che
         lines += ["To check smaller bounds:", f"  {check_command(smaller, options)}"]
     if result.has_reached(LimitKind.MEMORY):
         if options.limits.max_memory is None and result.cases == 1 and stopped.parts(()):
-            lines += ["To split the search until it fits in memory:", f"  {check_command(bounds, options)} --cases 2"]
+            lines += [
+                "To split the search until it fits in memory:",
+                f"  {check_command(bounds, options)} --cases 2",
+            ]
     elif options.checkpoint:
         lines.append(f"To continue from {options.checkpoint}, repeat the command with a higher limit or none.")
     else:
-        lines += ["To repeat the unfinished check without a limit:", f"  {check_command(bounds, options)}"]
-    return [*lines, "To look for violations in random walks:", f"  {simulate_command(problem.bounds, options)}"]
+        lines += [
+            "To repeat the unfinished check without a limit:",
+            f"  {check_command(bounds, options)}",
+        ]
+    if command := simulate_command(problem.bounds, options):
+        lines += ["To look for violations in random walks:", f"  {command}"]
+    return lines
 
 
-def simulate_command(bounds: Bounds, options: CheckOptions) -> str:
-    unrestricted = replace(bounds, candidates={}, cut=())  # `simulate` has neither option
-    return f"raftproof simulate {unrestricted.as_options()} {shlex.join(variant_options(options.variant))}".rstrip()
+def simulate_command(bounds: Bounds, options: CheckOptions) -> str | None:
+    """Return the command that checks the same rules and properties in random walks; None if walks cannot check them."""
+    if any(find_name(name, CONTINUING_PROPERTIES) for name in options.only):
+        return None
+    unrestricted = replace(bounds, candidates={}, cut=())  # `simulate` has neither option, and so allows more
+    # `simulate` has other defaults, so a bound such as --reads 0 must be repeated.
+    words = unrestricted.as_arguments(also=sorted(options.named_bounds - {"candidates", "cut"}))
+    return shlex.join(["raftproof", "simulate", *words, *options.arguments_for("mutant", "rules", "properties")])
 
 
 def undecided_bounds_advice(bounds: Bounds, options: CheckOptions) -> list[str]:
@@ -140,12 +157,4 @@ def smaller_bounds(problem: RaftCheck, only: Sequence[str]) -> Bounds | None:
 
 def check_command(bounds: Bounds, options: CheckOptions) -> str:
     """Return the command that checks the same rules and properties in the same way, within other bounds."""
-    words = variant_options(options.variant)
-    for name in options.only:
-        words += ["--property", name]
-    for option, value in {"--mode": options.mode, "--ray": options.ray, "--cases": options.cases}.items():
-        if value:
-            words += [option, str(value)]
-    if not options.symmetry:
-        words.append("--no-symmetry")
-    return f"raftproof check {bounds.as_options()} {shlex.join(words)}".rstrip()
+    return options.command_with(*bounds.as_arguments())

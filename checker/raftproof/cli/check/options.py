@@ -1,5 +1,6 @@
 """The options of `raftproof check`."""
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -105,6 +106,11 @@ class CheckOptions(BoundOptions):
     @property
     def limits(self) -> SearchLimits:
         return SearchLimits(self.max_states, self.max_depth, self.max_seconds, o.parse_memory(self.max_memory))
+
+    def command_with(self, *bounds: str) -> str:
+        """Return the command that checks the same rules and properties in the same way, with these bound options."""
+        kept = self.arguments_for("mutant", "rules", "properties", "mode_name", "ray", "cases", "symmetry")
+        return shlex.join(["raftproof", "check", *bounds, *kept])
 
     def validate(self) -> None:
         """Raise UsageError for an invalid value, before anything is printed and any worker starts."""

@@ -1,5 +1,6 @@
 """`raftproof simulate`: random walks of clusters that are too large to explore."""
 
+import shlex
 import sys
 from contextlib import redirect_stdout
 from dataclasses import dataclass
@@ -130,7 +131,8 @@ def simulate_model(model: ModelFile, options: SimulateOptions, seed: int, walks:
     undecidable = [property.name for property in properties if property.kind.needs_all_states]
     # The engine refuses such a property if the user asks for it, or if nothing else would be left to check.
     if undecidable and not options.only and len(undecidable) < len(properties):
-        typer.echo(f"simulate: skipping {', '.join(undecidable)}, which only `raftproof check` can decide", err=True)
+        check = shlex.join(["raftproof", "check", model.argument, *options.arguments_for("settings")])
+        typer.echo(f"simulate: skipping {', '.join(undecidable)}, which only `{check}` can decide", err=True)
         properties = [property for property in properties if property.name not in undecidable]
     with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("simulate", walk_progress) as progress:
         limits: dict[str, Any] = {"steps": options.steps, "walks": walks, "max_seconds": options.max_seconds}

@@ -18,7 +18,7 @@ from raftproof.common.wording import counted, listed
 MAX_LINES_FOR_EXPLORATIONS = 3
 """If a suite has at most this many explorations, each gets a whole line instead of a check mark."""
 
-DURATION = "The whole suite takes about ten minutes of CPU. For one cluster, in seconds: raftproof check --servers 3"
+DURATION = "The whole suite takes about ten minutes of CPU. For one cluster, in seconds:"
 
 
 class SuitePrinter:
@@ -45,9 +45,10 @@ class SuitePrinter:
             self._printed_at = time.monotonic()
             print(f"check: {self._finished} of {len(self._suite)} explored ({seconds:.0f} s)", file=sys.stderr)
 
-    def start(self) -> None:
+    def start(self, quick_command: str) -> None:
+        """Print what will be explored. Before a long suite, suggest the `quick_command` as an alternative."""
         if len(self._suite) > MAX_LINES_FOR_EXPLORATIONS:
-            self._write("\n".join(wrapped(DURATION)) + "\n")
+            self._write("\n".join([*wrapped(DURATION), quick_command]) + "\n")
         legend = " (* = with restricted elections or links)" if self._has_line_for_each else ""
         clusters = sum(not exploration.seeds for exploration in self._suite)
         runs = sum(len(exploration.seeds or ()) for exploration in self._suite)

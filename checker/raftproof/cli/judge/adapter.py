@@ -1,7 +1,7 @@
 """`raftproof judge adapter`: drive another implementation through its adapter, and list its bugs."""
 
 import shlex
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -148,7 +148,7 @@ def adapter(options: AdapterOptions) -> int:
         judgement = run_suite(program, options)
     is_adapter_faulty = judgement.adapter_errors and judgement.verdict != "reject"
     code = USAGE_ERROR if is_adapter_faulty else exit_code(judgement.conclusion)
-    report = adapter_report(judgement)
+    report = replace(adapter_report(judgement), command=command_for_replays(options))
     f.print_reports(report, options.save, options.json, options.junit, options.verbose)
     if options.shrink and options.replay:
         f.keep_shrunk(report, options.replay, options.json)
@@ -159,6 +159,12 @@ def adapter(options: AdapterOptions) -> int:
     if options.print_promises:
         print_text(promises_text(judgement), options.json)
     return code
+
+
+def command_for_replays(options: AdapterOptions) -> list[str]:
+    """Return the command line that judges a saved schedule in the same way. The schedule itself names the network."""
+    program = [] if options.command is None else [options.command]
+    return ["raftproof", "judge", "adapter", *program, *options.arguments_for("rules", "allow", "baseline", "timeout")]
 
 
 def run_suite(program: str, options: AdapterOptions) -> AdapterJudgement:

@@ -201,9 +201,9 @@ def simulate(name: str, build: Builder, options: LabOptions) -> int:
     code = exit_code(judgement.conclusion)
     if options.log:
         print_log(log_lines(judgement.log), options.json)
-    report = threads_report(judgement, ["raftproof", "judge", name, str(options.folder)], is_lab=name == "lab")
-    command = [*report.command, *(f"--field={text}" for text in options.field or ())]
-    f.print_reports(replace(report, command=command), options.save, options.json, options.junit, options.verbose)
+    command = ["raftproof", "judge", name, str(options.folder), *options.arguments_for("field")]
+    report = threads_report(judgement, command, is_lab=name == "lab")
+    f.print_reports(report, options.save, options.json, options.junit, options.verbose)
     if options.shrink and options.replay:
         f.keep_shrunk(report, options.replay, options.json)
     return code

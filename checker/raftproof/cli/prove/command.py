@@ -11,7 +11,7 @@ from typing import NamedTuple
 import typer
 
 from raftimpl.core.raft import Raft
-from raftproof.checking.raft.rules_loader import code_of, variant_name, variant_named, variant_options
+from raftproof.checking.raft.rules_loader import code_of, variant_name, variant_named
 from raftproof.checking.raft.suite import SUITE
 from raftproof.cli import options as o
 from raftproof.cli.exit_codes import SUCCESS, exit_code
@@ -171,7 +171,8 @@ def prove(options: ProveOptions) -> int:
     if options.list_only:
         typer.echo(name_list(options.verbose))
         return SUCCESS
-    subject = resolve_name(options.subject)
+    rule_options = options.arguments_for("mutant", "rules")
+    subject = resolve_name(options.subject, rule_options)
     refuse_ignored(subject, options)
     o.require_range("--seed", options.seed, 0, MAX_SEED)
     variant = variant_name(options.mutant, options.rules)
@@ -189,12 +190,15 @@ def prove(options: ProveOptions) -> int:
         stored = None if options.cold else options.certificate or BUILT_IN_CERTIFICATE
         prove_overlap = quorums.prove_overlap if quorums.are_given else None
         stages = plan_subject(subject, prove_overlap, stored, options.write_certificate, rules_stage)
-        reporter = Reporter(ProofRun(subject, stages, variant, quorums.text), options.verbose, variant_options(variant))
+        quorum_options = options.arguments_for("election_rule", "commit_rule")
+        quorum_options += ["--changes", "0"] if quorums.fixed_members else []
+        run = ProofRun(subject, stages, variant, quorums.text)
+        reporter = Reporter(run, options.verbose, rule_options, quorum_options)
     else:
         planned = plan_property(subject, options.cold, variant is not None, rules_stage)
         is_checkable = any(planned.name in exploration.properties for exploration in SUITE)
         run = ProofRun(subject, planned.stages, variant)
-        reporter = PropertyReporter(run, options.verbose, variant_options(variant), planned, is_checkable)
+        reporter = PropertyReporter(run, options.verbose, rule_options, planned, is_checkable)
 
     report = prove_and_export(partial(run_on_workers, reporter, options), options.smtlib)
     code = exit_code(report.conclusion)
@@ -211,11 +215,9 @@ def refuse_ignored(subject: str, options: ProveOptions) -> None:
     for name in options.given:
         option = f"--{name.replace('_', '-')}"
         if name in ("rules", "mutant", "seed", "compare") and not reads_rules:
-            raise UsageError(
-                f"{option} applies only to prove code and prove liveness: raftproof prove code {option} ..."
-            )
+            raise UsageError(f"{option} applies only to prove code and prove liveness: choose one, or omit the option")
         if name in ("certificate", "write_certificate") and subject not in ("all", "raft"):
-            raise UsageError(f"{option} applies only to prove raft: raftproof prove raft {option} ...")
+            raise UsageError(f"{option} applies only to prove raft: choose that proof, or omit the option")
 
 
 def run_on_workers(reporter: Reporter, options: ProveOptions) -> Report:

@@ -1,5 +1,8 @@
 """The names that `raftproof prove` accepts: every subject, theorem and lemma that a proof prints."""
 
+import shlex
+from collections.abc import Sequence
+
 from raftproof.checking.raft.suite import SUITE
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.report.wrapping import wrapped, wrapped_list
@@ -32,15 +35,20 @@ RELATED_PROOFS = {
 """Maps names without a proof of their own to the proof that the error message suggests instead."""
 
 
-def resolve_name(given: str) -> str:
-    """Return one of SUBJECTS, or the exact name of a provable property. Raises UsageError."""
+def resolve_name(given: str, rule_options: Sequence[str] = ()) -> str:
+    """Return one of SUBJECTS, or the exact name of a provable property.
+
+    Raises UsageError. A command that the error suggests keeps the `rule_options`, such as --rules.
+    """
     known = {name: name for name in (*SUBJECTS, *provable_names())} | SYNONYMS
     if name := find_name(given, known):
         return known[name]
     unproved = find_name(given, CATALOGUE)
     if related := find_name(given, RELATED_PROOFS):
-        closest = f"the closest one is raftproof prove {RELATED_PROOFS[related]}"
-        raise UsageError(f"{unproved or repr(given)} has no proof of its own: {closest}")
+        # `prove raft` reads no rules. For them, safety follows from the proof of the code.
+        subject = "code" if rule_options and RELATED_PROOFS[related] == "raft" else RELATED_PROOFS[related]
+        closest = shlex.join(["raftproof", "prove", subject, *rule_options])
+        raise UsageError(f"{unproved or repr(given)} has no proof of its own: the closest one is {closest}")
     # The steps of an induction prove nothing on their own, so their names stand for the whole proof.
     if find_name(given, code.THEOREMS):
         return "code"
@@ -48,7 +56,7 @@ def resolve_name(given: str) -> str:
     if find_name(given, (induction.HOLDS_INITIALLY, *steps, induction.NOT_VACUOUS)):
         return "raft"
     if unproved and any(unproved in exploration.properties for exploration in SUITE):
-        command = f"raftproof check --property {slug_of(unproved)}"
+        command = shlex.join(["raftproof", "check", "--property", slug_of(unproved), *rule_options])
         raise UsageError(f"{unproved} has no proof of its own: model-check it with {command}")
     if unproved:
         raise UsageError(f"{unproved} has no proof of its own: raftproof judge checks it in other implementations")

@@ -29,13 +29,18 @@ PATH_PART = r"[/\\][^\s:/\\]+(?: [^\s:/\\]+){0,4}"
 SOURCE_LOCATION = re.compile(rf"(?<!\S)\(?(?:[A-Za-z]:)?(?:{PATH_PART})+:\d+\S*")
 """Matches FILE:LINE with an absolute path, which may contain spaces, together with the punctuation around it."""
 
+COMMAND = r"(?<!\S)\(?`raftproof [^`]* --[^`]*`\S*|^raftproof [a-z-]+ --.*"
+"""Matches a command with options, in backticks or as a whole line. Its first part alone would check something else."""
+
+UNBREAKABLE = re.compile(f"{SOURCE_LOCATION.pattern}|{COMMAND}")
+
 DURATION = r"(?<!\S)\(?[\d.]+ s\b\S*"
 
 
 class PathKeepingWrapper(textwrap.TextWrapper):
-    """Treats FILE:LINE as one word, so that a terminal or an editor can still open it. A duration is one word, too."""
+    """Treats FILE:LINE and a command as one word, so that users can open or copy it. A duration is one word, too."""
 
-    wordsep_simple_re = re.compile(f"({SOURCE_LOCATION.pattern}|{DURATION}| +)")
+    wordsep_simple_re = re.compile(f"({UNBREAKABLE.pattern}|{DURATION}| +)")
 
 
 def terminal_columns() -> int:
@@ -70,7 +75,7 @@ def wrapped(text: str, first: str = "", rest: str | None = None, columns: int | 
         indentation = re.match(r" {1,16}(- )?", paragraph)
         hanging = rest + " " * (indentation.end() if indentation else 0)
         wrapper = PathKeepingWrapper(columns, prefix, hanging, break_on_hyphens=False)
-        wrapper.break_long_words = not SOURCE_LOCATION.search(paragraph)
+        wrapper.break_long_words = not UNBREAKABLE.search(paragraph)
         lines += wrapper.wrap(paragraph)
     return lines
 

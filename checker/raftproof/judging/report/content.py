@@ -133,7 +133,7 @@ class FindingsReport:
     """The content of a judge's report, ready to be rendered as text, HTML, JSON or JUnit XML.
 
     Attributes:
-        command: The command line that ran the judge, without options.
+        command: The command line that ran the judge, with only those options that a replay needs too.
         overview: A few sentences that replace the `sections` in a brief report.
         self_check: A summary of the adapter's self-check, and rows for the questions that did not pass.
         notes: Sections that say whether known and saved findings still occur. Even a brief report shows them.

@@ -103,7 +103,7 @@ SCOPE = (
     "Liveness is proved only if the live servers are fully connected, the election timeout is at least about "
     f"{TIMING_MARGIN} (heartbeat interval H, message delay D), and no promotion or removal of a learner is left "
     "unfinished. Such changes, broken links and the timer code are only model-checked in small clusters, by the "
-    "property Recovery of raftproof check."
+    "property Recovery."
 )
 """The main limitations of the proof, which a verdict states first."""
 

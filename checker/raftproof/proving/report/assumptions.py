@@ -1,6 +1,7 @@
 """What each proof assumes and what it does not cover: in full, and as a summary that fits the screen."""
 
-from collections.abc import Collection
+import shlex
+from collections.abc import Collection, Sequence
 
 from raftproof.common.report.wrapping import wrapped
 from raftproof.common.wording import sentence
@@ -34,11 +35,11 @@ LIVENESS_SUMMARY = (
 
 NOT_COVERED = {
     "raft": "the Python code (raftproof prove code) and liveness (raftproof prove liveness)",
-    "code": "liveness (raftproof prove liveness), flow control, and the server around the core",
-    "liveness": "the server around the core, which is only tested; broken links and the timer code, which raftproof "
-    "check explores as the property Recovery; and flow control",
+    "code": "liveness{prove_liveness}, flow control, and the server around the core",
+    "liveness": "the server around the core, which is only tested; broken links and the timer code, which the model "
+    "checker explores as the property Recovery{check}; and flow control",
 }
-"""What a proof run does not cover, in words, keyed by the subject of its last stage."""
+"""What a proof run does not cover, in words, keyed by the subject of its last stage. Fields are for commands."""
 
 
 def assumptions_of(premise: str, subjects: Collection[str]) -> dict[str, list[str]]:
@@ -54,8 +55,15 @@ def assumptions_of(premise: str, subjects: Collection[str]) -> dict[str, list[st
     return assumptions
 
 
-def scope_lines(premise: str, subjects: list[str], verbose: bool) -> list[str]:
-    """Return what a run with stages about some subjects assumes, and what it does not cover."""
+def scope_lines(premise: str, subjects: list[str], verbose: bool, rule_options: Sequence[str] | None) -> list[str]:
+    """Return what a run with stages about some subjects assumes, and what it does not cover.
+
+    `rule_options` select the same rules in the commands that cover the rest. With None, no command is suggested.
+    """
+
+    def hint(*words: str) -> str:
+        return "" if rule_options is None else f" (`{shlex.join(['raftproof', *words, *rule_options])}`)"
+
     lines = []
     if verbose:
         for heading, texts in assumptions_of(premise, subjects).items():
@@ -69,5 +77,6 @@ def scope_lines(premise: str, subjects: list[str], verbose: bool) -> list[str]:
         if "liveness" in subjects:
             lines += wrapped(f"Assumed for liveness: {LIVENESS_SUMMARY}.")
     if subjects[-1] in NOT_COVERED:
-        lines += wrapped(f"Not covered: {NOT_COVERED[subjects[-1]]}.")
+        rest = NOT_COVERED[subjects[-1]].format(prove_liveness=hint("prove", "liveness"), check=hint("check"))
+        lines += wrapped(f"Not covered: {rest}.")
     return lines

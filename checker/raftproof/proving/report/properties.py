@@ -105,7 +105,7 @@ class PropertyReporter(Reporter):
         if self._property.subject == "liveness" and not self.verbose:
             return wrapped(f"Assumed: {self.premise}; {DISKS}; {LIVENESS_SUMMARY}. Add --verbose for all assumptions.")
         related = wrapped(BEYOND_QUORUM_SIZES) if self._property.name == FAULT_TOLERANCE else []
-        return [*scope_lines(self.premise, self.subjects, self.verbose), *related]
+        return [*scope_lines(self.premise, self.subjects, self.verbose, self.rule_options), *related]
 
     def check_options(self) -> list[str]:
         name = self._property.name

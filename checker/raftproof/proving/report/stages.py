@@ -60,11 +60,15 @@ def theorems_report(subject: Subject, outcomes: Sequence[TheoremResult], verbose
 class Reporter:
     """Describes a run: its opening, each finished theorem, each finished stage, and its ending."""
 
-    def __init__(self, run: ProofRun, verbose: bool, rule_options: Sequence[str] = ()) -> None:
+    def __init__(
+        self, run: ProofRun, verbose: bool, rule_options: Sequence[str] = (), quorum_options: Sequence[str] = ()
+    ) -> None:
         self.run = run
         self.verbose = verbose
         self.rule_options = rule_options
         """The options that choose the changed rules, for the commands that the report suggests."""
+        self.quorum_options = quorum_options
+        """The options of `raftproof check` that choose the same custom quorums."""
 
     @property
     def conclusion(self) -> Conclusion:
@@ -79,7 +83,7 @@ class Reporter:
         """The assumption that links this run to the other proofs."""
         if self.run.variant and "liveness" in self.subjects and "code" not in self.subjects:
             command = shlex.join(["raftproof", "prove", "code", *self.rule_options])
-            return f"the rules refine the specification (to check this, run {command})"
+            return f"the rules refine the specification (to check this, run `{command}`)"
         return PREMISES.get(self.run.subject, CRASH_FAULTS)
 
     @property
@@ -99,7 +103,8 @@ class Reporter:
     def opening_lines(self) -> list[str]:
         if self.run.subject != "all":
             return []
-        return wrapped("Proving everything takes about ten minutes of CPU. `raftproof prove raft` takes seconds.")
+        quicker = "" if self.run.variant else " `raftproof prove raft` takes seconds."  # that proof reads no rules
+        return wrapped(f"Proving everything takes about ten minutes of CPU.{quicker}")
 
     def theorem_lines(self, outcome: TheoremResult) -> list[str]:
         """Describe a finished theorem. Without --verbose, only a theorem that is not proved needs lines of its own."""
@@ -142,12 +147,13 @@ class Reporter:
         return report
 
     def scope_lines(self) -> list[str]:
-        lines = scope_lines(self.premise, self.subjects, self.verbose)
+        rule_options = None if self.quorum_options else self.rule_options  # `prove liveness` needs majorities
+        lines = scope_lines(self.premise, self.subjects, self.verbose, rule_options)
         return lines if self.verbose else [*lines, "Add --verbose to see every theorem and assumption in full."]
 
     def check_options(self) -> list[str]:
         """Return the options with which `raftproof check` searches for the bug behind a counterexample."""
-        return list(self.rule_options)
+        return [*self.rule_options, *self.quorum_options]
 
     def verdict_text(self) -> str:
         if self.verdict == "inconclusive":
@@ -159,7 +165,7 @@ class Reporter:
         advice = "To try another solver, export the queries with --smtlib DIR."
         if self.run.is_interrupted:
             advice = "To finish the proof, run the command again."
-        elif self.run.variant:
+        elif self.run.variant or self.quorum_options:
             command = shlex.join(["raftproof", "check", *self.check_options()])
             advice = f"To search for a violation instead, run `{command}`."
         return f"{'; '.join(self.conclusion.open_conditions)}. {advice}"

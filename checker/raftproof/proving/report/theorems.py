@@ -37,7 +37,7 @@ def theorems_text(proof: ProofResult) -> str:
     if proof.is_positive:
         subject = subject_of(proof)
         sections.append(
-            [Paragraph(sentence(proof.conclusion.claim)), *scope_lines(PREMISES[subject], [subject], False)]
+            [Paragraph(sentence(proof.conclusion.claim)), *scope_lines(PREMISES[subject], [subject], False, None)]
         )
     return render([Paragraph(verdict_sentence(proof.conclusion, proof.outcomes, refutation))], *sections)
 

@@ -8,6 +8,7 @@ from collections.abc import Collection
 from typing import Any
 
 from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.rules_loader import Variant, command_for
 from raftproof.common.wording import listed
 from raftspec import properties
 
@@ -25,7 +26,7 @@ def lifted_restrictions(bounds: Bounds, checked: Collection[str]) -> dict[str, A
     return {"properties": names, "bounds": lifted} if names and lifted else None
 
 
-def lifting_text(bounds: Bounds, checked: Collection[str]) -> str:
+def lifting_text(bounds: Bounds, checked: Collection[str], variant: Variant) -> str:
     """Return the lifted restrictions in words, or an empty text."""
     lifted = lifted_restrictions(bounds, checked)
     if lifted is None:
@@ -36,9 +37,9 @@ def lifting_text(bounds: Bounds, checked: Collection[str]) -> str:
         f"For {listed(lifted['properties'])}, {listed([effects[name] for name in lifted['bounds']])}: "
         f"the restrictions of {options} end when the cluster must recover."
     )
-    if not bounds.cut:
+    # `fault-tolerance` has no option for custom quorums, and needs the name of the rules.
+    if not bounds.cut or bounds.has_custom_quorums or isinstance(variant, type):
         return text
     links = ",".join(f"s{one}-s{other}" for one, other in bounds.cut)
-    return (
-        f"{text} For links that stay cut, run:\nraftproof fault-tolerance --servers {bounds.all_servers} --cut {links}"
-    )
+    words = ["--servers", str(bounds.all_servers), "--cut", links, *(["--pre-vote"] if bounds.pre_vote else [])]
+    return f"{text} For links that stay cut, run:\n{command_for(variant, 'fault-tolerance', *words)}"

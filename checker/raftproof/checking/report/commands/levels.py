@@ -24,7 +24,7 @@ def requested_words(problem: RaftCheck) -> str:
 
 def levels_title(plan: Sequence[RaftCheck]) -> str:
     lines = wrapped_list(f"{requested_words(plan[-1])}.".split(", "), ",", "Checking ")
-    lines += wrapped(lifting_text(plan[-1].bounds, plan[-1].properties))
+    lines += wrapped(lifting_text(plan[-1].bounds, plan[-1].properties, plan[-1].variant))
     if estimate_seconds(plan[-1]) > QUICK_S:
         lines += wrapped(LONG_CHECK)
     if len(plan) > 1:

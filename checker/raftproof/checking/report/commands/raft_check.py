@@ -1,7 +1,6 @@
 """The report of `raftproof check` and `simulate`, and the files of a counterexample."""
 
 import re
-import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -22,7 +21,7 @@ from raftproof.checking.raft.liveness.recovery_survey import (
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import has_fixed_members
 from raftproof.checking.raft.properties import ABOUT_MAJORITIES
-from raftproof.checking.raft.rules_loader import Variant, split_name, variant_named, variant_options, variant_text
+from raftproof.checking.raft.rules_loader import Variant, command_for, split_name, variant_named, variant_text
 from raftproof.checking.report import itf_document, result_document
 from raftproof.checking.report.counterexample_file import narrated, recorded
 from raftproof.checking.report.counterexample_text import counterexample_text, mermaid
@@ -164,7 +163,7 @@ def qualifying_rows(result: Result | Simulation, bounds: Bounds | None, options:
     if bounds and bounds.has_custom_quorums:
         yield ReportRow("skipped", f"{listed(sorted(ABOUT_MAJORITIES))}, because these properties assume majorities")
     if bounds and (result.counterexample or not options.title_bounds):  # otherwise the title has just said this
-        yield ReportRow("note", lifting_text(bounds, checked_names(result)))
+        yield ReportRow("note", lifting_text(bounds, checked_names(result), options.variant))
     if isinstance(result, Result) and result.counts and not result.counterexample:
         counts = SurveyCounts(**result.counts)
         yield ReportRow("recovery", recovery_text(counts) if options.verbose else recovery_summary(counts))
@@ -212,8 +211,8 @@ def next_steps(path: Path | None, variant: str | None) -> list[Block]:
     """Return how to open and replay a counterexample. The lines are not wrapped, because users copy them."""
     if path is None:
         return [Paragraph("Add --save DIR to get a picture, and a file that you can replay.")]
-    _, rules = split_name(variant)
-    replay = shlex.join(["raftproof", "replay", str(path), *variant_options(rules)])
+    _, rules = split_name(variant)  # the file names the mutant
+    replay = command_for(rules, "replay", str(path))
     return [f"To see it: open {path.with_suffix('.html')}", f"To repeat it: {replay}"]
 
 

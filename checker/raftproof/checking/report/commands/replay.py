@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.liveness.continuations import lifting_text
-from raftproof.checking.raft.rules_loader import describe_variant
+from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES, lifting_text
+from raftproof.checking.raft.rules_loader import command_for, describe_variant
 from raftproof.checking.report import counterexample_file
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.text import violation_words
@@ -26,16 +26,18 @@ def replay_text(
     title: list[Block] = [
         printable(f"Replayed {file}"),
         InlineList(f"on {code}: {bounds.in_words()}.".split(", "), ",", "  "),
-        Paragraph(lifting_text(bounds, [saved.property]), "  "),
+        Paragraph(lifting_text(bounds, [saved.property], variant), "  "),
     ]
+    on_request = ["--property", saved.property] if saved.property in CONTINUING_PROPERTIES else []
+    check = printable(f"  {command_for(variant, 'check', *bounds.as_arguments(), *on_request)}")
     if conclusion.verdict == "inconclusive":
         [reason] = conclusion.open_conditions
         verdict = f"INCONCLUSIVE: {reason}, so the replay says nothing about the property."
-        return render([*title, Paragraph(f"{verdict} Run `raftproof check` instead.")])
+        return render([*title, Paragraph(f"{verdict} Instead, run:"), check])
     if conclusion.is_positive:
-        not_covered = "Not covered: all other behaviours. Run `raftproof check` for those."
+        not_covered = "Not covered: all other behaviours. To check those, run:"
         verdict = f"NO LONGER VIOLATED: {saved.property}, in this behaviour of {counted(len(saved.events), 'event')}."
-        return render([*title, Paragraph(not_covered), Paragraph(verdict)])
+        return render([*title, Paragraph(not_covered), check, Paragraph(verdict)])
     narration = counterexample_file.narrated(replayed.found, bounds, variant)
     steps = counterexample_text(replayed.found, narration, details=True)
     if conclusion.verdict == "deviates":

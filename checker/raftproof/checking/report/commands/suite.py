@@ -22,16 +22,22 @@ from raftproof.common.wording import counted, counted_states, sentence
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
 
 
-def suite_as_commands(suite: Sequence[Exploration]) -> str:
-    """Return a shell script with one command for each exploration."""
+def suite_as_commands(suite: Sequence[Exploration], only: Sequence[str] = (), arguments: Sequence[str] = ()) -> str:
+    """Return a shell script with one command for each exploration.
+
+    Each command gets the user's `arguments`, such as --rules, and those of the properties in `only` that it can check.
+    """
     lines = []
     for exploration in suite:
         also = "".join(f", also --property {shlex.quote(name)}" for name in exploration.also)
         lines.append(f"# {exploration.name}{also}")
         if exploration.fallback:
             lines.append(f"# fallback if the term-by-term search gives up: {exploration.fallback.as_options()}")
-        by_name = shlex.join(["--exploration", exploration.name])
-        lines.append(f"raftproof check {exploration.bounds.as_options() if exploration.is_exhaustive else by_name}")
+        words = exploration.bounds.as_arguments() if exploration.is_exhaustive else ["--exploration", exploration.name]
+        for name in only:
+            if name in (*exploration.properties, *exploration.must_reach):
+                words += ["--property", name]
+        lines.append(shlex.join(["raftproof", "check", *words, *arguments]))
     return "\n".join(lines)
 
 

@@ -1,6 +1,5 @@
 """The text and JSON reports of `raftproof fault-tolerance`, which compare the results with the specification."""
 
-import shlex
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
@@ -12,7 +11,7 @@ from raftproof.checking.raft.fault_tolerance import NO_EFFECT, Cell, CellExample
 from raftproof.checking.raft.liveness.survivors import FAILED, MORE_TERMS, more_terms
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import ModelNode
-from raftproof.checking.raft.rules_loader import describe_variant, variant_options
+from raftproof.checking.raft.rules_loader import command_for, describe_variant
 from raftproof.checking.report.behaviour import Behaviour
 from raftproof.checking.report.json_and_itf import counterexample_document
 from raftproof.checking.report.model_narrator import Narrator
@@ -60,9 +59,10 @@ def fault_tolerance_text(table: FailureTable, sizes: Sequence[int], variant: str
         sections.append(detail_blocks(table) if verbose else coverage_blocks(table))
     sections += [example_blocks(row, cell, example) for row, cell, example in table.wrong_cells]
     if unsafe := table.unsafe_row:
-        command = f"raftproof check {unsafe.bounds.as_options()} {shlex.join(variant_options(variant))}"
+        command = command_for(variant, "check", *unsafe.bounds.as_arguments())
         sections.append([f"To see the violation of {unsafe.violated}:", f"  {command}"])
-    sections.append([Paragraph("For other sizes, or for availability zones, use `raftproof prove quorum`.")])
+    if variant is None:  # that proof is about majorities, and would say nothing about changed rules
+        sections.append([Paragraph("For other sizes, or for availability zones, use `raftproof prove quorum`.")])
     return keep_verdict_on_screen(render(*sections))
 
 

@@ -1,6 +1,5 @@
 """Answer whether writes resume under a lasting fault: as text, as JSON and as a picture."""
 
-import shlex
 import traceback
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -27,7 +26,7 @@ from raftproof.checking.raft.liveness.lasting_faults import server_names
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
 from raftproof.checking.raft.liveness.survivors import UnfinishedError
 from raftproof.checking.raft.liveness.timed_cluster import TICKS_PER_TIMEOUT
-from raftproof.checking.raft.rules_loader import describe_variant, variant_named, variant_options
+from raftproof.checking.raft.rules_loader import command_for, describe_variant, variant_named
 from raftproof.checking.report.fault_tolerance.topology import scenario_summary, topology_picture, topology_text
 from raftproof.common.errors import RaftproofError
 from raftproof.common.report.model import Block, Paragraph, render
@@ -114,6 +113,8 @@ class FaultAnswer(BaseResult):
     limit: str | None = None
     error: str | None = None
     violation: str | None = None
+    is_unsafe_with_pre_vote: bool = False
+    """Whether the run that shows the `violation` has used PreVote."""
     differs_from_raft: bool = False
 
     @property
@@ -183,6 +184,7 @@ def find_answer(
     except UnsafeRunError as violation:
         conditions = conditions_of([forecaster.latest_scenario or scenario], scenario)
         answer.violation = ", if ".join([f"{violation} ({SETTING_NAMES[pre_vote]})", *conditions])
+        answer.is_unsafe_with_pre_vote = pre_vote
     except UnfinishedError as limit:
         answer.limit = str(limit)
     except KeyboardInterrupt:
@@ -207,8 +209,9 @@ def answer_text(answer: FaultAnswer, verbose: bool) -> str:
         limits = [*caveat_lines(answer), *(method_lines(answer) if verbose else [coverage_line(answer)])]
         sections += [[forecast_table(answer.settings)], map(Paragraph, findings), map(Paragraph, limits)]
     if answer.violation:
-        options = ["--servers", str(answer.scenario.servers), *variant_options(answer.variant)]
-        command = shlex.join(["raftproof", "check", *options])
+        # The search loses any message anyway, whereas its --cut would also hinder the first election.
+        pre_vote = ["--pre-vote"] if answer.is_unsafe_with_pre_vote else []
+        command = command_for(answer.variant, "check", "--servers", str(answer.scenario.servers), *pre_vote)
         sections.append(["To search for a counterexample that you can step through:", f"  {command}"])
     return keep_verdict_on_screen(render(*sections))
 
@@ -365,7 +368,8 @@ def has_changed_timers(answer: FaultAnswer) -> bool:
 def caveat_lines(answer: FaultAnswer) -> Iterator[str]:
     """Yield the limits of this particular answer, which even the short report prints in full."""
     if has_changed_timers(answer) and answer.verdict != "violated":
-        yield "This model has no simultaneous timeouts. To test these timers with split votes, run raftproof check."
+        command = command_for(answer.variant, "check")
+        yield f"This model has no simultaneous timeouts. To test these timers with split votes, run `{command}`."
     if answer.scenario.fault.pausing:
         yield "Waiting for a paused leader or quorum does not count as an outage."
     if answer.limit and answer.verdict == "violated":
