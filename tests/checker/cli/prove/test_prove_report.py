@@ -140,7 +140,7 @@ def test_every_proof_about_raft_says_that_disks_must_survive(subject: str, capsy
 @pytest.mark.usefixtures("provers")
 def test_liveness_of_changed_rules_says_how_to_check_their_safety(capsys: Capture) -> None:
     _, out = run_on_screen("prove liveness --mutant forget-log", capsys)
-    assert "(to check this, run raftproof prove code --mutant forget-log)" in words(out)
+    assert "(to check this, run `raftproof prove code --mutant forget-log`)" in words(out)
 
 
 def test_the_quick_results_are_printed_before_the_code_is_proved(provers: FakeProvers, capsys: Capture) -> None:
