@@ -7,6 +7,7 @@ Read `judge` first. A file goes through these modules:
 - `key_groups` splits the history by key, and `linearizability` searches each group; `unique_values` is a fast path.
   `sequential_consistency` checks sequential consistency, and `watches` checks etcd's watches.
 - `explanation` finds the first impossible event, and `shrinking` finds the few operations that cause it.
+- `skipped_input` decides which violations unread input could explain.
 - `caveats` finds what an accepted history did not cover, and `report_text` describes the `result`.
 """
 

@@ -200,6 +200,9 @@ class ClientHistory:
             These notes appear in the report's first line.
         allowable_conditions: What the parser skipped although it might change the verdict, such as a line that looks
             like an event.
+        doubtful_lines: The lines of the responses whose result may be in an unknown field.
+        first_skipped_line: The first line that looks like an event but could not be read, or 0 if there is none.
+        other_functions: The names of the operations of the `other_processes`, except the nemesis.
         times: The timestamp of each event, with None for an event that has no timestamp.
         ordered_by: Whether the events are ordered by line number or by timestamp.
         watches: The etcd watches that clients opened, with the responses that they received.
@@ -223,6 +226,9 @@ class ClientHistory:
     assumptions: list[str] = field(default_factory=list)
     caveats: list[str] = field(default_factory=list)
     allowable_conditions: list[OpenCondition] = field(default_factory=list)
+    doubtful_lines: set[int] = field(default_factory=set)
+    first_skipped_line: int = 0
+    other_functions: set[str | None] = field(default_factory=set)
     times: list[Any] = field(default_factory=list)
     ordered_by: Literal["lines", "times"] = "lines"
     watches: list[RecordedWatch] = field(default_factory=list)

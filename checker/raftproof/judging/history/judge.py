@@ -42,6 +42,7 @@ from raftproof.judging.history.report_text import anomaly_violation, details, re
 from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.sequential_consistency import SequentialSearch
 from raftproof.judging.history.shrinking import explain
+from raftproof.judging.history.skipped_input import certain_part
 from raftproof.judging.history.watches.search import WatchSearch
 from raftproof.judging.history.witness import require_linearization
 from raftproof.judging.judgement import JudgeInterrupt, OpenCondition, describe_allowed, describe_unallowed
@@ -67,6 +68,7 @@ AIMS = {
 
 UNKNOWN_OUTCOMES = "an operation with an unknown outcome may take effect at any time after its invocation, or never"
 
+CERTAIN_PART = "the skipped input may mean anything, so the results that it could affect were left out"
 
 WATCHES_NOT_CHECKED = OpenCondition(
     "unchecked-watches",
@@ -150,8 +152,12 @@ def judge_history(
     loaded = load(source, format, model, initial, independent)
     judge = HistoryJudge(Budget(limits, progress), max_configurations, loaded.format.text)
     blank = blank_judgement(loaded.history, loaded.model, consistency)
+    has_skipped_input = bool(describe_unallowed(blank.allowable_conditions, allow))
     try:
-        judgement = judge.decide(blank, shrink and not describe_unallowed(blank.allowable_conditions, allow))
+        judgement = judge.decide(blank, shrink and not has_skipped_input)
+        if judgement.violation and has_skipped_input:
+            certain = judge.decide_certain_part(blank, allow, shrink)
+            judgement = certain if certain is not None and certain.violation else judgement
     except KeyboardInterrupt as interrupt:
         judgement = with_limitations(judgement_so_far(blank, interrupt), loaded.history, allow)
         judgement = replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
@@ -169,8 +175,8 @@ def with_limitations(judgement: HistoryJudgement, history: ClientHistory, allow:
     """
     if judgement.violation:
         # Skipped input may contain the write that explains a read. Unchecked watches cannot excuse a violation, so
-        # only the open conditions of the history itself count here.
-        if reasons := describe_unallowed(history.allowable_conditions, allow):
+        # only the open conditions of the judged history count here. Its certain part has none.
+        if reasons := describe_unallowed(judgement.history.allowable_conditions, allow):
             return replace(
                 judgement,
                 checked=0,
@@ -265,6 +271,15 @@ class HistoryJudge:
         has_violation = bool(by_line.violation or by_time.violation)
         conditions = (reason, *by_time.open_conditions)
         return replace(blank, checked=0, open_conditions=conditions, has_unconfirmed_violation=has_violation)
+
+    def decide_certain_part(
+        self, blank: HistoryJudgement, allow: Collection[str], shrink: bool
+    ) -> HistoryJudgement | None:
+        """Check only the results that no skipped input can affect. Return None if there are none."""
+        certain = certain_part(blank.history, blank.model, blank.consistency, allow)
+        if certain is None or not certain.calls:
+            return None
+        return self.decide(replace(blank, history=certain, assumptions=(*blank.assumptions, CERTAIN_PART)), shrink)
 
     def _check_all(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
         self.budget.phase = 1

@@ -13,6 +13,10 @@ from tests.checker.judging.history.test_caveats import COMPLETE, TEXT, write_run
 
 STALE = "ok write 1; ok write 2; ok read nil > 1"
 
+SKIPPED = "1,invoke,write,2\n"
+INVOKE_READ = "0 :invoke :read nil\n"
+READ_TWO = "0 :ok :read 2\n"
+
 
 def assert_open_unless_allowed(source: Path, name: str, text: str) -> None:
     judgement = judge_history(source)
@@ -123,15 +127,16 @@ def test_a_rejection_names_an_annotation(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("file", "name", "mention"),
     [
-        ("history.txt", "skipped-lines", "line 7"),
+        ("history.txt", "skipped-lines", "line 5"),
         ("history-n2.edn", "unread-files", "history-n2.edn"),
         ("history.txt.1", "unread-files", "history.txt.1"),
     ],
 )
 def test_skipped_input_may_explain_a_violation(file: str, name: str, mention: str, tmp_path: Path) -> None:
-    (tmp_path / "history.txt").write_text(f"{TEXT}0 :invoke :read nil\n0 :ok :read 2\n", encoding="utf-8")
-    with (tmp_path / file).open("a", encoding="utf-8") as stream:
-        stream.write("{:process 1, :type :invoke, :f :write, :value 2}\n")
+    write = "{:process 1, :type :invoke, :f :write, :value 2}\n"
+    for target, text in (("history.txt", TEXT), (file, write), ("history.txt", INVOKE_READ + READ_TWO)):
+        with (tmp_path / target).open("a", encoding="utf-8") as stream:
+            stream.write(text)
     judgement = judge_history(tmp_path)
     assert (judgement.verdict, judgement.has_unconfirmed_violation) == ("inconclusive", True)
     assert mention in judgement.headline
@@ -152,6 +157,44 @@ def test_skipped_input_may_explain_a_violation(file: str, name: str, mention: st
 def test_an_event_in_another_notation_may_explain_a_violation(line: str, tmp_path: Path) -> None:
     (tmp_path / "history.txt").write_text(f"{TEXT}{line}\n0 :invoke :read nil\n0 :ok :read 2\n", encoding="utf-8")
     assert judge_history(tmp_path).verdict == "inconclusive"
+
+
+@pytest.mark.parametrize(
+    ("operations", "verdict"),
+    [
+        # If the cas has not swapped, the read is right.
+        ("ok write 1; ok cas [1 2] :swapped false; ok read nil > 1", "inconclusive"),
+        (f"{STALE}; ok cas [2 3] :swapped false", "reject"),
+        ("ok write 1; ok cas [1 2] :swapped false; ok read nil > 7", "reject"),
+        ("ok write 1; ok read nil :found 1", "inconclusive"),
+        # Another process may have written 1 again, but a process that only kills servers has not.
+        (f"{STALE}}} {{:process :admin :type :info :f :write", "inconclusive"),
+        (f"{STALE}}} {{:process :chaos :type :info :f :kill", "reject"),
+    ],
+)
+def test_an_ignored_field_or_process_excuses_only_what_it_could_explain(
+    operations: str, verdict: str, tmp_path: Path
+) -> None:
+    judgement = judge_history(write_run(tmp_path, operations))
+    assert judgement.verdict == verdict
+    assert "ignored" in judgement.headline
+
+
+@pytest.mark.parametrize(
+    ("text", "consistency", "verdict"),
+    [
+        (TEXT + INVOKE_READ + SKIPPED + READ_TWO, None, "inconclusive"),
+        (TEXT + INVOKE_READ + READ_TWO + SKIPPED + TEXT, None, "reject"),
+        # In these two, the write of the skipped line may take effect before the read.
+        (TEXT + INVOKE_READ + READ_TWO + SKIPPED + TEXT, "sequential", "inconclusive"),
+        (READ_TWO + "1,ok,write,2\n0 :ok :write 1\n", None, "inconclusive"),
+    ],
+)
+def test_a_skipped_line_excuses_no_earlier_violation(
+    text: str, consistency: str | None, verdict: str, tmp_path: Path
+) -> None:
+    (tmp_path / "history.txt").write_text(text, encoding="utf-8")
+    assert judge_history(tmp_path, consistency=consistency).verdict == verdict
 
 
 def test_invalid_bytes_are_tolerated_only_outside_the_operations_of_a_log(tmp_path: Path) -> None:

@@ -311,9 +311,11 @@ def events_of(process: str, line: int, recorded: GoOperation) -> Iterator[TimedE
     if request.range and request.range.revision > 0:
         if is_known and not output.client_error:
             past = serializable_read(process, line, operation, result, request.range.revision)
-        operation, result = Operation("has_revision", None, request.range.revision), not output.client_error
+        operation = Operation("has_revision", None, request.range.revision)
+        result = "future" if "future" in output.client_error else not output.client_error
     if output.client_error and operation.function != "compact":
-        is_known &= operation.function == "has_revision" and "compacted" in output.client_error
+        is_about_revision = "compacted" in output.client_error or "future" in output.client_error
+        is_known &= operation.function == "has_revision" and is_about_revision
     result = ResultAtRevision(to_hashable(result), output.revision) if output.revision > 0 else to_hashable(result)
     invocation = ClientEvent("invoke", process, operation.function, operation.key, operation.value, line=line)
     if not is_known:  # its Return says nothing: older versions move it to the end of the test

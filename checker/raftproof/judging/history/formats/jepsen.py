@@ -233,6 +233,7 @@ def note_skipped_lines(history: ClientHistory, skipped: Mapping[int, str], last_
         number for number, line in skipped.items() if may_be_event(line.lstrip() if number < last_event_line else line)
     ]
     if suspects:
+        history.first_skipped_line = suspects[0]
         subject = counted(len(suspects), "line that looks like an event", "lines that look like events")
         text = f"{subject} could not be read, starting at line {suspects[0]}"
         history.allowable_conditions.append(OpenCondition("skipped-lines", text, "if no client's event is among them"))
@@ -281,7 +282,8 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
         if event.type == "ok":
             ignored = {f":{name}": fields[name] for name in fields.keys() - FIELDS - ANNOTATIONS if name}
             has_result = fields.get("result") is not None
-            unknown.add(event.function, event.result, ignored, has_value="value" in fields, has_result=has_result)
+            has_value = "value" in fields
+            unknown.add(event.line, event.function, event.result, ignored, has_value=has_value, has_result=has_result)
     unknown.report_to(history)
 
 
@@ -434,6 +436,8 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -
         if kind != "info" and name_of(process) != "nemesis":
             raise lines.error(f"invalid :process {text_of(process)}: expected a number, or :nemesis", line)
         history.other_processes[text_of(process)] += 1
+        if name_of(process) != "nemesis":
+            history.other_functions.add(function)
         return None
     if function is None:
         raise lines.error(f"invalid :f {text_of(fields['f'])}: expected a keyword", line)

@@ -95,7 +95,7 @@ def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
                 raise lines.error(f"the time goes back from {latest} to {time}: sort the events by time")
             latest = time
         if read.type == "ok":
-            unknown.add(read.f, result, ignored, has_value=False, has_result="result" in fields)
+            unknown.add(lines.number, read.f, result, ignored, has_value=False, has_result="result" in fields)
         yield ClientEvent(
             read.type,
             read.process,

@@ -5,6 +5,7 @@ operation's result under an unexpected name. Ignoring it would mean checking the
 inconclusive.
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Mapping
 from typing import Any
 
@@ -28,8 +29,11 @@ class UnknownFields:
         self._beside_nil: set[tuple[str, str]] = set()  # pairs of a function and a field
         self._false: set[tuple[str, str]] = set()
         self._functions_with_values: set[str] = set()
+        self._lines: dict[str, set[int]] = defaultdict(set)  # for each field, the responses whose result it may hold
 
-    def add(self, function: str, result: Any, unknown: Mapping[str, Any], *, has_value: bool, has_result: bool) -> None:
+    def add(
+        self, line: int, function: str, result: Any, unknown: Mapping[str, Any], *, has_value: bool, has_result: bool
+    ) -> None:
         """Note the unrecognized fields of one response, to decide later whether one of them may hold the result.
 
         `has_value` and `has_result` say whether the response has the standard fields "value" and "result".
@@ -37,11 +41,15 @@ class UnknownFields:
         values = returned_values(function, result)
         self._names.update(unknown)
         if not has_result:
-            self._false.update((function, name) for name, value in unknown.items() if value is False)
+            for name in (name for name, value in unknown.items() if value is False):
+                self._false.add((function, name))
+                self._lines[name].add(line)
         if any(value is not None for value in values):
             self._functions_with_values.add(function)
         elif values and not has_result:
-            self._beside_nil.update((function, name) for name in unknown)
+            for name in unknown:
+                self._beside_nil.add((function, name))
+                self._lines[name].add(line)
             if not has_value:
                 self._without_result.update(unknown)
 
@@ -58,6 +66,7 @@ class UnknownFields:
         flags = {name for function, name in self._false if function not in CONDITIONAL}
         suspects |= {name for _, name in self._false} - flags
         if suspects:
+            history.doubtful_lines.update(*(self._lines[name] for name in suspects))
             text = f"{describe_ignored(suspects)}, and may contain the result of an operation"
             history.allowable_conditions.append(OpenCondition("unknown-fields", text, "if no result is recorded there"))
         if annotations := self._names - suspects:

@@ -221,13 +221,23 @@ class WatchEvidence:
             text = f"{counted(ahead, 'progress notification')} beyond the recorded revisions could not be checked"
             yield OpenCondition("unchecked-watches", text, lacks_writes)
         # etcd omits a previous value that is compacted, and it may compact without the request of a recorded client.
-        compactions = (call for call in self._history.calls if call.operation.function == "compact")
-        requested: Any = (call.operation.value for call in compactions if call.result != "future")
-        compacted = max(requested, default=0)
-        events = (event for watch in watches if watch.wants_previous for event in watch.events if not event.previous)
-        if lacking := sum(event.revision > compacted for event in events if event.existed):
+        if lacking := self._count_missing_previous_values():
             text = f"no recorded compaction explains {counted(lacking, 'missing previous value')}"
             yield OpenCondition("unchecked-watches", text, "if the test compacts in other ways")
+
+    def _count_missing_previous_values(self) -> int:
+        """Count the events that lack their previous value, although no compaction had begun that could remove it."""
+        compactions: list[Any] = [
+            call for call in self._history.calls if call.operation.function == "compact" and call.result != "future"
+        ]
+        count = 0
+        for watch in self._history.watches:
+            for batch in watch.batches if watch.wants_previous else ():
+                if lacking := [event for event in batch.events if event.existed and not event.previous]:
+                    requested = (call.operation.value for call in compactions if call.invoked < batch.position)
+                    compacted = max(requested, default=0)
+                    count += sum(event.revision > compacted for event in lacking)
+        return count
 
 
 def changes_of(execution: EtcdExecution, call: ClientCall | None) -> Iterator[StoreChange]:

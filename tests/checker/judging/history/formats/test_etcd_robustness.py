@@ -14,6 +14,7 @@ Recorded = tuple[dict[str, Any], dict[str, Any]]
 
 TIMED_OUT = {"Error": "context deadline exceeded"}
 COMPACTED = {"ClientError": "mvcc: required revision has been compacted"}
+FUTURE = {"ClientError": "mvcc: required revision is a future revision"}
 
 
 def put(key: str, value: str, revision: int | None, lease: int = 0) -> Recorded:
@@ -68,6 +69,9 @@ OLD_READ = {"Type": "range", "Range": {"Start": "a", "Revision": 2}}
         ([compact(4, {"Revision": -1}), (OLD_READ, COMPACTED), compact(3, COMPACTED)], "accept"),
         ([compact(4, TIMED_OUT), compact(3, COMPACTED)], "accept"),
         ([compact(3, COMPACTED)], "reject"),
+        ([({"Type": "range", "Range": {"Start": "a", "Revision": 6}}, FUTURE)], "accept"),
+        ([(OLD_READ, FUTURE)], "reject"),
+        ([(OLD_READ, {"ClientError": "too many requests"})], "accept"),
         ([compact(4, {"Revision": -1}), read({"Start": "a", "Revision": 2}, [("a", "1", 2)], 1, 5)], "reject"),
         (
             [({"Type": "defragment", "Defragment": {}}, {"Revision": -1}), REVOKE, read({"Start": "a"}, [], 0, 6)],

@@ -142,6 +142,13 @@ def test_a_compaction_explains_a_missing_previous_value(tmp_path: Path) -> None:
     assert (judgement.verdict, judgement.caveats) == ("accept", ())
 
 
+def test_a_later_compaction_does_not_explain_a_missing_previous_value(tmp_path: Path) -> None:
+    operations = [*OPERATIONS, ({"Type": "compact", "Compact": {"Revision": 6}}, {"Revision": -1})]
+    before_the_compaction = altered(6, PrevValue=None) | {"Time": 57}
+    judgement = judge(tmp_path, watch(6, before_the_compaction), operations=operations)
+    assert "no recorded compaction explains 1 missing previous value" in judgement.inconclusive_reason
+
+
 def test_a_refused_compaction_does_not_explain_a_missing_previous_value(tmp_path: Path) -> None:
     refusal = {"ClientError": "mvcc: required revision is a future revision"}
     operations = [*OPERATIONS, ({"Type": "compact", "Compact": {"Revision": 9}}, refusal)]

@@ -183,7 +183,7 @@ RESULTS: dict[str, Any] = {
     "txn": TransactionResult,
     "range": RangeResult,
     "compact": Literal["compacted", "future"] | None,
-    "has_revision": bool,
+    "has_revision": bool | Literal["future"],
     "grant": None,
     "revoke": None,
 }
