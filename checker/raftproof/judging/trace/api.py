@@ -102,10 +102,10 @@ def judge_trace(
         except KeyboardInterrupt:
             is_interrupted = True
             why = f"interrupted at line {lines.number:,}"
-    if not (violation or why or validator.checked):
+    if not (violation or why or validator.checked or validator.open_conditions):
         raise FormatError(lines.name, 0, f"the trace has no {validator.unit}")
     allowable = () if violation else validator.allowable_conditions
-    gaps = validator.open_conditions if isinstance(validator, TraceValidator) and not violation else ()
+    gaps = () if violation else validator.open_conditions
     conditions = (*filter(None, [why]), *gaps, *describe_unallowed(allowable, allow))
     judgement = Judgement(
         subject=lines.name,

@@ -5,5 +5,6 @@
 - `possible_states`: tracks all states that a server and its disk may be in.
 - `messages`: the actions behind each type of message.
 - `membership`: the bootstrap, and the application of configuration changes.
+- `elections`: what can still be checked once the servers' states are unknown.
 - `snapshots`: the snapshots that servers start with, and those that applications send.
 """

@@ -163,7 +163,7 @@ class EtcdServer(msgspec.Struct):
     versions: list[DiskVersion] = msgspec.field(default_factory=lambda: [DiskVersion(0, (INITIAL,))])
     """The states that the server's disk may hold, oldest first. The disk is at least as new as the first of them."""
     has_forgotten: bool = False
-    """Whether the oldest possible disk contents were dropped from `versions` to save memory."""
+    """Whether the oldest possible disk contents were dropped from `versions` to save memory, and are still possible."""
 
     proposed: int = 0
     """How many ordinary entries have been proposed to the server, but are not appended yet."""
@@ -260,6 +260,8 @@ class EtcdServer(msgspec.Struct):
 
     def mark_durable(self, number: int) -> None:
         """Note that the server's state after event `number` is on disk, so that no crash can roll back further."""
+        if self.versions[0].number <= number:
+            self.has_forgotten = False
         while len(self.versions) > 1 and self.versions[1].number <= number:
             del self.versions[0]
 

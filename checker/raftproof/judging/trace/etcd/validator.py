@@ -6,6 +6,9 @@ every state that a server may be in until an event rules it out: see `possible_s
 Each kind of event has a handler, which returns the server's possible states after the event, or raises StepViolation if
 none is left. After such a deviation from the specification, the server's state is unknown, so the check stops and
 rejects the trace.
+
+A trace that lacks a server can still prove a violation. That server may have sent any vote, acknowledgement or vote
+request, so we assume these and go on. Its entries have unknown terms, so after them only the elections are checked.
 """
 
 from collections import Counter
@@ -17,8 +20,9 @@ from msgspec.structs import replace
 
 from raftproof.common.errors import FormatError
 from raftproof.common.line_reader import Lines
-from raftproof.common.wording import counted
+from raftproof.common.wording import counted, listed
 from raftproof.judging.judgement import Deviation, OpenCondition, Violation
+from raftproof.judging.trace.etcd.elections import ElectionFacts
 from raftproof.judging.trace.etcd.events import (
     APPLY_CHANGE,
     BECOME_FOLLOWER,
@@ -67,6 +71,8 @@ GUESS_NAMES = (REJECTED_CHANGES, UNRECORDED_UPDATES)
 NEEDS_DISK = ("MsgAppResp", "MsgVoteResp")
 """The types of messages that etcd sends only after the vote or entries that they confirm are on disk (see raft.go)."""
 
+FROM_LEADER = ("MsgApp", "MsgHeartbeat", "MsgSnap")
+
 EVENTS_WHILE_STARTING = {
     StartPhase.NEW: (APPLY_CHANGE, BECOME_FOLLOWER),
     StartPhase.BOOTSTRAP: (APPLY_CHANGE,),
@@ -106,6 +112,13 @@ class EtcdTraceValidator:
         self._nodes: dict[str, EtcdServer] = {}
         self._configurations = Configurations()
         self._snapshots = ApplicationSnapshots()
+        self._elections = ElectionFacts()
+        self._proposed_servers: set[str] = set()
+        self._missing: set[str] = set()
+        """The servers that must have had unrecorded events for the trace to be legal."""
+        self.why_unknown = ""
+        """Why the states of the servers can no longer be followed, or "" if they can."""
+        self._events = 0
         self._has_first_election = False
         self._unrecorded_proposals = 0
         self._has_entries_beyond_term = False
@@ -121,24 +134,34 @@ class EtcdTraceValidator:
         return alternatives[0].server.log if alternatives else SpecLog()
 
     def line(self, lines: Lines, text: str) -> Violation | None:
-        """Judge the event in a line. Raises FormatError if it is invalid, InconclusiveError if it cannot be judged."""
+        """Judge the event in a line. Raises FormatError if it is invalid."""
         event = read_event(lines, text, HANDLERS)
         node = self._nodes.get(event.nid)
         before = node.alternatives[0].server if node else None
+        self._events += 1
         try:
-            self._judge(self._snapshots.normalize(event), node)
+            if not self.why_unknown:
+                self._follow(event, node, lines.number)
+            self._elections.check(event)
         except StepViolation as violation:
             is_unexpected = violation.action == "Network" and event.name.startswith("Receive")
             if is_unexpected and event.msg and not self._ever_sent.latest(without_snapshot(event.msg)):
                 self.unsent[without_snapshot(event.msg)] = lines.number
-            where = f"event {self.checked + 1:,} (line {lines.number:,})"
-            known = before.described() if before else {}
+            where = f"event {self._events:,} (line {lines.number:,})"
+            known = before.described() if before and not self.why_unknown else {}
             return Violation(
                 where, str(event), violation.action, violation.reason, known, event.described(), violation.precondition
             )
-        self.checked += 1
-        self._kinds[event.name] += 1
+        if not self.why_unknown:
+            self.checked += 1
+            self._kinds[event.name] += 1
         return None
+
+    def _follow(self, event: EtcdEvent, node: EtcdServer | None, line: int) -> None:
+        try:
+            self._judge(self._snapshots.normalize(event), node)
+        except InconclusiveError as error:
+            self.why_unknown = f"{error} (line {line})"
 
     def messages_sent_in(self, lines: Lines, text: str) -> list[Hashable]:
         """Return the messages that a line sends, without judging it. An invalid line sends none."""
@@ -170,6 +193,19 @@ class EtcdTraceValidator:
         return tuple(caveats)
 
     @property
+    def open_conditions(self) -> tuple[str, ...]:
+        conditions = []
+        if self._missing:
+            servers = f"server{'s' * (len(self._missing) > 1)} {listed(sorted(self._missing))}"
+            conditions.append(f"the events of {servers} are missing: merge all servers' traces in time order")
+        return (*conditions, self.why_unknown) if self.why_unknown else tuple(conditions)
+
+    @property
+    def _silent_servers(self) -> set[str]:
+        """The servers that the trace names as members or proposes to add, but of which it has no event so far."""
+        return (self._proposed_servers | self._configurations.first_voters) - self._nodes.keys()
+
+    @property
     def allowable_conditions(self) -> tuple[OpenCondition, ...]:
         """The guesses about the application that were needed to accept the trace. `--allow` can confirm them.
 
@@ -186,13 +222,13 @@ class EtcdTraceValidator:
         return tuple(allowable)
 
     def _judge(self, event: EtcdEvent, node: EtcdServer | None) -> None:
+        if node is None and event.nid in self._missing:
+            raise InconclusiveError(f"server {event.nid} starts only after it has acted")
         if event.name == INIT_STATE:
             self._init(event, node)
             return
-        if node is None and not self._nodes:
-            raise InconclusiveError(f"server {event.nid} has no {INIT_STATE}: the beginning of the trace is missing")
         if node is None:
-            raise StepViolation("Restart", f"the first event of a server must be {INIT_STATE}")
+            raise InconclusiveError(f"server {event.nid} has no {INIT_STATE}: the beginning of the trace is missing")
         if node.phase in EVENTS_WHILE_STARTING and event.name not in EVENTS_WHILE_STARTING[node.phase]:
             raise StepViolation(
                 "Restart", f"after its start, {' or '.join(EVENTS_WHILE_STARTING[node.phase])} must come first"
@@ -312,6 +348,7 @@ class EtcdTraceValidator:
         if event.log > self._snapshots.initial.last:
             self._has_entries_beyond_term |= all(one.server.log.term_at(event.log) > event.state.term for one in found)
         node.versions = [DiskVersion(node.number, tuple(found))]
+        node.has_forgotten = False
         return found
 
     def _become_follower(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
@@ -331,6 +368,10 @@ class EtcdTraceValidator:
             node.alternatives = [one._replace(server=replace(one.server, current_term=1)) for one in node.alternatives]
             return node.after(event)
         node.phase = StartPhase.RUNNING
+        if event.state.term not in self._actions.reached and event.state.term and self._silent_servers:
+            # A missing server may have begun this term, and announced it in a message that no trace records.
+            self._missing |= self._silent_servers
+            self._actions.reached.add(event.state.term)
 
         def follow(sequence: ActionSequence) -> None:
             """Become a follower for a reason that is not in the trace: an unrecorded message, or a lost quorum."""
@@ -391,6 +432,7 @@ class EtcdTraceValidator:
             raise GuardViolation("ClientRequest", "append-as-follower")
         if changes:
             node.changes = (*node.changes, changes)
+            self._proposed_servers.update(change.nid for change in changes if change.action != "RemoveServer")
         else:
             node.proposed += 1
         return found
@@ -445,12 +487,7 @@ class EtcdTraceValidator:
         found = node.matching(event)
         if message.to != node.name:
             raise StepViolation("Network", f"the message is for {message.to}")
-        if message.source not in self._nodes and message.source in self._configurations.first_voters:
-            raise InconclusiveError(f"the events of server {message.source} are missing: merge all servers' traces")
-        sent: SentContents = self._network.receive((message.source, message.to), without_snapshot(message))
-        append = self._snapshots.received(message) if message.type == "MsgSnap" else sent.append
-        if message.type in NEEDS_DISK:
-            self._mark_sender_durable(message, sent)
+        append = self._take_from_network(message)
         received = []
         for alternative in found:
             sequence = node.sequence(alternative)
@@ -461,6 +498,22 @@ class EtcdTraceValidator:
             pending = PendingMessage(message, append)
             received.append(alternative._replace(server=sequence.now, pending=pending))
         return received
+
+    def _take_from_network(self, message: EtcdMessage) -> Append | None:
+        """Return the entries of an arriving message. Raises StepViolation if its sender has not sent it."""
+        sender = message.source
+        if sender not in self._nodes and (sender in self._silent_servers or not self._configurations.first_voters):
+            self._missing.add(sender)
+            if message.type in FROM_LEADER:
+                raise InconclusiveError(f"the entries that server {sender} sends are unknown")
+            self._actions.reached.add(message.term)
+            self._has_first_election |= message.term == 1
+            return None
+        sent: SentContents = self._network.receive((sender, message.to), without_snapshot(message))
+        append = self._snapshots.received(message) if message.type == "MsgSnap" else sent.append
+        if message.type in NEEDS_DISK:
+            self._mark_sender_durable(message, sent)
+        return append
 
     def _mark_sender_durable(self, message: EtcdMessage, sent: SentContents) -> None:
         """Conclude from the arrival of a vote or acknowledgement that its sender has persisted the vote or entries.

@@ -1,0 +1,27 @@
+"""Checks the properties that follow from the reported states alone, so that no missing event can excuse a violation."""
+
+from raftproof.judging.trace.etcd.events import INIT_STATE, NO_VOTE, ROLES, EtcdEvent
+from raftproof.judging.trace.properties import violation
+from raftspec import properties
+
+
+class ElectionFacts:
+    """Remembers the leaders and the votes that the events of a trace report."""
+
+    def __init__(self) -> None:
+        self._leaders: dict[int, str] = {}
+        self._votes: dict[str, tuple[int, str]] = {}
+        """The latest term in which each server has voted since its last start, and the candidate."""
+
+    def check(self, event: EtcdEvent) -> None:
+        """Raise StepViolation if the event shows a second leader or a second vote in a term."""
+        term, vote = event.state.term, event.state.vote
+        if ROLES[event.role] == "leader" and (other := self._leaders.setdefault(term, event.nid)) != event.nid:
+            raise violation(properties.ELECTION_SAFETY, f"servers {other} and {event.nid} both lead term {term}")
+        if event.name == INIT_STATE:  # a crash may lose a vote that was not sent yet
+            self._votes.pop(event.nid, None)
+        elif vote != NO_VOTE:
+            earlier_term, earlier = self._votes.get(event.nid, (term, vote))
+            if earlier_term == term and earlier != vote:
+                raise violation(properties.ONE_VOTE_PER_TERM, f"it votes for {earlier} and for {vote} in term {term}")
+            self._votes[event.nid] = (term, vote)
