@@ -25,6 +25,9 @@ SNAPSHOT_LOOP = "a snapshot is restored again and again"
 
 MAX_RESTORES = 20
 
+MAX_SKIPPED_INDEXES = 10_000
+"""How many indexes of one gap are compared. A run has far fewer commands, but a wrong index can be any number."""
+
 MAX_QUIET_ELECTIONS = 2
 """How many extra elections are tolerated in a network without faults.
 
@@ -102,6 +105,9 @@ class RunMonitor:
         self._events = run.events
         self._size = run.schedule.servers
         self._may_skip = "skips" in run.events[0].features
+        # If no command is ever found on a disk, the library's format is unknown, and its disks prove nothing.
+        self._checks_disks = not run.schedule.ignores_disks and any(event.stored_on for event in run.events)
+        self._committed = 0  # the highest index that any server has applied
         self._servers = [ServerFacts() for _ in range(self._size)]
         self._leaders: dict[int, int] = {}  # by term
         self._votes: dict[tuple[int, int], int] = {}  # by server and term
@@ -196,17 +202,23 @@ class RunMonitor:
         server = self._servers[event.server]
         yield from self._check_order(position, event, server)
         # A library may keep its own entries from the state machine. Then a skipped index has no command.
-        for index in range(max(server.applied + 1, event.index - 10_000), event.index + 1):
+        for index in (*range(server.applied + 1, event.index)[:MAX_SKIPPED_INDEXES], event.index):
             yield from self._check_agreement(position, index)
         yield from self._check_index(position, event)
-        # If it is on no disk at all, this library's format is unknown.
-        if 0 < len(event.stored_on) <= self._size // 2 and not self._run.schedule.ignores_disks:
-            disks = f"the disk{'s' * (len(event.stored_on) > 1)} of {listed(list(map(server_name, event.stored_on)))}"
-            reason = f"{self._applying(position, event.index)}, but only {disks} of {self._size} servers had it"
-            yield unsafe(properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST, reason, position)
+        yield from self._check_disks(position, event)
         if event.index > server.applied:
             server.applied, server.applied_at, server.is_rewound = event.index, position, False
             server.last_command = max(server.last_command, event.command)
+
+    def _check_disks(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
+        is_first = event.index > self._committed  # the disks are searched only then, and only for a command
+        self._committed = max(self._committed, event.index)
+        if is_first and event.command and self._checks_disks and len(event.stored_on) <= self._size // 2:
+            disks = "no disk"
+            if names := list(map(server_name, event.stored_on)):
+                disks = f"only the disk{'s' * (len(names) > 1)} of {listed(names)}"
+            reason = f"{self._applying(position, event.index)}, but {disks} of {self._size} servers had it"
+            yield unsafe(properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST, reason, position)
 
     def _check_order(self, position: int, event: RunEvent, server: ServerFacts) -> Iterator[RunViolation]:
         is_repeated = event.index <= server.applied and not server.is_rewound
@@ -215,8 +227,6 @@ class RunMonitor:
             reason = f"{server_name(event.server)} applies entry {event.index}, but its state machine {has}"
             violated = properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER
             yield unsafe(violated, reason, server.applied_at, position, detail=REPEATS if is_repeated else "a gap")
-        if is_repeated:
-            yield from self._check_agreement(position, event.index)
 
     def _check_agreement(self, position: int, index: int) -> Iterator[RunViolation]:
         first = self._applies.setdefault(index, position)
@@ -253,7 +263,7 @@ class RunMonitor:
             content = f"those up to {event.content}" if event.content else "data that no state machine produced"
             reason = f"{name} restores a snapshot of the entries up to {event.index}, but it has {content}"
             yield unsafe(properties.SNAPSHOTS_MATCH_THEIR_ENTRIES, reason, position)
-        elif 0 < event.index < server.applied:
+        elif event.content < server.applied:
             server.is_rewound = True
             reason = f"{name} has applied entry {server.applied}, but reverts to a snapshot up to entry {event.index}"
             yield unsafe(properties.SNAPSHOTS_ONLY_ADVANCE, reason, server.applied_at, position)

@@ -8,11 +8,9 @@ from raftproof.common.wording import counted, listed_briefly
 from raftproof.judging.findings.deduplication import Finding, merge_findings
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, SkippedPart, SuiteJudgement
 from raftproof.judging.findings.symptoms import FailureClass, Symptom
-from raftproof.judging.threads.monitor import BEHIND, NO_COMMIT
 from raftproof.judging.threads.reproductions import RunReproduction
 from raftproof.judging.threads.schedules import LIVENESS_TEST_TIME, SECOND
 from raftproof.judging.threads.suite import NOT_REPEATED, SHORT_NARRATION, VIOLATION_NOT_REPEATED, ThreadsSuite
-from raftspec import properties
 
 AGAINST = "the properties of Raft that are visible at its interface"
 
@@ -53,7 +51,7 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
 
 def findings_of(suite: ThreadsSuite) -> tuple[Finding[RunReproduction], ...]:
     reproductions = [reproduction for found in suite.reproductions.values() for reproduction in found]
-    return short_first(merge_findings(distinct(reproductions)))
+    return short_first(merge_findings(reproductions))
 
 
 def judgement_of(suite: ThreadsSuite, subject: str, skipped: list[SkippedPart], seconds: float) -> ThreadsJudgement:
@@ -90,22 +88,6 @@ def short_first(findings: Sequence[Finding[RunReproduction]]) -> tuple[Finding[R
         return finding.main.length > SHORT_NARRATION, get_args(FailureClass).index(finding.kind), finding.main.length
 
     return tuple(sorted(findings, key=key))
-
-
-def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproduction]:
-    """Yield the reproductions, omitting those that would report the same liveness failure (stall) twice.
-
-    A stall with a minority of the servers down is redundant if the same stall also occurs with all servers up.
-    """
-
-    def is_implied(found: RunReproduction, other: RunReproduction) -> bool:
-        violated = (found.symptom.requirement, other.symptom.requirement)
-        goals = (found.symptom.detail, other.symptom.detail)
-        is_alike = goals[0] == goals[1] or goals == (NO_COMMIT, BEHIND)
-        is_weaker = violated == (properties.AVAILABILITY.name, properties.LIVENESS.name)
-        return is_weaker and is_alike and other.features <= found.features
-
-    return (found for found in reproductions if not any(is_implied(found, other) for other in reproductions))
 
 
 def undecided_parts(suite: ThreadsSuite) -> Iterator[SkippedPart]:

@@ -1,4 +1,5 @@
 import pytest
+from msgspec.structs import replace
 
 from raftproof.judging.threads.events import RunEvent
 from raftproof.judging.threads.monitor import violations_in
@@ -6,6 +7,7 @@ from tests.checker.judging.threads.runs import X1, X2, X3, applies, leads, resto
 
 IN_ORDER = "Applies Committed Entries in Order"
 LIVENESS = "Liveness Under Synchrony"
+NEVER_LOST = "Acknowledged Writes Are Never Lost"
 
 
 def votes(server: int, candidate: int, term: int) -> RunEvent:
@@ -29,6 +31,7 @@ def all_apply(*servers: int) -> list[RunEvent]:
 
 
 RESTART = [RunEvent("crash"), RunEvent("start")]
+ON_DISKS = applies(0, 1, X1, stored_on=(0, 2))
 LOCKED = RunEvent("waiter", waits_for="sync.Mutex.Lock")
 
 LEGAL = {
@@ -39,7 +42,11 @@ LEGAL = {
     "the dummy entry": [applies(0, 0, 0), applies(0, 1, X1)],
     "a snapshot, twice": [*all_apply(1), restores(0, 2), restores(0, 2), applies(0, 3, X3)],
     "an empty snapshot": [restores(0, 0), restores(0, -1, 0)],
-    "a majority of disks": [applies(0, 1, X1, stored_on=(0, 2))],
+    "a majority of disks": [ON_DISKS],
+    "disks of an unknown format": all_apply(0),
+    "a no-op and a second copy, for which no disk is searched": [ON_DISKS, applies(1, 1, X1), applies(0, 2, 0)],
+    "a command without an index that is never applied": [leads(0, 1), accepts(1, X1, -1, 0)],
+    "two late elections": [RunEvent("watch"), leads(0, 1), leads(1, 2)],
     "a liveness test": liveness_test(*all_apply(0, 1, 2)),
     "a liveness test by a snapshot": liveness_test(*all_apply(0, 1), restores(2, 2)),
     "a liveness test of a majority": liveness_test(*all_apply(0, 1), down=(2,)),
@@ -59,7 +66,12 @@ VIOLATED = {
     "an entry twice": ([applies(0, 1, X1), applies(0, 1, X1)], IN_ORDER, "an entry again"),
     "an old snapshot": ([*all_apply(0), restores(0, 1), applies(0, 2, X2)], "Snapshots Only Advance", ""),
     "the data of another snapshot": ([restores(0, 2, 1)], "Snapshots Match Their Entries", ""),
-    "a minority of disks": ([applies(0, 1, X1, stored_on=(0,))], "Acknowledged Writes Are Never Lost", ""),
+    "a minority of disks": ([applies(0, 1, X1, stored_on=(0,))], NEVER_LOST, ""),
+    "no disk, although the format is known": ([ON_DISKS, applies(0, 2, X2)], NEVER_LOST, ""),
+    "no disk, as a later command shows": ([applies(0, 1, X1), applies(0, 2, X2, stored_on=(0, 1))], NEVER_LOST, ""),
+    "an empty snapshot after an entry": ([applies(0, 1, X1), restores(0, 0)], "Snapshots Only Advance", ""),
+    "a command in the dummy entry": ([applies(0, 0, X1)], IN_ORDER, "an entry again"),
+    "a command without an index": ([accepts(0, X1, -1, 0), applies(0, 1, X1)], "Requests Are Executed Faithfully", ""),
     "restless leaders": ([RunEvent("watch"), leads(0, 1), leads(1, 2), leads(0, 3)], "No Disruptive Election", ""),
     "a cluster that does nothing": (liveness_test(), LIVENESS, "no leader"),
     "a leader that is down": (liveness_test(leads(2, 1), down=(2,), needs_commit=False), "Availability", "no leader"),
@@ -90,6 +102,22 @@ def test_a_library_may_skip_only_the_indexes_that_all_servers_skip() -> None:
     assert not violations_in(run_of(applies(0, 2, X1), applies(1, 2, X1), features=("skips",)))
     (found,) = violations_in(run_of(applies(0, 1, X1), applies(1, 2, X2), features=("skips",)))
     assert found.reason == "s1 applies a no-op at index 1, where s0 has applied x1"
+
+
+def test_a_very_long_gap_hides_no_command() -> None:
+    (found,) = violations_in(run_of(applies(0, 1, X1), applies(1, 10**9, X2), features=("skips",)))
+    assert found.reason == "s1 applies a no-op at index 1, where s0 has applied x1"
+
+
+def test_an_old_snapshot_excuses_repeated_entries_but_no_other_command() -> None:
+    found = violations_in(run_of(*all_apply(0), restores(0, 1), applies(0, 2, X3)))
+    assert [each.symptom.requirement for each in found] == ["Snapshots Only Advance", "State Machine Safety"]
+
+
+def test_disks_are_ignored_only_if_the_user_has_omitted_crashes() -> None:
+    run = run_of(applies(0, 1, X1, stored_on=(0,)))
+    assert violations_in(run)
+    assert not violations_in(run._replace(schedule=replace(run.schedule, ignores_disks=True)))
 
 
 def test_only_an_ignorable_violation_lets_a_later_one_count() -> None:

@@ -55,6 +55,29 @@ def test_a_vote_that_returns_in_a_later_election_is_found(tmp_path: Path) -> Non
     assert {"lead-without-a-quorum"} in [finding.main.guards for finding in findings]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("fails_again", [False, True])
+def test_a_failed_write_excuses_a_panic_only_until_the_restart(fails_again: bool, tmp_path: Path) -> None:
+    supported_go()
+    source = Path(shutil.copytree(TEMPLATE, tmp_path / "template"), "main.go")
+    save = 'func(s Durable) { if host.Write() != nil { hasFailed[host.ID] = true; panic("no disk") }; d.save(s) }'
+    check = f'if {str(fails_again).lower()} && hasFailed[host.ID] {{ panic("again") }}'
+    changes = {
+        "Describe: describe,": "Describe: describe, HasDiskFaults: true,",
+        "type server struct": "var hasFailed [9]bool\n\ntype server struct",
+        "\treturn server{": f"{check}\n\treturn server{{",
+        "d.save, ": f"{save}, ",
+    }
+    for old, new in changes.items():
+        source.write_text(source.read_text().replace(old, new))
+    judgement = discover(
+        lambda seed: judge_threads(source.parent, seed=first_run_seed(seed), runs=30, workers=1),
+        lambda judgement: judgement.statistics.get("failed writes"),
+    )
+    reasons = [finding.main.found.reason.rpartition("panic: ")[2] for finding in judgement.findings]
+    assert reasons == (["again"] if fails_again else [])
+
+
 def test_a_folder_without_a_simulation_is_refused(tmp_path: Path) -> None:
     (tmp_path / "main.go").write_text("package main\n")
     with pytest.raises(UsageError, match='imports "raftproof/simulation"'):

@@ -7,6 +7,7 @@ from raftproof.judging.threads.diagnosis.evidence import RunCause, RunEvidence
 from raftproof.judging.threads.events import RunEvent, command_name, server_name
 from raftproof.judging.threads.server_steps import ServerStep, is_snapshot
 from raftproof.oracle import trace_format as trace
+from raftspec.properties import ACKNOWLEDGED_WRITES_ARE_NEVER_LOST
 
 
 def explain_index(run: RunEvidence) -> Iterator[RunCause]:
@@ -130,11 +131,13 @@ def broken_guarantee(run: RunEvidence, guarantee: ServerStep, entry: RunEvent) -
     the step in which the server acknowledged or committed the entry.
     """
     text = entry_text(entry)
+    # An empty list of disks can also mean that they were not searched.
+    knows_disks = entry.stored_on or run.violation.symptom.requirement == ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name
     if run.is_readable and guarantee.after.command_at(entry.index) != entry.command:
         yield RunCause(guarantee, "acknowledge-unmatched-entries", f"it reports success, but its log lacks {text}")
     elif run.is_readable and run.history(guarantee.server)[-1].after.command_at(entry.index) != entry.command:
         yield from lost_entry(run, guarantee, entry)
-    elif 0 < len(entry.stored_on) <= run.servers // 2 and guarantee.server not in entry.stored_on:
+    elif knows_disks and len(entry.stored_on) <= run.servers // 2 and guarantee.server not in entry.stored_on:
         if guarantee.after.role == "leader":
             yield RunCause(guarantee, "count-pending-entries", f"it counts itself, but its disk lacks {text}")
         elif any((event.kind, event.call) == ("saved", guarantee.call) for event in run.events):
