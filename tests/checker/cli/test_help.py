@@ -148,7 +148,9 @@ def test_a_typo_gets_a_suggestion(command: str, error: str, capsys: Capture) -> 
 def test_a_property_may_have_any_case_and_hyphens(name: str, capsys: Capture) -> None:
     assert main([*BROKEN, "--mode", "reference", "--property", name]) == 1
     assert "VIOLATED: Election Safety" in capsys.readouterr().out
-    assert run(["check", "--list", "--property", name], capsys) == run(["check", "--list"], capsys)
+    listed = run(["check", "--list", "--property", name], capsys)
+    assert listed == run(["check", "--list", "--property", "Election Safety"], capsys)
+    assert listed[0] == 0
 
 
 @pytest.mark.parametrize("name", [name for name in (*GROUPS, *COMMANDS) if program_of(name) is not RAFTPROOF])
