@@ -56,6 +56,16 @@ def test_a_vote_that_returns_in_a_later_election_is_found(tmp_path: Path) -> Non
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("comparison", "violated"), [("<", []), ("==", ["One Vote per Term"])])
+def test_only_a_reply_of_a_later_term_grants_no_vote(comparison: str, violated: list[str], tmp_path: Path) -> None:
+    """Such a reply deposes the candidate, whatever else it says."""
+    reply = f"r.CurrentTerm, granted || args.Term {comparison} r.CurrentTerm}}"
+    judgement = judge_threads(template_with(tmp_path, "r.CurrentTerm, granted}", reply), runs=60, workers=1)
+    symptoms = {found.symptom.requirement for finding in judgement.findings for found in finding.reproductions}
+    assert (judgement.is_accepted, symptoms >= set(violated)) == (not violated, True), str(judgement)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("fails_again", [False, True])
 def test_a_failed_write_excuses_a_panic_only_until_the_restart(fails_again: bool, tmp_path: Path) -> None:
     supported_go()
