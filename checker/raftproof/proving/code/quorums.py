@@ -5,6 +5,7 @@ overlap, and the theorems about steps prove that the code waits for such quorums
 """
 
 import ast
+import copyreg
 import linecache
 from contextlib import suppress
 from functools import reduce
@@ -133,4 +134,13 @@ def with_quorum_rules(
     linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
     names: dict[str, Any] = {"__name__": __name__, "Base": base, "greatest_index_held_by": greatest_index_held_by}
     exec(compile(source, file, "exec", dont_inherit=True), names)
-    return names["WithQuorumRules"]  # type: ignore[no-any-return]
+    variant: type[Raft] = names["WithQuorumRules"]
+    # A counterexample contains an instance, which a worker sends to a process that cannot import this class.
+    arguments = (base, election_rule, commit_rule, fixed_members)
+    copyreg.pickle(variant, lambda rules: (blank_rules, arguments, vars(rules)))
+    return variant
+
+
+def blank_rules(*arguments: Any) -> Raft:
+    """Return an uninitialized instance of the class that `with_quorum_rules` makes from `arguments`."""
+    return object.__new__(with_quorum_rules(*arguments))

@@ -1,5 +1,6 @@
 """Rules with custom options, fields and quorums: safe ones are proved, or deviate, and wrong ones are not proved."""
 
+import pickle
 from contextvars import copy_context
 from operator import attrgetter
 
@@ -127,3 +128,8 @@ def test_the_sizes_for_fixed_voters_need_fixed_voters(monkeypatch: pytest.Monkey
     monkeypatch.setattr("raftproof.proving.interpreter.path.ATTEMPTS", ())
     monkeypatch.setattr(cluster_induction, "voters_are_fixed", list)
     assert copy_context().run(overlaps) == [True, False, False]
+
+
+def test_rules_with_quorum_formulas_can_leave_a_worker() -> None:
+    rules = pickle.loads(pickle.dumps(with_quorum_rules(Raft, "n - n // 4", None)(5)))
+    assert (rules.quorum(5), rules.first_configuration) == (4, Raft(5).first_configuration)
