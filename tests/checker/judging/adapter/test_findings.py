@@ -13,7 +13,6 @@ from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction, shrunk_reproduction
 from raftproof.judging.findings.deduplication import merge_findings
 from raftproof.judging.findings.proof_layers import DeviatingStep
@@ -214,11 +213,3 @@ def test_a_rare_bug_does_not_shrink_into_a_known_one() -> None:
     assert shrunk_reproduction(adapter, rare, 1_000, lambda: False).pattern == frequent.pattern
     kept = shrunk_reproduction(adapter, rare, 1_000, lambda: False, [frequent.pattern])
     assert [event.do for event in kept.saved.events] == ["crash", "restart", "timeout", "read"]
-
-
-def test_a_server_that_never_campaigns_is_one_bug_with_or_without_ticks() -> None:
-    def pattern(duty: str) -> FailurePattern:
-        return FailurePattern(Symptom("deviation", duty), frozenset(["a follower at a timer"]), frozenset())
-
-    assert pattern("campaign-at-timeout").find_match([pattern("time-out")])
-    assert not pattern("send-heartbeats").find_match([pattern("time-out")])

@@ -9,7 +9,6 @@ from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER
 from raftproof.judging.adapter.protocol import Adapter, UnsupportedSetupError
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, problem_of_replay, replay
 from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
-from raftproof.judging.adapter.reproductions.ingredients import EVEN_VOTERS, MEMBERSHIP_CHANGE
 from raftproof.judging.adapter.reproductions.reproduction import (
     ObservedFailure,
     Reproduction,
@@ -57,9 +56,7 @@ def check_entries(
 def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: FinishedRun) -> CheckedEntry:
     alike = [failure for failure in failures_in(run) if str(failure.symptom) == entry.symptom]
     for failure in alike:
-        # Nearly every change of one member passes through an even size, whereas a joint change of the same bug may not.
-        needs = frozenset(entry.needs) - ({EVEN_VOTERS} if MEMBERSHIP_CHANGE in entry.needs else set())
-        pattern = FailurePattern(failure.symptom.broad, frozenset(entry.cause), needs)
+        pattern = FailurePattern(failure.symptom.broad, frozenset(entry.cause), frozenset(entry.needs))
         if failure.pattern.find_match([pattern]) and failure.symptom.kind != "adapter":
             return CheckedEntry(number, entry, "known", pattern)
     if alike:

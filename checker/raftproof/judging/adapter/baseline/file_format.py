@@ -15,7 +15,6 @@ from raftproof.common.files import read_file, write_file
 from raftproof.common.wording import find_name, printable
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.adapter.reproductions.failure_patterns import TIME_INPUTS
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, problem_of_schedule
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm
@@ -43,9 +42,7 @@ class AcceptedDeviation(msgspec.Struct, frozen=True, omit_defaults=True, forbid_
     reason: str = ""
 
     def accepts(self, kind: DeviationKind) -> bool:
-        # A tick that shows no timer may stand for any, so one entry serves the runs with and without ticks.
-        is_same_timer = "tick" in (self.input, kind.input) and {self.input, kind.input} <= TIME_INPUTS
-        own = (self.guard, self.role, None if is_same_timer else self.input, self.message_term)
+        own = (self.guard, self.role, self.input, self.message_term)
         return all(value in (None, other) for value, other in zip(own, kind, strict=True))
 
 

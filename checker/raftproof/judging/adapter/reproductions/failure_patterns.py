@@ -20,8 +20,6 @@ from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm, Symp
 
 TIME_INPUTS = {"tick", "timeout", "heartbeat", "check_quorum"}
 
-SAME_DUTY_WITHOUT_TICKS = {time_out.name: campaign_at_timeout.name}
-
 ANY_CAUSE = frozenset(["any"])
 """A wildcard: a baseline entry with `cause = ["any"]` matches every cause."""
 
@@ -53,17 +51,10 @@ class FailurePattern(NamedTuple):
         A known pattern matches if it has the same symptom and cause, and if all of its unusual events and settings,
         such as a restart, occur in this run too.
         """
-        symptom = without_ticks(self.symptom)
-        alike = (other for other in known if without_ticks(other.symptom) == symptom)
+        alike = (other for other in known if other.symptom == self.symptom)
         return next(
             (other for other in alike if other.cause in (self.cause, ANY_CAUSE) and other.needs <= self.needs), None
         )
-
-
-def without_ticks(symptom: Symptom) -> Symptom:
-    """Return a symptom under the name that it has in a run without ticks. One timer's bug can neglect either duty."""
-    name = SAME_DUTY_WITHOUT_TICKS.get(symptom.requirement)
-    return symptom._replace(requirement=name) if name else symptom
 
 
 def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePattern:
@@ -86,8 +77,9 @@ def cause_of(run: FinishedRun, symptom: Symptom) -> list[str]:
     if stall:
         cause = [stall.obstacle] if stall.obstacle else []
         if stall.cause and stall.cause.is_promised:
-            duty = stall.cause.duty.name
-            cause.append(SAME_DUTY_WITHOUT_TICKS.get(duty, duty))
+            duty = stall.cause.duty
+            # Baselines store one name for a server that does not campaign, whether or not the run has ticks.
+            cause.append((campaign_at_timeout if duty is time_out else duty).name)
         return cause
     last_step = deviation_kind(symptom.requirement, [cluster.start, *cluster.executed][-1])
     if symptom.kind != "safety":  # the symptom of a panic already names its function

@@ -116,8 +116,8 @@ def test_a_stall_names_the_ignored_timeouts_and_shows_them_among_the_repeating_s
 
 @pytest.mark.parametrize(
     ("listed", "occurring", "is_accepted"),
-    [("heartbeat", "tick", True), ("tick", "timeout", True), ("timeout", "heartbeat", False), ("tick", "read", False)],
+    [("tick", "tick", True), ("heartbeat", "tick", False), ("tick", "timeout", False), ("timeout", "heartbeat", False)],
 )
-def test_one_baseline_entry_serves_runs_with_and_without_ticks(listed: str, occurring: str, is_accepted: bool) -> None:
+def test_an_entry_for_one_timer_accepts_no_other_input(listed: str, occurring: str, is_accepted: bool) -> None:
     kind = DeviationKind("keep-leading", "leader", occurring, "none")
     assert AcceptedDeviation("keep-leading", input=listed).accepts(kind) == is_accepted
