@@ -146,6 +146,8 @@ class Conclusion(HasVerdict):
             reason = f"it is not true that {self.claim}"
         elif self.verdict == "inconclusive":
             reason = "; ".join(self.open_conditions) or f"it is unknown whether {self.claim}"
+        elif self.verdict == "deviates":  # a violation that a baseline lists may have occurred too
+            reason = "the specification forbids a step"
         else:
             reason = EXPLANATIONS[self.verdict]
         return f"{self.verdict.upper()}: {reason}."

@@ -121,7 +121,7 @@ def adapter(options: AdapterOptions) -> int:
       1  reject: a property is violated, the library fails, or a majority does not recover
       2  invalid options, or an adapter that breaks the protocol
       3  inconclusive: Ctrl-C, a limit, a failed self-check, or a requested test that could not run
-      5  deviates: a step breaks the specification or a promised duty, but no property is violated
+      5  deviates: a step breaks the specification or a promised duty, but there is no new violation
 
     Examples:
       raftproof judge adapter ./adapter --fail-fast
@@ -179,11 +179,15 @@ def run_suite(program: str, options: AdapterOptions) -> AdapterJudgement:
 
 def extend_baseline(program: str, judgement: AdapterJudgement, file: Path, timeout: float) -> str:
     """Add the findings to a baseline, and return what to tell the user."""
+    old_entries = len(read_baseline(file).known) if file.is_file() else 0
     with status_on_stderr("judge adapter") as status:
         status.show("shrinking the schedules for the baseline")
-        added = write_baseline(program, judgement, file, timeout=timeout)
+        written = write_baseline(program, judgement, file, timeout=timeout)
+    added = len(read_baseline(file).known) - old_entries
     text = f"{file} has {counted(added, 'new entry', 'new entries')} to review."
-    if added and judgement.sampled:
+    if renewed := written - added:
+        text += f" {counted(renewed, 'entry was', 'entries were')} renewed."
+    if written and judgement.sampled:
         text += " The search gets further with them, so repeat this run with --baseline until it adds none."
     if any(finding.kind == "adapter" or not finding.main.is_repeated for finding in judgement.findings):
         text += " It cannot list a fault of the adapter, or a finding that does not repeat."

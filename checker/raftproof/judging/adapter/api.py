@@ -14,18 +14,19 @@ from raftproof.common.errors import UsageError, known_name
 from raftproof.common.worker_pool import tasks_on
 from raftproof.judging.adapter.baseline.comparison import (
     CheckedEntry,
+    baseline_update,
     check_entries,
     final_entries,
-    new_entries,
     new_failures_in,
     patterns_of,
 )
 from raftproof.judging.adapter.baseline.file_format import (
     AcceptedDeviation,
     Baseline,
-    append_to_baseline,
+    BaselineUpdate,
     entries_for,
     read_baseline,
+    update_baseline,
 )
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.child_process import RESPONSE_TIMEOUT_S
@@ -293,11 +294,12 @@ def write_baseline(
     Args:
         command: The adapter that was judged; see `judge_adapter`.
         judgement: The result of `judge_adapter` or `replay_schedule`.
-        file: The baseline, which need not exist. Its entries and comments stay as they are.
+        file: The baseline, which need not exist. Its entries and comments stay as they are, except that an undecided
+            entry gets a new schedule if it describes one of the findings.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Returns:
-        The number of new entries. Review each of them, and give its reason (see docs/guides/baseline.md).
+        The number of new and renewed entries. Review each new entry, and give its reason (see docs/guides/baseline.md).
 
     Raises:
         AdapterError: The adapter cannot begin a run.
@@ -314,12 +316,13 @@ def write_baseline(
         'accept'
     """
     old = baseline_with(file if Path(file).is_file() else None, allow=())
-    added = []
+    update = BaselineUpdate([], {})
     if judgement.reproductions:
         with running(command, timeout) as adapter:
-            added = new_entries(adapter, judgement.reproductions, Baseline(old.known, old.accept + judgement.accepted))
-    append_to_baseline(Path(file), added)
-    return len(added)
+            reviewed = Baseline(old.known, old.accept + judgement.accepted)
+            update = baseline_update(adapter, judgement.reproductions, reviewed)
+    update_baseline(Path(file), update)
+    return len(update.added) + len(update.renewed)
 
 
 def judgement_of_replay(
@@ -354,7 +357,7 @@ def judgement_of_replay(
         deviation_counts=dict(counts),
         duty_counts=cluster.duties.counts,
         accepted=accepted,
-        entries=final_entries(entries, bool(findings)),
+        entries=tuple(final_entries(entries, reproductions)),
         reproductions=tuple(reproductions),
         adapter_errors=errors,
         caveats=("the test was limited to one schedule",),

@@ -6,8 +6,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from raftproof.common.wording import counted
 from raftproof.judging.adapter.cluster import AdapterCluster, Checks
-from raftproof.judging.adapter.liveness import FULL_PATIENCE, Stall, run_liveness_test
+from raftproof.judging.adapter.liveness import FULL_PATIENCE, NEEDED_REQUESTS, Stall, run_liveness_test
 from raftproof.judging.adapter.protocol import Adapter, AdapterError, ClusterEvent, ClusterSetup
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace_format import Message
@@ -73,6 +74,28 @@ def problem_of_replay(schedule: Schedule, run: FinishedRun) -> str:
     lacking: list[str] = [event.do for event in schedule.events if not cluster.supports(event.do)]
     lacking += ["learners" for event in schedule.events if event.to == "learner" and "learners" not in cluster.can]
     return f"the adapter does not support {lacking[0]}" if lacking else cluster.abandoned_because
+
+
+def missed_steps(schedule: Schedule, run: FinishedRun) -> str:
+    """Return how a replay has departed from its schedule, or "" if it has followed the schedule in full.
+
+    A replay that departs never reaches the situation of the original failure, so it cannot show that a bug is fixed.
+    """
+    if impossible := impossible_events(schedule, run):
+        return f"{impossible} of its {counted(len(schedule.events), 'request')} could not be replayed"
+    planned = {event.number for event in schedule.events}
+    for executed in run.cluster.executed:
+        event, message = executed.event, executed.message
+        if event.number not in planned:
+            continue
+        if message is not None and event.message_type not in (None, type(message).__name__):
+            return f"request {event.number} delivers {type(message).__name__} instead of {event.message_type}"
+        has_effect = any(step.sends or step.state != executed.before for step in executed.steps)
+        if event.do == "timeout" and executed.before.role != "leader" and not has_effect:
+            return f"server {event.server} ignores the timeout in request {event.number}"
+    needed = () if schedule.down is None else (*NEEDED_REQUESTS, "propose")
+    lacking = [do for do in needed if do in run.cluster.unsupported]
+    return f"the adapter does not support {lacking[0]}, which the liveness test needs" if lacking else ""
 
 
 def replayed_events(cluster: AdapterCluster, events: Iterable[ClusterEvent]) -> Iterator[None]:

@@ -185,7 +185,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     @property
     def baseline_summary(self) -> str:
         statuses = Counter(checked.status for checked in self.entries)
-        others = [f"{statuses[status]} {status}" for status in ("fixed", "outdated", "undecided") if statuses[status]]
+        others = [f"{statuses[status]} {status}" for status in ("fixed", "undecided") if statuses[status]]
         return ", ".join([f"{statuses['known']} known", *others]) if self.entries else ""
 
     @property
@@ -204,6 +204,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
     results = suite.results
     plan = suite.plan
     findings = tuple(suite.findings())
+    reproductions = (*suite.triage.shrunk, *suite.triage.waiting)
     counts: Counter[DeviationKind] = sum((result.deviations for result in results), Counter())
     errors = [finding.main.violation.reason for finding in findings if finding.kind == "adapter"]
     errors += [f"{result.part}: {result.error}" for result in results if result.error]
@@ -243,9 +244,9 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         duty_counts=duty_counts,
         idle_duties=idle_duties(suite, duty_counts),
         accepted=plan.baseline.accept,
-        entries=final_entries(counted_entries(suite), bool(findings)),
+        entries=tuple(final_entries(counted_entries(suite), reproductions)),
         earlier=tuple(suite.earlier),
-        reproductions=(*suite.triage.shrunk, *suite.triage.waiting),
+        reproductions=reproductions,
         # A slow adapter is not wrong, so after a timeout these errors only make the verdict inconclusive.
         adapter_errors=() if any(result.is_silent for result in results) else tuple(dict.fromkeys(errors)),
     )

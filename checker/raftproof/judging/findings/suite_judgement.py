@@ -62,11 +62,11 @@ class SuiteJudgement(Judgement, Generic[R]):
         )
         unsafe = ", ".join(self._accepted_unsafe_guards)
         caveats = [f"unsafe deviations are accepted: {unsafe}", *self.caveats] if unsafe else self.caveats
+        # The baseline may list a violation, which these steps may have shown again.
+        no_violation = "no new violation" if known else "no property is violated"
         return {
             "reject": found,
-            "deviates": with_caveats(
-                f"{found}; no property is violated in {counted(self.checked, 'step')}", self.caveats
-            ),
+            "deviates": with_caveats(f"{found}; {no_violation} in {counted(self.checked, 'step')}", self.caveats),
             "inconclusive": self.inconclusive_reason,
             "vacuous": "a situation that should occur never did",
         }.get(self.verdict, with_caveats(self._claim if known else "no problems found", caveats))

@@ -1,6 +1,6 @@
 """Report whether previously found bugs still occur: those listed in a baseline, and those saved by earlier runs."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from raftproof.common.report.junit import JunitCase
@@ -19,15 +19,27 @@ EXPECTED_FAILURE = "pytest.xfail"
 def known_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
     if judgement.entries:
         rows = [ReportRow(f"{checked.status} {checked.number}", entry_words(checked)) for checked in judgement.entries]
-        is_current = all(checked.status == "known" for checked in judgement.entries)
-        remark = (
-            ""
-            if is_current or judgement.findings
-            else "A fixed or outdated entry matches nothing, so you can delete it."
-        )
-        yield CoverageSection("Baseline", rows, remark)
+        yield CoverageSection("Baseline", rows, " ".join(advice_on_entries(judgement.entries)))
     if judgement.earlier:
         yield earlier_section(judgement)
+
+
+def advice_on_entries(entries: Sequence[CheckedEntry]) -> Iterator[str]:
+    """Yield sentences that say how to settle the baseline's entries that are not known."""
+    if numbers := [str(checked.number) for checked in entries if checked.is_found_again]:
+        subject = f"entry {numbers[0]}" if len(numbers) == 1 else f"entries {listed(numbers)}"
+        yield f"This run has found a listed bug again, so --write-baseline renews {subject}."
+    if any(checked.status == "undecided" and not checked.is_found_again for checked in entries):
+        yield (
+            "An undecided entry hides nothing. Delete it if you have fixed its bug. Otherwise, search until the bug "
+            "is found again; --write-baseline then renews the entry."
+        )
+    if any(checked.status == "fixed" for checked in entries):
+        yield "A fixed entry matches nothing, so you can delete it."
+
+
+def advice_on(checked: CheckedEntry) -> str:
+    return " ".join(advice_on_entries([checked]))
 
 
 def reason_of(checked: CheckedEntry) -> str:
@@ -68,6 +80,9 @@ def difference_from_entries(found: Reproduction, judgement: AdapterJudgement) ->
 
     The result is empty if the baseline lists no such failure.
     """
+    for checked in judgement.entries:
+        if checked.is_found_again and checked.entry.describes(found.pattern):
+            return f"entry {checked.number} lists this bug, but is undecided; --write-baseline renews the entry"
     patterns = ((checked.number, checked.pattern) for checked in judgement.entries if checked.pattern)
     alike = {number: known for number, known in patterns if known.symptom == found.pattern.symptom}
     reasons = [
@@ -86,7 +101,7 @@ def entry_tests(judgement: AdapterJudgement) -> Iterator[JunitCase]:
         elif checked.status == "fixed":
             yield JunitCase("known", name, message=f"fixed: {reason_of(checked)}", has_caveats=True)
         else:
-            yield JunitCase("known", name, "skipped", f"{checked.status}: {checked.remark}")
+            yield JunitCase("known", name, "skipped", f"undecided: {checked.remark}. {advice_on(checked)}")
 
 
 def entry_details(checked: CheckedEntry) -> dict[str, Any]:
@@ -99,4 +114,6 @@ def entry_details(checked: CheckedEntry) -> dict[str, Any]:
         "needs": entry.needs,
         "matched_runs": checked.matches,
         "remark": checked.remark or None,
+        "is_found_again": checked.is_found_again,
+        "advice": advice_on(checked) or None,
     }

@@ -112,7 +112,7 @@ def test_an_entry_whose_schedule_passes_is_fixed_and_matches_nothing(file: Path)
 def test_an_entry_that_cannot_be_replayed_is_not_called_fixed(file: Path) -> None:
     schedule = know_the_panic(file)
     (checked,) = replay_schedule(responding("read", {"unsupported": "no"}), schedule, baseline=file).entries
-    assert (checked.status, checked.remark) == ("outdated", "the adapter does not support read")
+    assert (checked.status, checked.remark) == ("undecided", "the adapter does not support read")
 
 
 def test_a_finding_that_has_an_ingredient_without_needing_it_is_new(file: Path) -> None:
@@ -130,7 +130,7 @@ def test_a_known_violation_comes_with_the_deviation_that_causes_it(file: Path) -
     assert replay_schedule(buggy, two_leaders(), baseline=file).is_accepted
     file.write_text(file.read_text().replace('cause = ["lead-without-a-quorum"]', 'cause = ["vote-twice"]'))
     judgement = replay_schedule(buggy, two_leaders(), baseline=file)
-    assert (judgement.verdict, "1 outdated" in judgement.headline) == ("reject", True)
+    assert (judgement.verdict, "1 undecided" in judgement.headline) == ("reject", True)
 
 
 def test_a_hang_gets_no_entry(file: Path) -> None:

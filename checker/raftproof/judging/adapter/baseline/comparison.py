@@ -4,10 +4,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Literal, NamedTuple
 
-from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, Baseline, KnownFinding, is_accepted
+from raftproof.judging.adapter.baseline.file_format import (
+    AcceptedDeviation,
+    Baseline,
+    BaselineUpdate,
+    KnownFinding,
+    is_accepted,
+)
 from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER
 from raftproof.judging.adapter.protocol import Adapter, UnsupportedSetupError
-from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, problem_of_replay, replay
+from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, missed_steps, problem_of_replay, replay
 from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
 from raftproof.judging.adapter.reproductions.reproduction import (
     ObservedFailure,
@@ -24,19 +30,20 @@ class CheckedEntry(NamedTuple):
 
     Attributes:
         number: The entry's position in the baseline, counted from 1.
-        status: "known" if the schedule still shows the finding, and "fixed" if the symptom is gone. An entry is
-            "outdated" if its schedule cannot be replayed or fails in another way, and `remark` then says how. If the
-            run has new findings, a gone symptom is "undecided" instead, because a new bug may be preventing it.
+        status: "known" if the schedule still shows the finding, and "fixed" if it was replayed in full and has passed.
+            In all other cases, the replay proves nothing, so the entry is "undecided", and `remark` says why.
         pattern: Recognizes the same bug in other runs. It is None unless the status is "known".
         matches: The number of other runs that have shown the same bug.
+        is_found_again: Whether the entry is undecided, but describes one of the run's new findings.
     """
 
     number: int
     entry: KnownFinding
-    status: Literal["known", "fixed", "outdated", "undecided"]
+    status: Literal["known", "fixed", "undecided"]
     pattern: FailurePattern | None = None
     remark: str = ""
     matches: int = 0
+    is_found_again: bool = False
 
 
 def check_entries(
@@ -48,7 +55,7 @@ def check_entries(
         try:
             run = replay(adapter, schedule)
         except UnsupportedSetupError as error:
-            yield CheckedEntry(number, entry, "outdated", remark=error.reason), None
+            yield CheckedEntry(number, entry, "undecided", remark=error.reason), None
         else:
             yield checked_entry(number, entry, schedule, run), run
 
@@ -56,27 +63,29 @@ def check_entries(
 def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: FinishedRun) -> CheckedEntry:
     alike = [failure for failure in failures_in(run) if str(failure.symptom) == entry.symptom]
     for failure in alike:
-        pattern = FailurePattern(failure.symptom.broad, frozenset(entry.cause), frozenset(entry.needs))
-        if failure.pattern.find_match([pattern]) and failure.symptom.kind != "adapter":
-            return CheckedEntry(number, entry, "known", pattern)
+        if entry.describes(failure.pattern):
+            return CheckedEntry(number, entry, "known", entry.pattern_for(failure.symptom))
     if alike:
         remark = "its schedule fails with another cause, or without something that the entry needs"
     elif run.cluster.violation:
         remark = f"its schedule now violates {run.cluster.violation.requirement}"
+    elif any(neglect.duty.name == entry.symptom for neglect in run.cluster.duties.neglects):
+        remark = "the duty is still neglected, but no longer promised"
     else:
-        remark = problem_of_replay(schedule, run)
-    return CheckedEntry(number, entry, "outdated" if remark else "fixed", remark=remark)
+        remark = problem_of_replay(schedule, run) or missed_steps(schedule, run)
+    return CheckedEntry(number, entry, "undecided" if remark else "fixed", remark=remark)
 
 
-def final_entries(entries: Iterable[CheckedEntry], has_new_findings: bool) -> tuple[CheckedEntry, ...]:
-    """Return the baseline's entries for the report. "fixed" becomes "undecided" if a new finding may hide the bug."""
-    remark = "its schedule passes, but a new finding may be hiding it"
-    return tuple(
-        checked._replace(status="undecided", remark=remark)
-        if has_new_findings and checked.status == "fixed"
-        else checked
-        for checked in entries
-    )
+def final_entries(entries: Iterable[CheckedEntry], new: Sequence[Reproduction]) -> Iterator[CheckedEntry]:
+    """Yield the baseline's entries for the report of a run whose new findings have the reproductions `new`."""
+    for checked in entries:
+        if checked.status == "known" or not new:
+            yield checked
+            continue
+        is_found_again = any(found.is_repeated and checked.entry.describes(found.pattern) for found in new)
+        doubt = "another one shows the bug" if is_found_again else "a new finding may be hiding the bug"
+        remark = checked.remark or f"its schedule passes, but {doubt}"
+        yield checked._replace(status="undecided", remark=remark, is_found_again=is_found_again)
 
 
 def patterns_of(entries: Iterable[CheckedEntry]) -> list[FailurePattern]:
@@ -120,13 +129,19 @@ def ends_in_known_violation(adapter: Adapter, known: Sequence[FailurePattern], s
     return run.cluster.violation is not None and not is_new
 
 
-def new_entries(adapter: Adapter, findings: Iterable[Reproduction], baseline: Baseline) -> list[Reproduction]:
-    """Return the shrunk reproductions that must be added to a baseline so that it covers all of `findings`.
+def baseline_update(adapter: Adapter, findings: Iterable[Reproduction], baseline: Baseline) -> BaselineUpdate:
+    """Return the changes with which a baseline covers all of `findings`.
+
+    If an entry describes a finding, but its own schedule no longer shows it, the entry gets a new schedule. All other
+    findings get new entries.
 
     The judge replays every baseline entry each time it runs. If a new entry's schedule also shows a second failure, the
     judge would report that one as new, so it gets an entry too.
     """
-    known = patterns_of(checked for checked, _ in check_entries(adapter, baseline.known))
+    entries = [checked for checked, _ in check_entries(adapter, baseline.known)]
+    known = patterns_of(entries)
+    unconfirmed = {checked.number: checked.entry for checked in entries if checked.status != "known"}
+    renewed: dict[int, Reproduction] = {}
     added: list[Reproduction] = []
     listable = (found for found in findings if found.symptom.kind != "adapter")
     waiting = sorted(listable, key=lambda found: (len(found.pattern.needs), found.length))
@@ -140,7 +155,11 @@ def new_entries(adapter: Adapter, findings: Iterable[Reproduction], baseline: Ba
                 entry = shrunk_reproduction(adapter, entry, ENTRY_SHRINK_REQUESTS, lambda: False, keeps_pattern=True)
             if not entry.is_repeated:
                 continue
-            known.append(entry.pattern)
             waiting.append(entry)  # every run replays it, so it must not show anything new either
-            added = [*(other for other in added if not other.pattern.find_match([entry.pattern])), entry]
-    return added
+            if numbers := [number for number, old in unconfirmed.items() if old.describes(entry.pattern)]:
+                renewed.update(dict.fromkeys(numbers, entry))
+                known += [unconfirmed.pop(number).pattern_for(entry.symptom) for number in numbers]
+            else:
+                known.append(entry.pattern)
+                added = [*(other for other in added if not other.pattern.find_match(known[-1:])), entry]
+    return BaselineUpdate(added, renewed)

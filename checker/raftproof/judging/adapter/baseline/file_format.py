@@ -5,8 +5,10 @@ deliberate deviation from the specification, which is tolerated in every run.
 """
 
 import json
-from collections.abc import Collection, Iterable
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
@@ -15,9 +17,10 @@ from raftproof.common.files import read_file, write_file
 from raftproof.common.wording import find_name, printable
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, problem_of_schedule
-from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm
+from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm, Symptom
 from raftproof.judging.trace.guards import GUARDS, allowed_guards
 from raftproof.oracle.trace_format import Role
 
@@ -25,6 +28,11 @@ HEADING = """\
 # The known findings, for which `raftproof judge adapter --baseline FILE` does not fail. `--write-baseline FILE` adds
 # entries. Review each one, and give its reason. See `raftproof docs guides/baseline`.
 """
+
+SCHEDULE_FIELD = re.compile(
+    r"""(?ms)^[ \t]*schedule[ \t]*=[ \t]*(?P<value>'''.*?'''|"{3}.*?"{3}|'.*?'|"(\\.|[^"])*")"""
+)
+"""Matches the field `schedule` of an entry, with any of TOML's four kinds of strings."""
 
 
 def severity_of(name: str) -> str:
@@ -62,12 +70,28 @@ class KnownFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def parsed_schedule(self) -> Schedule:
         return msgspec.json.decode(self.schedule, type=StoredSchedule).schedule
 
+    def pattern_for(self, symptom: Symptom) -> FailurePattern:
+        """Return the entry's pattern. The file stores only the name of the symptom, so a run must supply the rest."""
+        return FailurePattern(symptom.broad, frozenset(self.cause), frozenset(self.needs))
+
+    def describes(self, failure: FailurePattern) -> bool:
+        """Return whether a failure has this entry's symptom and cause, and everything that the entry needs."""
+        is_listable = failure.symptom.kind != "adapter" and str(failure.symptom) == self.symptom
+        return is_listable and failure.find_match([self.pattern_for(failure.symptom)]) is not None
+
 
 class Baseline(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The content of a baseline, in TOML."""
 
     known: tuple[KnownFinding, ...] = ()
     accept: tuple[AcceptedDeviation, ...] = ()
+
+
+class BaselineUpdate(NamedTuple):
+    """The findings that get new entries in a baseline, and those that renew the schedule of an entry, by its number."""
+
+    added: Sequence[Reproduction]
+    renewed: Mapping[int, Reproduction]
 
 
 def is_accepted(kind: DeviationKind, baseline: Iterable[AcceptedDeviation]) -> bool:
@@ -104,10 +128,12 @@ def read_baseline(path: Path) -> Baseline:
     return baseline
 
 
-def append_to_baseline(path: Path, findings: Iterable[Reproduction]) -> None:
-    """Append findings to a baseline, creating the file if necessary. Existing entries and comments are preserved."""
+def update_baseline(path: Path, update: BaselineUpdate) -> None:
+    """Write an update to a baseline, creating the file if necessary. All other text, such as comments, is preserved."""
     text = read_file(path).decode() if path.is_file() else HEADING
-    text = "\n".join([text.rstrip("\n") + "\n", *map(entry_text, findings)])
+    if update.renewed:
+        text = replace_schedules(path, text, update.renewed)
+    text = "\n".join([text.rstrip("\n") + "\n", *map(entry_text, update.added)])
     try:
         msgspec.toml.decode(text)
     except msgspec.DecodeError as error:
@@ -115,19 +141,31 @@ def append_to_baseline(path: Path, findings: Iterable[Reproduction]) -> None:
     write_file(path, text)
 
 
+def replace_schedules(path: Path, text: str, renewed: Mapping[int, Reproduction]) -> str:
+    """Return the text of the baseline at `path`, with new schedules for the entries whose numbers are in `renewed`."""
+    fields = list(SCHEDULE_FIELD.finditer(text))
+    if len(fields) != len(read_baseline(path).known):
+        raise FormatError(str(path), 0, "cannot renew entries: expected one line `schedule = ...` in each [[known]]")
+    for number in sorted(renewed, reverse=True):  # from the end, so that the positions of the others stay valid
+        start, end = fields[number - 1].span("value")
+        text = text[:start] + schedule_text(renewed[number].saved) + text[end:]
+    return text
+
+
 def entry_text(found: Reproduction) -> str:
     symptom, cause, needs = found.pattern
     fields = {"reason": "", "symptom": str(symptom), "cause": sorted(cause), "needs": sorted(needs)}
     lines = [f"[[known]]  # {printable(found.title)}"]
     lines += [f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in fields.items()]
-    return "\n".join([*lines, "schedule = '''", schedule_text(found.saved), "'''", ""])
+    return "\n".join([*lines, f"schedule = {schedule_text(found.saved)}", ""])
 
 
 def schedule_text(saved: StoredSchedule) -> str:
-    """Format a schedule as JSON, one event per line. Single quotes are escaped, so that a TOML string can hold it."""
+    """Format a schedule as a TOML string that contains JSON, one event per line."""
     fields = {
         name: value for name, value in msgspec.to_builtins(saved).items() if name in StoredSchedule.__struct_fields__
     }
     events = ",\n".join(f"  {json.dumps(event)}" for event in fields.pop("events"))
     text = f'{json.dumps(fields).removesuffix("}")}, "events": [\n{events}\n]}}'
-    return text.replace("'", r"\u0027")
+    escaped = text.replace("'", r"\u0027")  # single quotes could end the string
+    return f"'''\n{escaped}\n'''"

@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from raftproof.judging.adapter.protocol import UnsupportedSetupError
-from raftproof.judging.adapter.replay import FinishedRun, Schedule, impossible_events, problem_of_replay, replay
+from raftproof.judging.adapter.replay import FinishedRun, Schedule, missed_steps, problem_of_replay, replay
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction, failures_in
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.suite.run_collector import RunCollector
@@ -58,7 +58,7 @@ def replay_earlier_finding(runs: RunCollector, path: Path, saved: SavedSchedule)
         return EarlierFinding(path, saved, fails=True, reproduction=next(new, None))
     if not saved.is_repeated:
         return EarlierFinding(path, saved, problem="it occurred only once, so a replay cannot show that it is fixed")
-    is_complete = not impossible_events(schedule, run)
+    is_complete = not missed_steps(schedule, run)
     return EarlierFinding(path, saved, is_complete=is_complete, problem=problem_of_replay(schedule, run))
 
 
