@@ -5,7 +5,7 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar, get_args
 
-from raftproof.judging.findings.proof_layers import DeviatingStep
+from raftproof.judging.findings.proof_layers import DeviatingStep, Mistake
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, FailureClass, Symptom
 from raftproof.judging.judgement import Violation
 from raftspec import properties
@@ -43,6 +43,8 @@ class AnyReproduction(Protocol):
     def causes(self) -> tuple[DeviatingStep, ...]: ...
     @property
     def guards(self) -> frozenset[str]: ...
+    @property
+    def mistakes(self) -> frozenset[Mistake]: ...
     @property
     def needs(self) -> tuple[str, ...]: ...
     @property
@@ -93,6 +95,13 @@ class Finding(Generic[R]):
         return self.main.symptom.requirement
 
     @property
+    def mistakes(self) -> frozenset[Mistake]:
+        """The mistakes that this finding reports. A stall or a panic has only suspects, and so reports none."""
+        if self.kind == "deviation":
+            return frozenset([own_mistake(self.main)])
+        return self.main.mistakes if self.kind == "safety" else frozenset()
+
+    @property
     def title(self) -> str:
         if self.is_neglect:
             return f"neglected duty: {self.requirement}"
@@ -114,44 +123,59 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
     ordered = sorted(reproductions, key=severity)
     violations = [found for found in ordered if found.symptom.kind != "deviation"]
     groups: dict[Hashable, list[R]] = defaultdict(list)
-    owners: dict[str, Hashable] = {}  # for each guard, the first group that names it
+    owners: dict[Mistake, Hashable] = {}  # for each mistake, the first group that names it
     for found in violations:
         key = cause_key(found, ordered)
         groups[key].append(found)
-        for guard in key if isinstance(key, frozenset) else ():
-            owners.setdefault(guard, key)
+        for mistake in key if isinstance(key, frozenset) else ():
+            owners.setdefault(mistake, key)
     listed = set(owners)
     # A deviation that precedes a stall or a panic is probably the same bug. That is not certain, so its own
     # schedule stays in the report, as a variant.
     for key, group in groups.items():
-        for guard in group[0].guards if group[0].symptom.kind in ("panic", "stall") else ():
-            owners.setdefault(guard, key)
+        for mistake in group[0].mistakes if group[0].symptom.kind in ("panic", "stall") else ():
+            owners.setdefault(mistake, key)
     for found in ordered[len(violations) :]:
-        guard = found.symptom.requirement
-        if guard not in listed:
-            listed.add(guard)
+        mistake = own_mistake(found)
+        if mistake not in listed:
+            listed.add(mistake)
             # A deviation that only appears with or after another one is probably its effect.
-            candidates = (owners[other] for other in (guard, *sorted(found.guards)) if other in owners)
-            owners[guard] = next((key for key in candidates if not hides(groups[key][0], found)), guard)
-            groups[owners[guard]].append(found)
+            candidates = (owners[other] for other in (mistake, *sorted(found.mistakes)) if other in owners)
+            owners[mistake] = next((key for key in candidates if not hides(groups[key][0], found)), mistake)
+            groups[owners[mistake]].append(found)
         elif Finding(found).is_neglect:  # under other circumstances, it may be another bug
-            groups[owners[guard]].append(found)
+            groups[owners[mistake]].append(found)
     findings = [finding_of(group, key) for key, group in groups.items()]
-    return sorted(findings, key=rank)
+    return with_deviations_together(sorted(findings, key=rank))
+
+
+def with_deviations_together(findings: Sequence[Finding[R]]) -> list[Finding[R]]:
+    """Move each deviation behind the first one that breaks the same guard, so that a list can show them in one line."""
+    groups: dict[Hashable, list[Finding[R]]] = defaultdict(list)
+    for position, finding in enumerate(findings):
+        groups[finding.requirement if finding.kind == "deviation" else position].append(finding)
+    return [finding for group in groups.values() for finding in group]
+
+
+def own_mistake(deviation: AnyReproduction) -> Mistake:
+    """Return the mistake that a deviation's run is meant to show. The run may contain others before it."""
+    guard = deviation.symptom.requirement
+    return next((mistake for mistake in deviation.mistakes if mistake.guard == guard), Mistake(guard))
 
 
 def hides(main: R, deviation: R) -> bool:
     """Return whether listing an unsafe `deviation` as a variant of the finding `main` would hide a separate bug.
 
-    It counts as the same bug only if the deviating step also breaks a guard for which `main` is reported as unsafe.
+    It counts as the same bug only if the deviating step also makes a mistake for which `main` is reported as unsafe.
     """
     guard = deviation.symptom.requirement
     own_steps = {cause.step for cause in deviation.causes if cause.deviation.guard == guard}
-    simultaneous = {cause.deviation.guard for cause in deviation.causes if cause.step in own_steps}
+    guards = {cause.deviation.guard for cause in deviation.causes if cause.step in own_steps}
+    simultaneous = {mistake for mistake in deviation.mistakes if mistake.guard in guards}
     if main.symptom.kind == "safety":
-        is_same_mistake = not simultaneous.isdisjoint(main.guards)
+        is_same_mistake = not simultaneous.isdisjoint(main.mistakes)
     else:
-        is_same_mistake = Finding(main).is_unsafe and main.symptom.requirement in simultaneous
+        is_same_mistake = Finding(main).is_unsafe and own_mistake(main) in simultaneous
     return Finding(deviation).is_unsafe and not is_same_mistake
 
 
@@ -173,16 +197,18 @@ def severity(reproduction: AnyReproduction) -> tuple[int, bool, bool, int, int]:
 def cause_key(reproduction: AnyReproduction, others: Sequence[AnyReproduction]) -> Hashable:
     """Return a key that stands for the bug behind a failed run. Runs with equal keys are reported as one finding.
 
-    For a safety violation, the key is the set of the specification's preconditions (guards) that the run broke. If
-    another run violates safety by breaking only some of them, that smaller set is used, so that both runs share a key.
+    For a safety violation, the key is the set of its mistakes: the specification's preconditions (guards) that the run
+    broke, each with the role and the input at which it did. If another run violates safety with only some of these
+    mistakes, that smaller set is used, so that both runs share a key.
 
     A panic gets such a key too, if every run with that panic can be traced to the cause of a safety violation. All
     other runs are grouped by what went wrong, and stalls also by what blocks the cluster.
     """
     known = [other for other in others if other.symptom.kind == "safety" and other.guards]
 
-    def causes_in(effect: AnyReproduction) -> list[frozenset[str]]:
-        return [cause.guards for cause in known if cause.guards <= effect.guards and explains(cause, effect, others)]
+    def causes_in(effect: AnyReproduction) -> list[frozenset[Mistake]]:
+        included = (cause for cause in known if cause.mistakes <= effect.mistakes)
+        return [cause.mistakes for cause in included if explains(cause, effect, others)]
 
     symptom = reproduction.symptom
     alike = [other for other in others if other.symptom == symptom]
@@ -218,10 +244,10 @@ def finding_of(group: Sequence[R], key: Hashable) -> Finding[R]:
 
     For example, a reproduction is dropped if another one shows the same symptom under simpler circumstances.
     """
-    main = next((found for found in group if found.guards == key), group[0])
+    main = next((found for found in group if found.mistakes == key), group[0])
     kept = [main]
     for found in sorted(group, key=lambda found: (len(found.needs), found.length)):
-        is_caused_alike = found.symptom.kind not in VIOLATIONS or found.guards <= main.guards
+        is_caused_alike = found.symptom.kind not in VIOLATIONS or found.mistakes <= main.mistakes
         alike = [other for other in kept if other.symptom.broad == found.symptom.broad]
         if found.symptom.kind == "stall":  # stalls that neglect different duties are probably different bugs
             alike = [other for other in alike if neglects_in(other) == neglects_in(found)]

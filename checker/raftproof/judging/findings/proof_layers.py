@@ -79,6 +79,16 @@ class DeviatingStep(NamedTuple):
     deviation: Deviation
 
 
+class Mistake(NamedTuple):
+    """A broken guard and the kind of step that broke it. Reports take different mistakes for different bugs.
+
+    `place` names the server's role and input, such as "a follower at a timer", or is "" if they are not compared.
+    """
+
+    guard: str
+    place: str = ""
+
+
 def may_affect(deviation: Deviation, requirement: str) -> bool:
     """Return whether a deviation from the specification could have helped to violate `requirement`.
 

@@ -15,7 +15,7 @@ from raftproof.judging.adapter.protocol import StackFrame
 from raftproof.judging.adapter.reproductions.apply_and_read_causes import UNGUARDED
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement, KitSearch, SweepCoverage
-from raftproof.judging.findings.deduplication import Finding
+from raftproof.judging.findings.deduplication import Finding, own_mistake
 from raftproof.judging.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.judging.judgement import deviation_text
 from raftproof.judging.report.content import (
@@ -203,12 +203,13 @@ def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterato
     else:
         yield ReportRow("occurs", f"in {counted(sum(counts.values()), 'step')}: {listed(places)}")
     if Finding(found).is_unsafe:
+        mistake = own_mistake(found)
         effects = [
             f"finding {number}"
             for number, finding in enumerate(judgement.findings, 1)
-            if any(guard in other.guards and other.symptom.kind in VIOLATIONS for other in finding.reproductions)
+            if any(mistake in other.mistakes and other.symptom.kind in VIOLATIONS for other in finding.reproductions)
         ]
-        harm = f"the deviation precedes {listed(effects)}" if effects else "no finding names it as a cause"
+        harm = f"the deviation precedes {listed(effects)}" if effects else "no new finding is traced to such a step"
         yield ReportRow("unsafe", f"the safety proof relies on this guard; {harm}")
     yield ReportRow("accept", f"with --write-baseline FILE, or everywhere with --allow {guard}")
 

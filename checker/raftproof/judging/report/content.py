@@ -2,6 +2,7 @@
 
 import re
 import shlex
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,7 +13,7 @@ import msgspec
 
 from raftproof.common.report.junit import JunitCase
 from raftproof.common.report.model import ReportRow
-from raftproof.common.wording import span
+from raftproof.common.wording import listed, span
 from raftproof.judging.findings.deduplication import AnyReproduction, Finding, R
 from raftproof.judging.findings.suite_judgement import SkippedPart, SuiteJudgement
 from raftproof.narration.records import Narration
@@ -87,12 +88,6 @@ class ShownReproduction:
         """One sentence for each step."""
         return [self.narration.sentence(step) for step in self.narration.steps] if self.narration else []
 
-    @property
-    def outline(self) -> str:
-        """A short remark for the list of findings: the length of the run, and the cause of a safety violation."""
-        guards = ", ".join(sorted(self.found.guards)) if self.found.symptom.kind == "safety" else ""
-        return f"cause: {guards}; {self.size}" if guards else self.size
-
     def file_name(self, label: str) -> str:
         requirement = re.sub(r"[^a-z0-9]+", "-", self.found.symptom.requirement.lower()).strip("-")
         return f"finding-{label}-{requirement[:60]}.json"
@@ -102,10 +97,12 @@ class ShownFinding(NamedTuple):
     """A numbered finding, with the runs that reproduce it.
 
     The main reproduction of finding 1 is labelled "1", and its variants are labelled "1b", "1c" and so on.
+    `places` names the kinds of step that distinguish the finding from others that break the same guards.
     """
 
     number: int
     reproductions: dict[str, ShownReproduction]
+    places: Sequence[str] = ()
 
     @property
     def main(self) -> ShownReproduction:
@@ -119,13 +116,24 @@ class ShownFinding(NamedTuple):
     def kind(self) -> str:
         return self.main.found.symptom.kind
 
+    @property
+    def outline(self) -> str:
+        """A short remark for the list of findings: the cause of a safety violation, and the length of the run."""
+        guards = ", ".join(sorted(self.main.found.guards)) if self.kind == "safety" else ""
+        return "; ".join(filter(None, [guards and f"cause: {guards}", listed(self.places), self.main.size]))
+
 
 def shown_findings(findings: Sequence[Finding[R]], show: Callable[[R], ShownReproduction]) -> list[ShownFinding]:
     suffixes = ["", *ascii_lowercase[1:]]
-    return [
-        ShownFinding(number, {f"{number}{s}": show(r) for s, r in zip(suffixes, finding.reproductions, strict=False)})
-        for number, finding in enumerate(findings, 1)
-    ]
+    mistakes = {mistake for finding in findings for mistake in finding.mistakes}
+    kinds_of_steps = Counter(mistake.guard for mistake in mistakes)
+    shown = []
+    for number, finding in enumerate(findings, 1):
+        labelled = zip(suffixes, finding.reproductions, strict=False)
+        reproductions = {f"{number}{suffix}": show(found) for suffix, found in labelled}
+        places = {place for guard, place in finding.mistakes if place and kinds_of_steps[guard] > 1}
+        shown.append(ShownFinding(number, reproductions, sorted(places)))
+    return shown
 
 
 @dataclass(frozen=True)

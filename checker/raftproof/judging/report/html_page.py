@@ -63,7 +63,7 @@ def findings_part(report: FindingsReport) -> Iterator[str]:
         yield '<ol class="contents" aria-label="Findings, the most severe first">'
         for finding in report.findings:
             yield f'<li><a class="{finding.kind}" href="#{finding.number}/">{title_of(finding.main)}</a>'
-            yield f"<span>{text(finding.main.outline)}</span></li>"
+            yield f"<span>{text(finding.outline)}</span></li>"
         yield "</ol>"
     for finding in report.findings:
         for label in finding.reproductions:

@@ -39,6 +39,7 @@ def reproduction_document(label: str, shown: ShownReproduction) -> dict[str, Any
         "reason": shown.reason,
         "causes": guards if found.symptom.kind == "safety" else [],
         "deviations": guards,
+        "places": {guard: place for guard, place in sorted(found.mistakes) if place},
         "needs": found.needs,
         "is_repeated": found.is_repeated,
         "steps": dict(enumerate(shown.sentences, 1 + (shown.narration.skipped if shown.narration else 0))),

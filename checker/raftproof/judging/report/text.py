@@ -1,14 +1,15 @@
 """Render a findings report as text for the terminal."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import groupby
 from pathlib import Path
 from textwrap import shorten
 
 from raftproof.common.report.model import ReportRow
 from raftproof.common.report.wrapping import text_columns, wrapped
-from raftproof.common.wording import counted, join_lines
+from raftproof.common.wording import counted, join_lines, span
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE
 from raftproof.judging.findings.symptoms import VIOLATIONS
 from raftproof.judging.report.content import (
@@ -50,7 +51,7 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
         judgement = replace(judgement, caveats=(*major, f"this report lists {'further ' if major else ''}caveats"))
     blocks = [verdict_lines(judgement)]
     blocks.append([part for line in judgement.further_condition_lines() for part in hanging_lines(line)])
-    blocks.append(list(list_lines(report)) if len(report.findings) > 1 else [])
+    blocks.append(list(list_lines(report, is_brief)) if len(report.findings) > 1 else [])
     if is_brief:
         steps = max(MIN_BRIEF_STEPS, BRIEF_STEPS - 2 * len(report.findings[1:]))
         blocks += [list(finding_lines(finding, columns, steps)) for finding in report.findings[:1]]
@@ -84,14 +85,24 @@ def findings_text(report: FindingsReport) -> str:
     return "\n\n".join(map(join_lines, blocks))
 
 
-def list_lines(report: FindingsReport) -> Iterator[str]:
+def list_lines(report: FindingsReport, is_brief: bool = False) -> Iterator[str]:
     if report.findings:
         yield "Findings, the most severe first:"
-    for finding in report.findings:
-        # Without a cause, only the symptom connects the variants, so they may be other bugs.
-        may_differ = finding.variants and finding.kind in ("panic", "stall")
-        variants = f"; {counted(len(finding.variants), 'variant')}" if may_differ else ""
-        yield from wrapped(f"{finding.main.title} ({finding.main.outline}{variants})", f"{finding.number:3}. ")
+    # One bug may break a guard in a dozen kinds of steps, which must not fill the first screen.
+    for title, neighbours in groupby(report.findings, key=lambda finding: finding.main.title):
+        first, *others = neighbours
+        if is_brief and first.kind == "deviation" and others:
+            numbers = span(first.number, others[-1].number)
+            yield from wrapped(f"{title} ({1 + len(others)} kinds of steps)", f"{numbers:>3}. ")
+        else:
+            yield from (line for finding in (first, *others) for line in list_item(finding))
+
+
+def list_item(finding: ShownFinding) -> Iterable[str]:
+    # Without a cause, only the symptom connects the variants, so they may be other bugs.
+    may_differ = finding.variants and finding.kind in ("panic", "stall")
+    variants = f"; {counted(len(finding.variants), 'variant')}" if may_differ else ""
+    return wrapped(f"{finding.main.title} ({finding.outline}{variants})", f"{finding.number:3}. ")
 
 
 def note_lines(section: CoverageSection, columns: int, is_brief: bool) -> Iterator[str]:

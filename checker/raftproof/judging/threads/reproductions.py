@@ -11,7 +11,7 @@ import msgspec
 from raftproof.common.errors import FormatError
 from raftproof.common.saved_files import FileKind, read_saved
 from raftproof.judging.findings.budget import SuiteProgress
-from raftproof.judging.findings.proof_layers import DeviatingStep
+from raftproof.judging.findings.proof_layers import DeviatingStep, Mistake
 from raftproof.judging.findings.symptoms import Symptom
 from raftproof.judging.judgement import Violation
 from raftproof.judging.threads.diagnosis.causes import find_cause
@@ -125,6 +125,10 @@ class RunReproduction:
     @property
     def guards(self) -> frozenset[str]:
         return frozenset(cause.deviation.guard for cause in self.causes)
+
+    @property
+    def mistakes(self) -> frozenset[Mistake]:
+        return frozenset(map(Mistake, self.guards))
 
     @property
     def length(self) -> int:

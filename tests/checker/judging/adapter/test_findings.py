@@ -1,24 +1,29 @@
 """One finding for each cause, and only the guards that a violation needs as its causes."""
 
 import dataclasses
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 import msgspec
 import pytest
 
+from raftimpl.core.types import ServerState, Step
 from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction, shrunk_reproduction
-from raftproof.judging.findings.deduplication import merge_findings
+from raftproof.judging.adapter.suite.batch_kinds import ReplayPart
+from raftproof.judging.adapter.suite.results import BatchResult
+from raftproof.judging.adapter.suite.triage import FailureTriage
+from raftproof.judging.findings.deduplication import Finding, merge_findings
 from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.findings.symptoms import FailureClass, Symptom
 from raftproof.judging.judgement import Deviation, Violation
-from raftproof.judging.report.adapters import deviation_facts
+from raftproof.judging.report.adapters import adapter_report, deviation_facts
+from raftproof.judging.report.text import list_lines
 from tests.checker.judging.adapter.adapters import (
     Ask,
     Changed,
@@ -31,6 +36,8 @@ from tests.checker.judging.adapter.adapters import (
 )
 from tests.support.seeds import discover
 from tests.support.sizes import sized
+
+GUARD = "lead-without-a-quorum"
 
 
 def with_bugs(*names: str) -> ReferenceAdapter:
@@ -89,7 +96,70 @@ def test_an_unrelated_unsafe_deviation_is_no_cause() -> None:
         "Election Safety",
         {"lead-without-a-quorum"},
     )
-    assert [each.requirement for each in judgement.findings[1:]] == ["no-up-to-date-check"]
+    assert {each.requirement for each in judgement.findings[1:]} == {"no-up-to-date-check"}
+
+
+class ResumesOffice(MUTANTS["half-rounded-up"].variant):
+    """A second bug that breaks the same guard: a server that has voted needs no votes at its next timeout."""
+
+    needs_votes = True
+
+    def handle_election_timeout(self, state: ServerState) -> Step:
+        self.needs_votes = state.voted_for is None
+        try:
+            return super().handle_election_timeout(state)
+        finally:
+            self.needs_votes = True
+
+    def quorum(self, voters: int) -> int:
+        return super().quorum(voters) if self.needs_votes else 1
+
+
+def resume_office(cluster: ScriptedCluster) -> None:
+    cluster.elect("1", "123")
+    cluster.ask("timeout", "2")
+
+
+def resume_office_twice(cluster: ScriptedCluster) -> None:
+    resume_office(cluster)
+    cluster.ask("timeout", "3")
+
+
+def half_of_the_votes(cluster: ScriptedCluster) -> None:
+    cluster.elect("1", "12")
+
+
+@pytest.mark.parametrize("resuming", [resume_office, resume_office_twice])
+@pytest.mark.parametrize("miscounting", [half_of_the_votes, two_halves])
+def test_two_bugs_that_break_one_guard_are_two_findings(
+    resuming: Callable[[ScriptedCluster], None], miscounting: Callable[[ScriptedCluster], None]
+) -> None:
+    """Each bug appears as a deviation or as a violation. The run on four servers needs all that the other run needs."""
+    adapter = ReferenceAdapter(ResumesOffice)
+    triage = FailureTriage()
+    for script, servers in ((resuming, "123"), (miscounting, "1234")):
+        failures = replayed(adapter, schedule_of(script, adapter, servers)).reproductions
+        triage.take_failures(BatchResult(ReplayPart(), failures=list(failures)))
+    findings = [finding for finding in merge_findings(triage.reproductions) if GUARD in finding.main.guards]
+    places = ["a candidate at RequestVoteResponse", "a follower at a timer"]
+    assert sorted(finding.main.places[GUARD] for finding in findings) == places
+    text = " ".join(line.strip() for line in brief_list(findings))
+    assert "(2 kinds of steps)" in text or all(place in text for place in places)
+
+
+def brief_list(findings: Sequence[Finding[Reproduction]]) -> list[str]:
+    """Return the lines with which a brief report lists some findings."""
+    report = adapter_report(AdapterJudgement("", 0, "", "", findings=tuple(findings)))
+    return list(list_lines(report, is_brief=True))
+
+
+def test_a_guard_that_is_broken_in_many_kinds_of_steps_takes_one_line_of_the_list() -> None:
+    adapter = mutant("half-rounded-up")
+    (finding,) = replayed(adapter, schedule_of(half_of_the_votes, adapter, "1234")).findings
+    reproductions = [replace(finding.main, places={GUARD: f"a leader at input {number}"}) for number in range(8)]
+    reproductions.insert(3, replace(found("deviation", "skip-terms", "s"), saved=finding.main.saved))
+    _, folded, _ = brief_list(merge_findings(reproductions))
+    assert folded == f"1-8. unsafe deviation: {GUARD} (8 kinds of steps)"
 
 
 def found(kind: FailureClass, rule: str, guards: str = "", detail: str = "", needs: str = "") -> Reproduction:
@@ -166,27 +236,32 @@ def test_a_repeatable_reproduction_is_the_main_one() -> None:
     ),
     ids=" and ".join,
 )
-def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
-    def find_kinds(seed: int) -> list[str]:
+def test_the_suite_has_one_finding_for_each_bug_and_kind_of_step(bugs: tuple[str, ...]) -> None:
+    def find_causes(seed: int) -> list[Finding[Reproduction]]:
         findings = sampled(with_bugs(*bugs), 20_000, seed=seed).findings
-        return [finding.kind for finding in findings if finding.kind != "deviation" or finding.is_unsafe]
+        return [finding for finding in findings if finding.kind != "deviation" or finding.is_unsafe]
 
-    # A seed may miss a bug, but it must not report one twice.
-    kinds = discover(find_kinds, lambda kinds: kinds.count("safety") >= len(bugs))
-    assert kinds == ["safety"] * len(bugs)
+    def violated_guards(findings: list[Finding[Reproduction]]) -> set[frozenset[str]]:
+        return {finding.main.guards for finding in findings if finding.kind == "safety"}
+
+    # A seed may miss a bug, but it must not report one twice for the same kind of step.
+    findings = discover(find_causes, lambda findings: len(violated_guards(findings)) >= len(bugs))
+    mistakes = [mistake for finding in findings for mistake in finding.mistakes]
+    assert len({mistake.guard for mistake in mistakes}) == len(bugs)
+    assert len(set(mistakes)) == len(findings)
 
 
 @pytest.mark.slow
-def test_a_wrong_quorum_has_one_finding_each_for_elections_reads_and_commits() -> None:
-    def find(seed: int) -> list[Any]:
-        findings = sampled(with_bugs("half-rounded-down"), 20_000, seed=seed).findings
-        return [finding for finding in findings if finding.kind != "deviation" or finding.is_unsafe]
+def test_a_wrong_quorum_is_listed_for_elections_reads_and_commits_on_the_first_screen(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def lists_all_guards(findings: Sequence[Finding[Reproduction]]) -> bool:
+        guards = {mistake.guard for finding in findings for mistake in finding.mistakes}
+        return guards >= {GUARD, "read-without-a-quorum", "commit-without-a-quorum"}
 
-    election, read, commit = discover(find, lambda findings: len(findings) >= 3)
-    assert (election.kind, read.kind, read.requirement) == ("safety", "safety", "Linearizable Reads")
-    assert "lead-without-a-quorum" in election.main.guards
-    assert "read-without-a-quorum" in read.main.guards
-    assert commit.requirement == "commit-without-a-quorum"  # an unsafe deviation never vanishes from the summary
+    monkeypatch.setenv("COLUMNS", "80")
+    findings = discover(lambda seed: sampled(mutant("half-rounded-down"), 20_000, seed=seed).findings, lists_all_guards)
+    assert len(brief_list(findings)) <= 20
 
 
 def test_the_title_of_a_liveness_violation_does_not_depend_on_its_reason() -> None:

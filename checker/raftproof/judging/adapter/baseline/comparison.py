@@ -160,6 +160,6 @@ def baseline_update(adapter: Adapter, findings: Iterable[Reproduction], baseline
                 renewed.update(dict.fromkeys(numbers, entry))
                 known += [unconfirmed.pop(number).pattern_for(entry.symptom) for number in numbers]
             else:
-                known.append(entry.pattern)
+                known.append(entry.pattern._replace(mistakes=None))  # as the file will store it
                 added = [*(other for other in added if not other.pattern.find_match(known[-1:])), entry]
     return BaselineUpdate(added, renewed)

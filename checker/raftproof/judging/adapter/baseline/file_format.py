@@ -29,10 +29,8 @@ HEADING = """\
 # entries. Review each one, and give its reason. See `raftproof docs guides/baseline`.
 """
 
-SCHEDULE_FIELD = re.compile(
-    r"""(?ms)^[ \t]*schedule[ \t]*=[ \t]*(?P<value>'''.*?'''|"{3}.*?"{3}|'.*?'|"(\\.|[^"])*")"""
-)
-"""Matches the field `schedule` of an entry, with any of TOML's four kinds of strings."""
+TOML_STRING = r"""'{3}.*?'{3}|"{3}.*?"{3}|"(\\.|[^"])*"|'.*?'"""
+SCHEDULE_FIELD = re.compile(rf"^[ \t]*schedule[ \t]*=[ \t]*(?P<value>{TOML_STRING})", re.MULTILINE | re.DOTALL)
 
 
 def severity_of(name: str) -> str:
@@ -153,7 +151,7 @@ def replace_schedules(path: Path, text: str, renewed: Mapping[int, Reproduction]
 
 
 def entry_text(found: Reproduction) -> str:
-    symptom, cause, needs = found.pattern
+    symptom, cause, needs, _ = found.pattern
     fields = {"reason": "", "symptom": str(symptom), "cause": sorted(cause), "needs": sorted(needs)}
     lines = [f"[[known]]  # {printable(found.title)}"]
     lines += [f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in fields.items()]

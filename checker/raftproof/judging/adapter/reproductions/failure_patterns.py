@@ -4,7 +4,8 @@ The runs are compared by what went wrong, why it went wrong, and which unusual e
 than shrinking both runs.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from itertools import starmap
 from typing import NamedTuple
 
 from raftproof.judging.adapter.cluster import Executed, request_name
@@ -13,17 +14,18 @@ from raftproof.judging.adapter.duties.timers import time_out
 from raftproof.judging.adapter.protocol import MODES
 from raftproof.judging.adapter.replay import FinishedRun
 from raftproof.judging.adapter.reproductions.ingredients import ingredients_of
-from raftproof.judging.adapter.reproductions.numbered_steps import number_steps
+from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
-from raftproof.judging.findings.proof_layers import may_affect
+from raftproof.judging.findings.proof_layers import DeviatingStep, Mistake, may_affect
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm, Symptom
+from raftproof.judging.judgement import Deviation
 
 TIME_INPUTS = {"tick", "timeout", "heartbeat", "check_quorum"}
 
 ANY_CAUSE = frozenset(["any"])
 """A wildcard: a baseline entry with `cause = ["any"]` matches every cause."""
 
-Signature = tuple[Symptom, frozenset[str]]
+Signature = tuple[Symptom, frozenset[str], frozenset[Mistake] | None]
 
 
 class FailurePattern(NamedTuple):
@@ -35,15 +37,18 @@ class FailurePattern(NamedTuple):
             what blocks the cluster, and any required action that a server omitted. Otherwise, the situation in which
             the failure occurs, such as "a follower at a timer".
         needs: The unusual events and settings of the run, such as "a restart".
+        mistakes: For a safety violation, the kinds of step in which the preconditions were broken. A baseline does not
+            store them, so its patterns have None, which matches all kinds.
     """
 
     symptom: Symptom
     cause: frozenset[str]
     needs: frozenset[str]
+    mistakes: frozenset[Mistake] | None = None
 
     @property
     def signature(self) -> Signature:
-        return self.symptom, self.cause
+        return self.symptom, self.cause, self.mistakes
 
     def find_match(self, known: Iterable["FailurePattern"]) -> "FailurePattern | None":
         """Return the first `known` pattern that describes the same bug as this one, or None.
@@ -51,10 +56,11 @@ class FailurePattern(NamedTuple):
         A known pattern matches if it has the same symptom and cause, and if all of its unusual events and settings,
         such as a restart, occur in this run too.
         """
-        alike = (other for other in known if other.symptom == self.symptom)
-        return next(
-            (other for other in alike if other.cause in (self.cause, ANY_CAUSE) and other.needs <= self.needs), None
-        )
+        return next(filter(self._is_covered_by, known), None)
+
+    def _is_covered_by(self, known: "FailurePattern") -> bool:
+        has_cause = known.cause in (self.cause, ANY_CAUSE) and known.mistakes in (self.mistakes, None)
+        return known.symptom == self.symptom and has_cause and known.needs <= self.needs
 
 
 def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePattern:
@@ -67,10 +73,34 @@ def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePatter
         needs |= {
             f"the deviation {deviation.guard}" for deviation in unsafe if may_affect(deviation, symptom.requirement)
         }
+    if symptom.kind == "safety":
+        steps = number_steps(run.cluster, len(run.cluster.executed))
+        if causes := causes_of(symptom.requirement, steps, run.cluster.can):
+            mistakes = mistakes_of(causes, steps)
+            return FailurePattern(symptom, frozenset(mistake.guard for mistake in mistakes), needs, mistakes)
     return FailurePattern(symptom.broad, frozenset(cause_of(run, symptom)), needs)
 
 
+def mistakes_of(causes: Iterable[DeviatingStep], steps: Sequence[NumberedStep]) -> frozenset[Mistake]:
+    """Return the guards that `causes` break, each unsafe one with the kind of its step.
+
+    One habit of a library can cause a harmless deviation or a neglect in nearly every kind of step, so these get none.
+    """
+    executed = {step.number: step.executed for step in steps}
+
+    def mistake_of(step: int, deviation: Deviation) -> Mistake:
+        if not deviation.is_unsafe:
+            return Mistake(deviation.guard)
+        kind = deviation_kind(deviation.guard, executed[step])
+        # A server adopts a newer term before it handles the message, so only an older term is another kind of input.
+        term: MessageTerm = "older" if kind.message_term == "older" else "none"
+        return Mistake(kind.guard, place_of(kind._replace(message_term=term)))
+
+    return frozenset(starmap(mistake_of, causes))
+
+
 def cause_of(run: FinishedRun, symptom: Symptom) -> list[str]:
+    """Return the situation of a failure, which stands for its cause if it cannot be traced to broken guards."""
     cluster, stall = run
     if symptom.deviation:
         return [place_of(symptom.deviation)]
@@ -82,10 +112,8 @@ def cause_of(run: FinishedRun, symptom: Symptom) -> list[str]:
             cause.append((campaign_at_timeout if duty is time_out else duty).name)
         return cause
     last_step = deviation_kind(symptom.requirement, [cluster.start, *cluster.executed][-1])
-    if symptom.kind != "safety":  # the symptom of a panic already names its function
-        return [f"a server at {input_of(last_step)}"]
-    causes = causes_of(symptom.requirement, number_steps(cluster, len(cluster.executed)), cluster.can)
-    return [cause.deviation.guard for cause in causes] or [place_of(last_step)]
+    # The symptom of a panic already names its function.
+    return [place_of(last_step) if symptom.kind == "safety" else f"a server at {input_of(last_step)}"]
 
 
 def place_of(kind: DeviationKind) -> str:

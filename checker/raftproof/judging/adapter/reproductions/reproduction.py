@@ -1,9 +1,9 @@
 """Turn a failed run into a *reproduction*: a short schedule that has been replayed, with an explanation."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 import msgspec
@@ -14,7 +14,12 @@ from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.liveness import GOALS_OF_A_LEADER, Stall
 from raftproof.judging.adapter.protocol import Adapter, StackFrame, panic_name
 from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
-from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern, deviation_kind, pattern_of
+from raftproof.judging.adapter.reproductions.failure_patterns import (
+    FailurePattern,
+    deviation_kind,
+    mistakes_of,
+    pattern_of,
+)
 from raftproof.judging.adapter.reproductions.ingredients import ingredients_of, without_ingredient
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
@@ -22,7 +27,7 @@ from raftproof.judging.adapter.reproductions.saved_schedules import Mark, SavedS
 from raftproof.judging.adapter.reproductions.shrinking import FailingSchedule, ScheduleShrinker, complexity
 from raftproof.judging.findings.budget import LimitReachedError, SuiteProgress
 from raftproof.judging.findings.deduplication import Finding
-from raftproof.judging.findings.proof_layers import DeviatingStep, ProofLayer, layer_of, may_affect
+from raftproof.judging.findings.proof_layers import DeviatingStep, Mistake, ProofLayer, layer_of, may_affect
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom
 from raftproof.judging.judgement import Deviation, Violation
 from raftspec import properties
@@ -61,6 +66,7 @@ class Reproduction:
         traceback: For a panic, the calls that led to it, the outermost first.
         obstacle: For a liveness violation, what keeps the cluster from its goal.
         is_minimal: Whether shrinking has ended before its budget was spent.
+        places: For each guard of the `causes`, the kind of step that broke it; see `Mistake`.
     """
 
     symptom: Symptom
@@ -78,6 +84,7 @@ class Reproduction:
     is_minimal: bool = False
     has_ticks: bool = False
     promises: frozenset[str] = frozenset()
+    places: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def is_repeated(self) -> bool:
@@ -110,6 +117,10 @@ class Reproduction:
     @property
     def guards(self) -> frozenset[str]:
         return frozenset(cause.deviation.guard for cause in self.causes)
+
+    @property
+    def mistakes(self) -> frozenset[Mistake]:
+        return frozenset(Mistake(guard, self.places.get(guard, "")) for guard in self.guards)
 
 
 class ObservedFailure(NamedTuple):
@@ -375,6 +386,7 @@ def reproduction_of(
         obstacle=stall.obstacle if stall else "",
         has_ticks=cluster.has_ticks,
         promises=cluster.promises,
+        places=dict(mistakes_of(causes, steps)),
     )
 
 

@@ -16,8 +16,13 @@ MAX_VARIANTS = 4
 
 
 def group_of(found: Reproduction) -> Hashable:
-    """Return a key that is equal for all runs that a report would list as the same finding."""
+    """Return a key that is equal for all runs that share one allowance of attempts at shrinking."""
     return found.symptom.broad if found.symptom.kind == "deviation" else found.pattern.signature
+
+
+def key_of(found: Reproduction) -> Hashable:
+    """Return a key that is equal for all runs that a report would list as the same finding."""
+    return group_of(found), found.places.get(found.symptom.requirement)
 
 
 class FailureTriage:
@@ -43,11 +48,11 @@ class FailureTriage:
         These are all shrunk runs and, for each finding without a shrunk run, its shortest run. Safety violations that
         are still waiting to be shrunk are all included, because each might be a separate bug.
         """
-        shortest = {group_of(found): found for found in reversed(self.waiting)}
+        shortest = {key_of(found): found for found in reversed(self.waiting)}
         for found in self.shrunk:
-            shortest.pop(group_of(found), None)
+            shortest.pop(key_of(found), None)
         unshrunk = (
-            found for found in self.waiting if found.symptom.kind == "safety" or found is shortest.get(group_of(found))
+            found for found in self.waiting if found.symptom.kind == "safety" or found is shortest.get(key_of(found))
         )
         return [*self.shrunk, *unshrunk]
 

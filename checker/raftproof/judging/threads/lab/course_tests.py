@@ -17,7 +17,7 @@ from raftproof.common.wording import counted
 from raftproof.common.worker_pool import Tasks, tasks_on
 from raftproof.judging.findings.budget import SuiteProgress
 from raftproof.judging.findings.deduplication import Finding
-from raftproof.judging.findings.proof_layers import DeviatingStep
+from raftproof.judging.findings.proof_layers import DeviatingStep, Mistake
 from raftproof.judging.findings.suite_judgement import SkippedPart, SuiteJudgement
 from raftproof.judging.findings.symptoms import Symptom, without_values
 from raftproof.judging.judgement import Violation
@@ -100,6 +100,7 @@ class CourseFailure:
 
     causes: tuple[DeviatingStep, ...] = ()
     guards = frozenset[str]()
+    mistakes = frozenset[Mistake]()
     needs: tuple[str, ...] = ()
     obstacle = ""
     length = 0
