@@ -21,9 +21,10 @@ from raftproof.judging.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.tapes.corpus import Corpus
 from raftproof.judging.adapter.tapes.features import DEVIATIONS, RELATIONS, FirstHit, play_with_features
-from raftproof.judging.adapter.tapes.kit_player import HANG, KitPlayer, PlayedTape, PlayFailure
+from raftproof.judging.adapter.tapes.kit_player import CRASH, HANG, KitPlayer, PlayedTape, PlayFailure
 from raftproof.judging.adapter.tapes.operations import Tape
 from raftproof.judging.adapter.tapes.suspicions import Suspect, TapeReducer, suspect_of
+from raftproof.judging.findings.symptoms import without_values
 
 TAPES_PER_REQUEST = 50
 USUAL_TAPE_STEPS = 200
@@ -275,7 +276,7 @@ class TapeSearch:
         self._runs.add_run(run)
         found = next(failures_in(run)) if run.cluster.violation else None
         if played.is_panic:  # a monitor may be wrong, but a panic has happened
-            is_explained = self._explains_failure(found) or (found is not None and self._has_known_panic(schedule))
+            is_explained = self._is_new_failure(found) or (found is not None and self._is_known_panic(schedule, found))
         else:
             is_explained = found is not None or not (impossible_events(schedule, run) or run.cluster.abandoned_because)
         if not is_explained:
@@ -284,20 +285,24 @@ class TapeSearch:
             )
         return found
 
-    def _explains_failure(self, found: ObservedFailure | None, is_hang: bool = False) -> bool:
-        """Return whether a replay has found something to report for a run that panicked, crashed or hung.
+    def _is_new_failure(self, found: ObservedFailure | None) -> bool:
+        """Return whether the replay of a run that panicked, crashed or hung has found something that will be reported.
 
-        It has if a panic or crash recurs, or if the replay finds a new violation other than a stall. An unrelated known
-        bug is not enough, because it may have ended the replay before the original failure could recur.
+        A stall is not enough, because it may turn out to be mere slowness.
         """
-        if found is None or found.symptom.kind == "stall":
-            return False
-        return (found.symptom.kind == "panic" and not is_hang) or self._runs.is_new(found)
+        return found is not None and found.symptom.kind != "stall" and self._runs.is_new(found)
 
-    def _has_known_panic(self, schedule: Schedule) -> bool:
-        """Return whether a schedule ends in a panic that the baseline lists, if no check stops the run before that."""
-        found = next(failures_in(replay(self._runs.adapter, schedule._replace(down=None), "nothing")), None)
-        return found is not None and found.symptom.kind == "panic" and not self._runs.is_new(found)
+    def _is_known_panic(self, schedule: Schedule, found: ObservedFailure) -> bool:
+        """Return whether the panic that a kit has seen at the last event of `schedule` is one that the baseline lists.
+
+        `found` is the failure of a checked replay. A known bug at an earlier event says nothing about the last one.
+        """
+        panic: ObservedFailure | None = found
+        if found.symptom.kind != "panic":  # the kit has played on after this violation, so we do the same
+            panic = next(failures_in(replay(self._runs.adapter, schedule._replace(down=None), "nothing")), None)
+        if panic is None or panic.symptom.kind != "panic" or self._runs.is_new(panic):
+            return False
+        return all(event.number < panic.run.cluster.next_number for event in schedule.events)
 
     def _trace_failure(self, failure: PlayFailure) -> None:
         """Investigate a tape that has crashed or hung the adapter, by playing it again one request at a time."""
@@ -309,7 +314,9 @@ class TapeSearch:
         elif suspicion == HANG or self._is_worth_judging(tape, essence):
             run, _ = self._judge(tape)
             found = next(failures_in(run)) if run else None
-            has_failed = self._explains_failure(found, is_hang=suspicion == HANG)
+            # A known panic explains a crash only if it ends the process with the same words.
+            is_same_crash = run is not None and suspicion == CRASH and without_values(run.cluster.failure) == essence
+            has_failed = is_same_crash or self._is_new_failure(found)
             self._result.suspicions["confirmed" if has_failed else "dismissed"] += 1
             if has_failed:
                 self._note_suspect(suspect_of(tape, essence))

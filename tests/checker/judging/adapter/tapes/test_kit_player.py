@@ -133,6 +133,38 @@ def test_a_panic_behind_a_known_violation_is_inconclusive_unless_it_is_known(is_
     assert any("not with single requests" in condition for condition in open_conditions) != is_known
 
 
+@pytest.mark.parametrize("is_last_event", [True, False])
+def test_a_known_panic_explains_only_a_panic_at_the_same_event(is_last_event: bool, tmp_path: Path) -> None:
+    read = (ClusterEvent(1, "read", "1"),)
+    played = read if is_last_event else (*read, ClusterEvent(2, "timeout", "1"))
+
+    class AlwaysPanics(PlayingAdapter):
+        def _play(self, fields: Mapping[str, Any], patience: int, with_events: bool) -> Any:
+            return {"steps": 2, "suspicion": "panic: boom", "events": msgspec.to_builtins(played * with_events)}
+
+    adapter = AlwaysPanics(partial(TwoBugs, Raft))
+    write_baseline(adapter, replayed(adapter, Schedule(ClusterSetup(), read)), tmp_path / "baseline.toml")
+    open_conditions = sampled(adapter, 20, baseline=tmp_path / "baseline.toml").open_conditions
+    assert any("not with single requests" in condition for condition in open_conditions) != is_last_event
+
+
+@pytest.mark.parametrize(("last_words", "is_explained"), [("out of memory", True), ("stack overflow", False)])
+def test_a_known_crash_explains_only_a_crash_with_the_same_words(
+    last_words: str, is_explained: bool, tmp_path: Path
+) -> None:
+    class AlwaysCrashes(PlayingAdapter):
+        def ask(self, request: Mapping[str, Any]) -> Any:
+            if request["do"] == "begin":
+                return super().ask(request)
+            raise StoppedError(last_words if request["do"] == "play" else "out of memory")
+
+    adapter, baseline = AlwaysCrashes(), tmp_path / "baseline.toml"
+    write_baseline(adapter, replayed(adapter, Schedule(ClusterSetup(), (ClusterEvent(1, "timeout", "1"),))), baseline)
+    baseline.write_text(baseline.read_text().replace('"a server at a timer"', '"any"'))
+    open_conditions = sampled(adapter, 20, baseline=baseline).open_conditions
+    assert any("not with single requests" in condition for condition in open_conditions) != is_explained
+
+
 def test_a_reduced_tape_has_only_the_ingredients_that_its_suspicion_needs() -> None:
     noise = [TapeOperation(Do.CRASH, 2), TapeOperation(Do.COMPACT), TapeOperation(Do.REPEAT)]
     tape = HARMLESS.with_operations([TapeOperation(Do.CAMPAIGN), *noise, TapeOperation(Do.READ)])
