@@ -14,7 +14,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.core.types import durable
 from raftproof.judging.adapter import ScriptedCluster, judge_adapter, replay_schedule
 from raftproof.judging.adapter.liveness import run_liveness_test
-from raftproof.judging.adapter.protocol import AdapterError, ClusterOptions, UnsupportedSetupError
+from raftproof.judging.adapter.protocol import AdapterError, ClusterOptions, StoppedError, UnsupportedSetupError
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.reference.write_queue import WRITE_MUTANTS, QueuedServer, QueuedWrite, queued_adapter
 from raftproof.judging.report.adapters import coverage_sections
@@ -95,6 +95,23 @@ def test_after_a_failed_write_a_server_may_try_again_or_stop(server: type[Queued
     assert ("1" in cluster.crashed) == (server is Stops)
     assert run_liveness_test(cluster) is None
     assert result_of(cluster) == ([], None)
+
+
+class FailsAtCompaction(QueuedServer):
+    def compact(self) -> None:
+        raise RuntimeError("boom")
+
+
+@pytest.mark.parametrize(("server", "is_restarted"), [("2", False), ("1", True)])
+def test_a_failed_write_excuses_no_panic_of_another_server_or_after_a_restart(server: str, is_restarted: bool) -> None:
+    cluster = cluster_of(FailsAtCompaction)
+    cluster.ask("propose", "1", value="a")
+    cluster.ask("fail", "1")
+    if is_restarted:
+        cluster.reboot("1")
+    with pytest.raises(StoppedError):
+        cluster.ask("compact", server)
+    assert result_of(cluster)[1] == "No Panic"
 
 
 # Mistakes

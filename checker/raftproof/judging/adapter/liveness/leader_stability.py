@@ -8,11 +8,11 @@ which no fault was injected.
 from collections.abc import Collection
 from typing import NamedTuple
 
-from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.cluster import AdapterCluster, Executed
 from raftproof.judging.adapter.liveness.fair_schedule import FairSchedule
 from raftproof.judging.adapter.liveness.quorums import configurations_in_use, lasting_voters, members_of
 from raftproof.judging.adapter.schedules.macro_steps import last_position
-from raftproof.oracle.trace_format import TimeoutNow
+from raftproof.oracle.trace_format import Other, TimeoutNow
 
 FAULTLESS_EVENTS = ("deliver", "propose", "read", "change", "change_voters", "compact", "apply", "sync", "complete")
 """The events that cannot justify a leader change: they are not faults, and they advance no server's clock."""
@@ -27,6 +27,11 @@ class Tenure(NamedTuple):
     def lasts(self, cluster: AdapterCluster) -> bool:
         state = cluster.states[self.leader]
         return state.role == "leader" and state.term == self.term
+
+    def covers(self, executed: Executed) -> bool:
+        """Return whether an event was an input to this leader while it was in office."""
+        before = executed.before
+        return (executed.event.server, before.role, before.term) == (self.leader, "leader", self.term)
 
 
 def undisputed_tenure(schedule: FairSchedule) -> Tenure | None:
@@ -50,6 +55,22 @@ def undisputed_tenure(schedule: FairSchedule) -> Tenure | None:
     return Tenure(leader, term) if all(map(accepts_leader, schedule.live)) else None
 
 
+def may_have_received_transfer(cluster: AdapterCluster, tenure: Tenure) -> bool:
+    """Return whether a request for a leadership transfer may have reached this leader during its term.
+
+    A server that did not lead may have kept the request, or forwarded it in a message that only the library can read.
+    """
+    received = (executed.message for executed in cluster.executed if tenure.covers(executed))
+    has_opaque_message = any(isinstance(message, Other) for message in received)
+
+    def may_arrive(request: Executed) -> bool:
+        if request.before.role == "leader":
+            return tenure.covers(request)
+        return request.event.server == tenure.leader or has_opaque_message
+
+    return any(may_arrive(executed) for executed in cluster.executed if executed.event.do == "transfer")
+
+
 def needless_end(cluster: AdapterCluster, tenure: Tenure, live: Collection[str], test_start: int) -> int | None:
     """Find the point in the run at which a leader was deposed without a good reason.
 
@@ -57,11 +78,7 @@ def needless_end(cluster: AdapterCluster, tenure: Tenure, live: Collection[str],
     reason: an injected fault, a leadership transfer, or the leader's removal from the cluster.
     """
     leader, term = tenure
-    in_office = [
-        position
-        for position, executed in enumerate(cluster.executed)
-        if (executed.event.server, executed.before.role, executed.before.term) == (leader, "leader", term)
-    ]
+    in_office = [position for position, executed in enumerate(cluster.executed) if tenure.covers(executed)]
     election = max((at for at in range(in_office[0]) if cluster.executed[at].event.server == leader), default=0)
     earlier = [executed for executed in cluster.executed[election:test_start] if executed.event.server in live]
     sent = (message for executed in earlier for step in executed.steps for message in step.sends)
@@ -69,6 +86,6 @@ def needless_end(cluster: AdapterCluster, tenure: Tenure, live: Collection[str],
     has_fault |= any(message.to in live and message.id not in cluster.messages.delivered for message in sent)
     has_fault |= any(executed.event.do == "restart" for executed in cluster.executed[election:])
     hands_over = any(isinstance(message, TimeoutNow) and message.term == term for message in cluster.messages.sent)
-    hands_over |= any(event.do == "transfer" for event in cluster.events)  # a follower may have forwarded it late
+    hands_over |= may_have_received_transfer(cluster, tenure)
     is_leaving = leader not in lasting_voters(cluster, leader)
     return None if has_fault or hands_over or is_leaving else in_office[-1] + 1

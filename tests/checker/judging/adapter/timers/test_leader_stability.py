@@ -268,6 +268,31 @@ def test_a_leader_may_step_down_in_a_term_that_has_lost_messages() -> None:
     assert after(script, Cluster("", partial(resigning_at("heartbeat"), Raft))).cluster.violation is None
 
 
+class ResignsInsteadOfHandingOver(resigning_at("heartbeat")):
+    """Asked for a transfer, a leader just steps down at its next heartbeat, and sends no TimeoutNow."""
+
+    def transfer(self, member: str) -> None:
+        self.broken_term = self.server.current_term
+
+
+@pytest.mark.parametrize("is_asked_in_its_term", [True, False])
+def test_a_transfer_excuses_only_the_leader_that_it_may_have_reached(is_asked_in_its_term: bool) -> None:
+    def script(cluster: ScriptedCluster) -> None:
+        cluster.elect("2", "123")
+        cluster.ask("transfer", "2", member="1")
+        cluster.ask("heartbeat", "2")
+        cluster.settle("123")
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123", "a")
+        if is_asked_in_its_term:
+            cluster.ask("transfer", "1", member="3")
+        else:
+            cluster.ask("compact", "1")
+
+    stall = after(script, Cluster("", partial(ResignsInsteadOfHandingOver, Raft))).stall
+    assert (stall and stall.goal) == (None if is_asked_in_its_term else "stability")
+
+
 def test_stability_needs_no_promise() -> None:
     server = type("PromisesNothing", (resigning_at("heartbeat"),), {"promises": lambda _: []})
     assert after(change_and_compact, Cluster("", partial(server, Raft)), servers="1234").stall.goal == "stability"
