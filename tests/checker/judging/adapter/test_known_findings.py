@@ -1,5 +1,6 @@
 """A baseline makes a run green for the findings that it lists, and for no others."""
 
+import json
 from collections.abc import Callable
 from contextlib import closing
 from itertools import count
@@ -10,16 +11,18 @@ import pytest
 from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
+from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, replay_schedule, write_baseline
-from raftproof.judging.adapter.baseline.file_format import read_baseline
+from raftproof.judging.adapter.baseline.file_format import KnownFinding, entry_text, read_baseline
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, StoppedError
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.suite import scheduler
-from raftproof.judging.findings.symptoms import without_values
+from raftproof.judging.findings.symptoms import Symptom, without_values
 from raftproof.judging.report.adapters import adapter_report
+from raftproof.judging.report.html_page import save_report
 from raftproof.judging.report.json_and_junit import junit_report, report_document
 from raftproof.judging.report.text import report_text
 from raftproof.oracle.errors import NoResponseError
@@ -30,6 +33,7 @@ from tests.checker.judging.adapter.adapters import (
     responding,
     sampled,
     schedule_of,
+    two_halves,
     two_leaders,
 )
 from tests.support.seeds import discover
@@ -113,6 +117,138 @@ def test_an_entry_that_cannot_be_replayed_is_not_called_fixed(file: Path) -> Non
     schedule = know_the_panic(file)
     (checked,) = replay_schedule(responding("read", {"unsupported": "no"}), schedule, baseline=file).entries
     assert (checked.status, checked.remark) == ("undecided", "the adapter does not support read")
+
+
+def patient(variant: type[Raft]) -> Changed:
+    """Return a library after a harmless change: each server sits out its first election timeout."""
+    has_waited: set[str] = set()
+
+    def change(request, ask):
+        if request["do"] == "begin":
+            has_waited.clear()
+            return ask(request) | {"promises": []}
+        if request["do"] == "timeout" and request["server"] not in has_waited:
+            has_waited.add(request["server"])
+            return {"steps": []}
+        return ask(request)
+
+    return Changed(change, variant)
+
+
+def always_with_pre_vote(variant: type[Raft]) -> Changed:
+    """Return a library after another harmless change, after which every delivery is possible but of another type."""
+
+    def change(request, ask):
+        return ask(request | {"pre_vote": True} if request["do"] == "begin" else request)
+
+    return Changed(change, variant)
+
+
+@pytest.mark.parametrize(
+    ("bug", "servers", "changed", "remark"),
+    [
+        ("half-rounded-up", "1234", patient, "2 of its 3 requests could not be replayed"),
+        ("half-rounded-down", "123", patient, "server 1 ignores the timeout in request 1"),
+        ("half-rounded-up", "1234", always_with_pre_vote, "request 2 delivers PreVote instead of RequestVote"),
+    ],
+)
+def test_a_harmless_change_does_not_fix_a_bug(
+    bug: str, servers: str, changed: Callable[[type[Raft]], Adapter], remark: str, file: Path
+) -> None:
+    election = saved(mutant(bug), schedule_of(lambda cluster: cluster.elect("1", "12"), mutant(bug), servers))
+    file.write_text(entry_text(replay_schedule(mutant(bug), election).findings[0].main))
+    nothing = replace(election, events=())
+    assert replay_schedule(mutant(bug), nothing, baseline=file).entries[0].status == "known"
+    (checked,) = replay_schedule(changed(MUTANTS[bug].variant), nothing, baseline=file).entries
+    assert (checked.status, checked.remark) == ("undecided", remark)
+
+
+def test_a_duty_that_is_no_longer_promised_is_not_fixed(file: Path) -> None:
+    def deaf(promises: list[str]) -> Changed:
+        def change(request, ask):
+            return ask(request) | {"promises": promises} if request["do"] == "begin" else {"steps": []}
+
+        return Changed(change)
+
+    promising = deaf(["append-or-refuse-writes"])
+    write_baseline(promising, replayed(promising, requests("propose")), file)
+    (checked,) = replay_schedule(deaf([]), replace(two_leaders(), events=()), baseline=file).entries
+    assert (checked.status, checked.remark) == ("undecided", "the duty is still neglected, but no longer promised")
+
+
+def all_formats(judgement: AdapterJudgement, folder: Path) -> list[str]:
+    """Return a judgement as brief and full text, JSON, JUnit XML and HTML, without line breaks."""
+    report = adapter_report(judgement)
+    save_report(report, folder)
+    texts = [report_text(report, is_brief=True), report_text(report), repr(report_document(report))]
+    texts += [junit_report(report), (folder / "report.html").read_text()]
+    return [" ".join(text.split()) for text in texts]
+
+
+def know_two_leaders(file: Path) -> None:
+    buggy = mutant("half-rounded-up")
+    write_baseline(buggy, replay_schedule(buggy, two_leaders()), file)
+
+
+def test_every_report_says_how_to_settle_an_undecided_entry(file: Path, tmp_path: Path) -> None:
+    know_two_leaders(file)
+    changed = patient(MUTANTS["half-rounded-up"].variant)
+    judgement = replay_schedule(changed, replace(two_leaders(), events=()), baseline=file)
+    assert (judgement.verdict, judgement.baseline_summary) == ("accept", "0 known, 2 undecided")
+    for text in all_formats(judgement, tmp_path):
+        assert "Delete it if you have fixed its bug" in text
+        assert "--write-baseline then renews the entry" in text
+
+
+def test_an_undecided_entry_hides_nothing_until_it_is_renewed(file: Path, tmp_path: Path) -> None:
+    def wait_and_split(cluster: ScriptedCluster) -> None:
+        cluster.ask("timeout", "1")
+        cluster.ask("timeout", "3")
+        two_halves(cluster)
+
+    know_two_leaders(file)
+    file.write_text(file.read_text().replace('reason = ""', '# Ask Ann.\nreason = "see the tracker"'))
+    changed = patient(MUTANTS["half-rounded-up"].variant)
+    again = saved(changed, schedule_of(wait_and_split, changed, "1234"))
+    judgement = replay_schedule(changed, again, baseline=file)
+    assert judgement.verdict == "reject"
+    for text in all_formats(judgement, tmp_path):
+        assert "--write-baseline renews" in text
+
+    assert write_baseline(changed, judgement, file) == 2
+    renewed = replay_schedule(changed, again, baseline=file)
+    assert (renewed.verdict, renewed.baseline_summary) == ("accept", "2 known")
+    assert file.read_text().count('# Ask Ann.\nreason = "see the tracker"') == 2
+
+
+@pytest.mark.parametrize("quote", ["'", '"""', "json"])
+def test_only_the_entry_of_the_same_bug_is_renewed_however_its_schedule_is_quoted(quote: str, file: Path) -> None:
+    schedule = know_the_panic(file)
+    passing = '{"servers": ["1"], "network": "fifo", "seed": 1, "events": []}'
+    quoted = json.dumps(passing) if quote == "json" else quote + passing + quote
+    entry = file.read_text().partition("schedule = ")[0] + f"schedule = {quoted}\n"
+    other = entry.replace('"a restart"', '"a snapshot"')
+    file.write_text(other + entry + other)
+    assert write_baseline(after_a_restart(), replay_schedule(after_a_restart(), schedule), file) == 1
+    statuses = [checked.status for checked in replay_schedule(after_a_restart(), schedule, baseline=file).entries]
+    assert statuses == ["fixed", "known", "fixed"]
+
+
+def test_no_report_denies_a_known_violation(file: Path, tmp_path: Path) -> None:
+    know_two_leaders(file)
+    file.write_text(file.read_text().replace('symptom = "lead-without-a-quorum"', 'symptom = "vote-twice"'))
+    judgement = replay_schedule(mutant("half-rounded-up"), two_leaders(), baseline=file)
+    assert (judgement.verdict, "no new violation" in judgement.headline) == ("deviates", True)
+    for text in [*all_formats(judgement, tmp_path), str(judgement), judgement.conclusion.headline]:
+        assert "no property is violated" not in text
+        assert "no violation" not in text
+
+
+def test_an_entry_for_one_duty_matches_no_other() -> None:
+    entry = KnownFinding("time-out", ("a follower at a timer",), (), schedule="")
+    known = entry.pattern_for(Symptom("deviation", "time-out"))
+    assert known.find_match([known])
+    assert not known._replace(symptom=Symptom("deviation", "campaign-at-timeout")).find_match([known])
 
 
 def test_a_finding_that_has_an_ingredient_without_needing_it_is_new(file: Path) -> None:
