@@ -116,7 +116,7 @@ def test_a_written_baseline_accepts_the_same_runs_and_a_narrower_one_does_not(tm
 
 
 @pytest.mark.slow
-def test_the_command_adds_entries_to_a_baseline(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_command_adds_and_renews_entries(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     reviewed = AcceptedDeviation("skip-terms", reason="reviewed")
     file = baseline_with(tmp_path, reviewed)
     write_schedule(leader_of_a_half(), tmp_path / "found.json")
@@ -127,6 +127,10 @@ def test_the_command_adds_entries_to_a_baseline(tmp_path: Path, capsys: pytest.C
     assert "has 1 new entry to review" in out
     baseline = read_baseline(file)
     assert (baseline.accept, [entry.symptom for entry in baseline.known]) == ((reviewed,), [GUARD])
+    file.write_text(file.read_text().replace('"do": "timeout"', '"do": "heartbeat"'))
+    assert main([*command, "--baseline", str(file), "--write-baseline", str(file)]) == 5
+    assert "1 entry was renewed" in " ".join(capsys.readouterr().out.split())
+    assert read_baseline(file) == baseline
 
 
 KNOWN = b'[[known]]\nsymptom = "x"\ncause = []\nneeds = []\n'
