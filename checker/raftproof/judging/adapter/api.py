@@ -271,7 +271,8 @@ def replay_schedule(
         judgement = replace(judgement, open_conditions=("a known finding has ended the liveness test early",))
     elif (reason := run.cluster.abandoned_because) and judgement.verdict == "accept":
         judgement = replace(judgement, open_conditions=(f"the replay could not be finished: {reason}",))
-    return replace(judgement, command=adapter.name, seconds=time.monotonic() - started)
+    replayed = next((found for found in judgement.reproductions if is_saved_in(found, saved)), None)
+    return replace(judgement, command=adapter.name, seconds=time.monotonic() - started, replayed=replayed)
 
 
 def is_saved_in(found: Reproduction, saved: SavedSchedule) -> bool:

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import chain
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from raftproof.common.wording import counted, listed
 from raftproof.judging.adapter import liveness
@@ -120,6 +120,8 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         sampled: Summaries of the scripted runs, the sweep and the random runs.
         sweep: How much of the sweep has run.
         played: The random runs that the adapter has executed by itself, in addition to `sampled`.
+        unexplained_tapes: The random runs whose failure could not be repeated, each under the text of that failure, and
+            in the form that the adapter's request "play" takes.
         corpus: The random runs that have reached rare states. Pass it to `judge_adapter` to continue from them.
         restored_features: The number of abstract states in the saved corpus that this run started from.
         sent_inputs: How often the judge sent each kind of input in scripted runs, random runs and liveness tests.
@@ -137,6 +139,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         entries: The known findings of your baseline, each with its status. They are not among the `findings`.
         earlier: The results of replaying the findings of earlier runs.
         reproductions: All schedules that the judge has kept for the `findings`, including those that a report omits.
+        replayed: After a replay, the reproduction of the failure that the schedule was saved for, if it has recurred.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
     """
 
@@ -146,6 +149,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     sampled: tuple[SampledPart, ...] = ()
     sweep: SweepCoverage = field(default_factory=SweepCoverage)
     played: KitSearch = field(default_factory=KitSearch)
+    unexplained_tapes: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
     corpus: SavedCorpus | None = field(default=None, repr=False)
     restored_features: int = 0
     sent_inputs: Mapping[str, int] = field(default_factory=dict)
@@ -159,6 +163,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     entries: tuple[CheckedEntry, ...] = ()
     earlier: tuple[EarlierFinding, ...] = field(default=(), repr=False)
     reproductions: tuple[Reproduction, ...] = field(default=(), repr=False)
+    replayed: Reproduction | None = field(default=None, repr=False)
     adapter_errors: tuple[str, ...] = ()
 
     @property
@@ -232,6 +237,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         sampled=sampled_parts(results),
         sweep=SweepCoverage(sum(result.tried_pairs for result in results), len(suite.pairs)),
         played=kit_search_of(results),
+        unexplained_tapes={text: tape for result in results for text, tape in result.unexplained_tapes.items()},
         corpus=suite.corpus if any(isinstance(result.part, TapePart) for result in results) else None,
         restored_features=suite.restored_features,
         cluster_sizes=frozenset(size for result in results for size in result.cluster_sizes),

@@ -58,6 +58,7 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         "sampled": [part._asdict() for part in judgement.sampled],
         "sweep": judgement.sweep._asdict(),
         "played_by_the_adapter": judgement.played._asdict(),
+        "unexplained_tapes": judgement.unexplained_tapes,
         "inputs_sent": judgement.sent_inputs,
         "inputs_never_sent": [unseen._asdict() for unseen in judgement.unseen_inputs],
         "code_coverage": judgement.code_coverage and asdict(judgement.code_coverage),
@@ -78,6 +79,7 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         obsolete_files=judgement.obsolete_files,
         checks=[*entry_tests(judgement), *checks_of(judgement)],
         details=details,
+        featured=judgement.replayed,
     )
 
 

@@ -149,6 +149,7 @@ class FindingsReport:
             suits a judge that does not replay earlier findings.
         checks: The tests for JUnit XML, besides the verdict, the findings and the things skipped.
         details: Additional JSON fields that are specific to this judge.
+        featured: A reproduction that the user has asked for, and whose steps even a brief report therefore shows.
     """
 
     judgement: SuiteJudgement[Any]
@@ -161,6 +162,7 @@ class FindingsReport:
     obsolete_files: Sequence[Path] | None = None
     checks: Sequence[JunitCase] = ()
     details: Mapping[str, Any] = field(default_factory=dict)
+    featured: AnyReproduction | None = None
 
     @property
     def reproductions(self) -> list[ShownReproduction]:

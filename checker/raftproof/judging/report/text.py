@@ -55,6 +55,7 @@ def report_text(report: FindingsReport, directory: Path | None = None, is_brief:
     if is_brief:
         steps = max(MIN_BRIEF_STEPS, BRIEF_STEPS - 2 * len(report.findings[1:]))
         blocks += [list(finding_lines(finding, columns, steps)) for finding in report.findings[:1]]
+        blocks.append(list(featured_lines(report, columns, steps)))
     else:
         for finding in report.findings:
             blocks.append(list(finding_lines(finding, columns)))
@@ -83,6 +84,14 @@ def findings_text(report: FindingsReport) -> str:
     if report.self_check and report.self_check[1]:
         blocks.append([report.self_check[0], *row_lines(report.self_check[1], columns)])
     return "\n\n".join(map(join_lines, blocks))
+
+
+def featured_lines(report: FindingsReport, columns: int, brief_steps: int) -> Iterator[str]:
+    """Yield the steps of the reproduction that the user has asked for, unless it is the report's first."""
+    for finding in report.findings:
+        for label, shown in finding.reproductions.items():
+            if shown.found is report.featured and label != "1":
+                yield from narration_block(label, shown, [], columns, brief_steps)
 
 
 def list_lines(report: FindingsReport, is_brief: bool = False) -> Iterator[str]:

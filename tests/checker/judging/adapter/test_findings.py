@@ -10,7 +10,7 @@ import pytest
 
 from raftimpl.core.types import ServerState, Step
 from raftproof.checking.raft import MUTANTS
-from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster
+from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, replay_schedule
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
@@ -23,7 +23,7 @@ from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.findings.symptoms import FailureClass, Symptom
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.report.adapters import adapter_report, deviation_facts
-from raftproof.judging.report.text import list_lines
+from raftproof.judging.report.text import list_lines, report_text
 from tests.checker.judging.adapter.adapters import (
     Ask,
     Changed,
@@ -145,6 +145,22 @@ def test_two_bugs_that_break_one_guard_are_two_findings(
     assert sorted(finding.main.places[GUARD] for finding in findings) == places
     text = " ".join(line.strip() for line in brief_list(findings))
     assert "(2 kinds of steps)" in text or all(place in text for place in places)
+
+
+def test_a_replay_shows_the_steps_of_its_own_finding_beside_a_more_severe_one() -> None:
+    def vote_for_a_stale_log(cluster: ScriptedCluster) -> None:
+        cluster.elect("1", "12")
+        cluster.replicate("1", "12")
+        cluster.ask("timeout", "3")
+        cluster.ask("timeout", "3")
+        cluster.pass_on("3", "2")
+
+    one, both = mutant("vote-for-whoever-asks-first"), with_bugs("vote-for-whoever-asks-first", "half-rounded-up")
+    (finding,) = replayed(one, schedule_of(vote_for_a_stale_log, one, "123")).findings
+    saved = msgspec.structs.replace(finding.main.saved, servers=("1", "2", "3", "4"))
+    judgement = replay_schedule(both, saved)
+    assert judgement.findings[0].requirement == GUARD
+    assert "Raft forbids this (no-up-to-date-check)" in report_text(adapter_report(judgement), is_brief=True)
 
 
 def brief_list(findings: Sequence[Finding[Reproduction]]) -> list[str]:

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from dataclasses import dataclass, field, fields
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation
 from raftproof.judging.adapter.capabilities import Observation
@@ -71,6 +71,7 @@ class BatchResult:
         pairs: The pairs of a step and a fault that an `OrdinaryRunsPart` has found.
         tried_pairs: The number of pairs whose fault a `SweepPart` has injected.
         open_conditions: A message for each failure that could not be reproduced. It makes the verdict inconclusive.
+        unexplained_tapes: The tapes of those failures, by the kit's suspicion, in the form of the request "play".
         queue_steps: With asynchronous writes, how many steps were fully checked (True), or only for safety (False).
         deviations: The number of steps with each kind of deviation. `examples` has one for each guard.
         promises: The duties, such as sending heartbeats, that the adapter has declared mandatory in any run.
@@ -100,6 +101,7 @@ class BatchResult:
     suspicions: Counter[SuspicionStage] = field(default_factory=Counter)
     suspects: set[Suspect] = field(default_factory=set)
     open_conditions: dict[str, str] = field(default_factory=dict)
+    unexplained_tapes: dict[str, dict[str, Any]] = field(default_factory=dict)
     cluster_sizes: set[int] = field(default_factory=set)
     statistics: Counter[str] = field(default_factory=Counter)
     inputs: InputCounts = field(default_factory=Counter)

@@ -21,7 +21,7 @@ from raftproof.judging.adapter.suite.results import PLAYED_STEPS_PER_REQUEST
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.tapes.corpus import Corpus
 from raftproof.judging.adapter.tapes.features import DEVIATIONS, RELATIONS, FirstHit, play_with_features
-from raftproof.judging.adapter.tapes.kit_player import CRASH, HANG, KitPlayer, PlayedTape, PlayFailure
+from raftproof.judging.adapter.tapes.kit_player import CRASH, HANG, KitPlayer, PlayedTape, PlayFailure, request_for
 from raftproof.judging.adapter.tapes.operations import Tape
 from raftproof.judging.adapter.tapes.suspicions import Suspect, TapeReducer, suspect_of
 from raftproof.judging.findings.symptoms import without_values
@@ -233,7 +233,7 @@ class TapeSearch:
         [repeated] = kit.play([tape], FULL_PATIENCE, with_events=True)
         if played.down is None and repeated.suspicion != played.suspicion:
             self._add_open_condition(
-                played.suspicion, f'the kit reported "{played.suspicion}" only once for {described(tape)}'
+                played.suspicion, f'the kit reported "{played.suspicion}" only once for {described(tape)}', tape
             )
         elif not repeated.suspicion:
             self._result.suspicions["only slow"] += 1
@@ -281,7 +281,7 @@ class TapeSearch:
             is_explained = found is not None or not (impossible_events(schedule, run) or run.cluster.abandoned_because)
         if not is_explained:
             self._add_open_condition(
-                played.suspicion, f'"{played.suspicion}" in {described(tape)}, but not with single requests'
+                played.suspicion, f'"{played.suspicion}" in {described(tape)}, but not with single requests', tape
             )
         return found
 
@@ -322,7 +322,7 @@ class TapeSearch:
                 self._note_suspect(suspect_of(tape, essence))
             else:
                 text = f"{suspicion} when it plays {described(tape)}, but not with single requests: {error}"
-                self._add_open_condition(suspicion, text)
+                self._add_open_condition(suspicion, text, tape)
         if suspicion == HANG:
             self._result.hangs += 1
             self._result.is_silent = True
@@ -331,10 +331,13 @@ class TapeSearch:
         self._result.suspects.add(suspect)
         self._suspects.add(suspect)
 
-    def _add_open_condition(self, suspicion: str, text: str) -> None:
+    def _add_open_condition(self, suspicion: str, text: str, tape: Tape | None = None) -> None:
         """Make the verdict inconclusive, because the adapter has failed in a way that cannot be reproduced."""
         self._result.open_conditions.setdefault(suspicion, text)
+        if tape is not None:
+            self._result.unexplained_tapes.setdefault(suspicion, request_for(tape))
 
 
 def described(tape: Tape) -> str:
-    return f"the random run {tape.code.hex()} ({tape.setup}, seed {tape.setup.seed})"
+    """Name a tape in a verdict. Its operations would fill a screen, so only the JSON report contains them."""
+    return f"a random run ({tape.setup}; --json has its tape)"

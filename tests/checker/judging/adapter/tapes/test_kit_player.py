@@ -24,6 +24,7 @@ from raftproof.judging.adapter.tapes.operations import OperationKind as Do
 from raftproof.judging.adapter.tapes.operations import Tape, TapeOperation
 from raftproof.judging.adapter.tapes.suspicions import TapeReducer, suspect_of
 from raftproof.judging.report.adapters import adapter_report
+from raftproof.judging.report.json_and_junit import report_document
 from raftproof.judging.report.text import report_text
 from raftproof.oracle.errors import NoResponseError
 from tests.checker.judging.adapter.adapters import replayed, responding, sampled
@@ -239,9 +240,9 @@ def plays_nothing(_: Mapping[str, Any], played: list[dict[str, Any]]) -> None:
         (fails(NoResponseError("silence"), is_batch), "several runs, but with none of them alone: silence"),
         (crashes_with_patience, "but not with single requests: boom"),
         (suspects("two leaders", is_batch), 'reported "two leaders" only once'),
-        (suspects("panic: nil map", lambda _: True), '"panic: nil map" in the random run'),
+        (suspects("panic: nil map", lambda _: True), '"panic: nil map" in a random run'),
         (suspects("panic: nil map", lambda request: not request["events"]), '"panic: nil map" only once'),
-        (reports_impossible_events, '"two leaders" in the random run'),
+        (reports_impossible_events, '"two leaders" in a random run'),
         (plays_nothing, "without a single step"),
     ],
 )
@@ -249,6 +250,12 @@ def test_a_failure_that_no_schedule_shows_is_not_accepted(misbehaviour: Misbehav
     judgement = sampled(Misbehaving(misbehaviour), 20)
     assert judgement.verdict == "inconclusive"
     assert reason in judgement.open_conditions[0]
+
+
+def test_the_tape_of_a_panic_that_does_not_repeat_is_only_in_the_json_report() -> None:
+    judgement = sampled(Misbehaving(suspects("panic: nil map", lambda _: True)), 10)
+    tape = report_document(adapter_report(judgement))["details"]["unexplained_tapes"]["panic: nil map"]
+    assert tape["operations"] not in judgement.headline
 
 
 def test_a_single_hang_that_the_oracle_confirms_is_not_accepted() -> None:
