@@ -81,12 +81,13 @@ def missed_steps(schedule: Schedule, run: FinishedRun) -> str:
 
     A replay that departs never reaches the situation of the original failure, so it cannot show that a bug is fixed.
     """
-    if impossible := impossible_events(schedule, run):
-        return f"{impossible} of its {counted(len(schedule.events), 'request')} could not be replayed"
-    planned = {event.number for event in schedule.events}
+    planned = set(schedule.events)
+    # This also counts the requests for which the replay has used a substitute, such as a similar message.
+    if missed := planned.difference(run.cluster.events):
+        return f"{len(missed)} of its {counted(len(planned), 'request')} could not be replayed"
     for executed in run.cluster.executed:
         event, message = executed.event, executed.message
-        if event.number not in planned:
+        if event not in planned:
             continue
         if message is not None and event.message_type not in (None, type(message).__name__):
             return f"request {event.number} delivers {type(message).__name__} instead of {event.message_type}"

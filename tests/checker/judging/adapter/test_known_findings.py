@@ -163,6 +163,16 @@ def test_a_harmless_change_does_not_fix_a_bug(
     assert (checked.status, checked.remark) == ("undecided", remark)
 
 
+def test_a_schedule_that_passes_with_a_substitute_for_a_request_is_undecided(file: Path) -> None:
+    def crash_only_between_steps(request, ask):
+        return ask(request) | ({"can": ["compact", "read"]} if request["do"] == "begin" else {})
+
+    schedule = know_the_panic(file)
+    file.write_text(file.read_text().replace('"do": "crash"', '"do": "compact", "crash_after": 0'))
+    for adapter, status in ((ReferenceAdapter(), "fixed"), (Changed(crash_only_between_steps), "undecided")):
+        assert replay_schedule(adapter, schedule, baseline=file).entries[0].status == status
+
+
 def test_a_duty_that_is_no_longer_promised_is_not_fixed(file: Path) -> None:
     def deaf(promises: list[str]) -> Changed:
         def change(request, ask):
