@@ -95,7 +95,8 @@ def test_the_scripts_find_the_forgotten_term(library: str, options: tuple[str, .
     command = adapter(library, *options)
     # The effort limits only the short scripts, which this test does not need.
     judgement = judge_adapter(command, only=["scripts"], effort=0.001, allow=KNOWN_NEGLECTS[library], workers=1)
-    [finding] = (finding for finding in judgement.findings if finding.requirement != "campaign-before-the-write")
+    early_steps = ("campaign-before-the-write", "lead-before-the-write")
+    [finding] = (finding for finding in judgement.findings if finding.requirement not in early_steps)
     assert finding.requirement == "Log Matching"
     assert "lead-before-the-write" in finding.main.guards
     assert "does not vote" not in str(adapter_report(judgement).findings[0].main.sentences)
