@@ -137,12 +137,14 @@ def test_two_bugs_that_break_one_guard_are_two_findings(
     """Each bug appears as a deviation or as a violation. The run on four servers needs all that the other run needs."""
     adapter = ReferenceAdapter(ResumesOffice)
     triage = FailureTriage()
-    for script, servers in ((resuming, "123"), (miscounting, "1234")):
-        failures = replayed(adapter, schedule_of(script, adapter, servers)).reproductions
-        triage.take_failures(BatchResult(ReplayPart(), failures=list(failures)))
+    triage.shrunk += replayed(adapter, schedule_of(resuming, adapter, "123")).reproductions
+    later = replayed(adapter, schedule_of(miscounting, adapter, "1234")).reproductions
+    triage.take_failures(BatchResult(ReplayPart(), failures=list(later)))
     findings = [finding for finding in merge_findings(triage.reproductions) if GUARD in finding.main.guards]
     places = ["a candidate at RequestVoteResponse", "a follower at a timer"]
     assert sorted(finding.main.places[GUARD] for finding in findings) == places
+    violations = (resuming is resume_office_twice) + (miscounting is two_halves)
+    assert [finding.kind for finding in findings].count("safety") == violations
     text = " ".join(line.strip() for line in brief_list(findings))
     assert "(2 kinds of steps)" in text or all(place in text for place in places)
 

@@ -130,5 +130,4 @@ def test_a_second_bug_is_new_unless_it_cannot_be_told_apart(tmp_path: Path) -> N
                 assert judgement.verdict in ("reject", "deviates")
                 is_listed = any(entry.symptom == str(failure.symptom) for entry in entries)
                 outcomes["new with a listed symptom" if is_listed else "new"] += 1
-    print(len(sampled_pairs()), "pairs:", outcomes)
-    assert outcomes["new with a listed symptom"], "no pair came close enough to test anything"
+    assert outcomes["new with a listed symptom"], f"no pair came close enough to test anything: {outcomes}"
