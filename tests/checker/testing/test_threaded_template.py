@@ -162,6 +162,20 @@ def test_a_thread_may_read_a_reply_late_but_must_not_ignore_it() -> None:
 
 
 @pytest.mark.slow
+def test_a_duty_is_excused_only_if_the_response_also_covers_an_earlier_request() -> None:
+    class NeverCampaigns(TEMPLATE):
+        def start(self):
+            super().start()
+            if self.host.name == "2":
+                self.raft.campaign = self.raft.reset_election_timer
+
+    events = script("timeout 3; RequestVote 3->2; timeout 2", batch=1)
+    assert_follows_raft(HandlesLater, events)
+    with pytest.raises(AssertionError, match="neglected duty"):
+        assert_follows_raft(NeverCampaigns, events)
+
+
+@pytest.mark.slow
 def test_a_run_is_reproducible() -> None:
     first, second = (RandomSchedule(1).run(Cluster("again", TEMPLATE)).cluster.steps for _ in range(2))
     assert first == second

@@ -502,9 +502,10 @@ class AdapterCluster:
             known = len(self.duties.neglects)
             view = self._view_after(executed)
             self.duties.observe(len(self.executed) - 1, executed.event, executed.message, executed.steps, view)
-            if not is_whole_reaction:  # the server may meet the duty in another part
-                del self.duties.neglects[known:]
             neglects = self.duties.neglects[known:]
+            if not is_whole_reaction:  # another part may meet this input's duties, but not those of earlier inputs
+                neglects = [neglect for neglect in neglects if neglect.event != executed.event]
+                self.duties.neglects[known:] = neglects
             executed.deviations.extend(self.deviation_of(neglect) for neglect in neglects if neglect.is_promised)
 
     def _view_after(self, executed: Executed) -> ReportedServer:
