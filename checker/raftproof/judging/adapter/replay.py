@@ -16,6 +16,8 @@ from raftproof.oracle.trace_format import Message
 END_OF_RUN = (AdapterError, InconclusiveError)
 """The exceptions that end a run. The cluster then has a `violation`, or its state can no longer be checked."""
 
+CLIENT_REQUESTS = ("propose", "read", "change", "change_voters", "transfer")
+
 
 class Schedule(NamedTuple):
     """Everything that is needed to replay a run: the initial cluster and the events.
@@ -91,9 +93,9 @@ def missed_steps(schedule: Schedule, run: FinishedRun) -> str:
             continue
         if message is not None and event.message_type not in (None, type(message).__name__):
             return f"request {event.number} delivers {type(message).__name__} instead of {event.message_type}"
-        has_effect = any(step.sends or step.state != executed.before for step in executed.steps)
-        if event.do == "timeout" and executed.before.role != "leader" and not has_effect:
-            return f"server {event.server} ignores the timeout in request {event.number}"
+        has_effect = any(step.sends or step.answers or step.state != executed.before for step in executed.steps)
+        if not has_effect and event.do in (CLIENT_REQUESTS if executed.before.role == "leader" else ("timeout",)):
+            return f"server {event.server} does not act on request {event.number} ({event.do})"
     needed = () if schedule.down is None else (*NEEDED_REQUESTS, "propose")
     lacking = [do for do in needed if do in run.cluster.unsupported]
     return f"the adapter does not support {lacking[0]}, which the liveness test needs" if lacking else ""

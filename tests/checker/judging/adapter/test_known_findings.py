@@ -7,18 +7,21 @@ from itertools import count
 from pathlib import Path
 from xml.etree import ElementTree
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
 from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, replay_schedule, write_baseline
+from raftproof.judging.adapter.baseline.comparison import check_entries
 from raftproof.judging.adapter.baseline.file_format import KnownFinding, entry_text, read_baseline
 from raftproof.judging.adapter.child_process import AdapterProcess
 from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterOptions, ClusterSetup, StoppedError
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
+from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
+from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule, StoredSchedule
 from raftproof.judging.adapter.suite import scheduler
 from raftproof.judging.findings.symptoms import Symptom, without_values
 from raftproof.judging.report.adapters import adapter_report
@@ -148,7 +151,7 @@ def always_with_pre_vote(variant: type[Raft]) -> Changed:
     ("bug", "servers", "changed", "remark"),
     [
         ("half-rounded-up", "1234", patient, "2 of its 3 requests could not be replayed"),
-        ("half-rounded-down", "123", patient, "server 1 ignores the timeout in request 1"),
+        ("half-rounded-down", "123", patient, "server 1 does not act on request 1 (timeout)"),
         ("half-rounded-up", "1234", always_with_pre_vote, "request 2 delivers PreVote instead of RequestVote"),
     ],
 )
@@ -161,6 +164,24 @@ def test_a_harmless_change_does_not_fix_a_bug(
     assert replay_schedule(mutant(bug), nothing, baseline=file).entries[0].status == "known"
     (checked,) = replay_schedule(changed(MUTANTS[bug].variant), nothing, baseline=file).entries
     assert (checked.status, checked.remark) == ("undecided", remark)
+
+
+def test_a_request_that_the_leader_drops_does_not_fix_a_bug() -> None:
+    def remove_a_server(cluster: ScriptedCluster) -> None:
+        cluster.elect("1", "12")
+        cluster.replicate("1", "12")
+        cluster.ask("change", "1", member="2", to="removed")
+
+    def busy(request, ask):
+        return {"steps": []} if request["do"] == "change" else ask(request)
+
+    events = schedule_of(remove_a_server, ReferenceAdapter()).events
+    schedule = msgspec.to_builtins(replace(two_leaders(), servers=("1", "2", "3"), events=events))
+    stored = json.dumps({name: value for name, value in schedule.items() if name in StoredSchedule.__struct_fields__})
+    entry = KnownFinding("commit-without-a-quorum", ("any",), (), stored)
+    for adapter, status in ((ReferenceAdapter(), "fixed"), (Changed(busy), "undecided")):
+        ((checked, _),) = check_entries(adapter, [entry])
+        assert checked.status == status
 
 
 def test_a_schedule_that_passes_with_a_substitute_for_a_request_is_undecided(file: Path) -> None:
@@ -256,7 +277,7 @@ def test_no_report_denies_a_known_violation(file: Path, tmp_path: Path) -> None:
 
 def test_an_entry_for_one_duty_matches_no_other() -> None:
     entry = KnownFinding("time-out", ("a follower at a timer",), (), schedule="")
-    known = entry.pattern_for(Symptom("deviation", "time-out"))
+    known = entry.pattern_for(FailurePattern(Symptom("deviation", "time-out"), frozenset(), frozenset()))
     assert known.find_match([known])
     assert not known._replace(symptom=Symptom("deviation", "campaign-at-timeout")).find_match([known])
 

@@ -55,22 +55,26 @@ def add_a_server(role: str, cluster: ScriptedCluster) -> None:
     """Let the leader copy the addition of server 4 to that server alone, and then elect a leader that lacks it."""
     cluster.elect("1", "123")
     cluster.replicate("1", "123")
+    if "5" in cluster.servers:
+        cluster.ask("change", "1", member="5", to="removed")
+        cluster.replicate("1", "123")
     cluster.ask("change", "1", member="4", to=role)
     cluster.settle("14")
     cluster.waiting.clear()
     cluster.take_over("2", "23")
 
 
-def test_a_bug_of_four_voters_does_not_hide_a_bug_of_three(tmp_path: Path) -> None:
-    def lost_entry(adapter: ReferenceAdapter, role: str) -> AdapterJudgement:
-        cluster = ScriptedCluster(adapter, "123", spares="4", judged=False)
+@pytest.mark.parametrize("first_voters", ["123", "1235"])
+def test_a_bug_of_four_voters_does_not_hide_a_bug_of_three(first_voters: str, tmp_path: Path) -> None:
+    def lost_entry(adapter: ReferenceAdapter, role: str, voters: str = "123") -> AdapterJudgement:
+        cluster = ScriptedCluster(adapter, voters, spares="4", judged=False)
         add_a_server(role, cluster)
         return replayed(adapter, Schedule(cluster.setup, tuple(cluster.events)))
 
     old = library_with("commits-by-half-after-a-change")
     new = library_with("commits-by-half-after-a-change", "count-learners")
     baseline = tmp_path / "baseline.toml"
-    known, second = lost_entry(old, "voter"), lost_entry(new, "learner")
+    known, second = lost_entry(old, "voter"), lost_entry(new, "learner", first_voters)
     write_baseline(old, known, baseline)
     assert replay_schedule(new, known.findings[0].main.saved, baseline=baseline).is_accepted
     assert replay_schedule(new, second.findings[0].main.saved, baseline=baseline).verdict == "reject"

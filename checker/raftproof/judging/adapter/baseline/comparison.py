@@ -64,7 +64,7 @@ def checked_entry(number: int, entry: KnownFinding, schedule: Schedule, run: Fin
     alike = [failure for failure in failures_in(run) if str(failure.symptom) == entry.symptom]
     for failure in alike:
         if entry.describes(failure.pattern):
-            return CheckedEntry(number, entry, "known", entry.pattern_for(failure.symptom))
+            return CheckedEntry(number, entry, "known", entry.pattern_for(failure.pattern))
     if alike:
         remark = "its schedule fails with another cause, or without something that the entry needs"
     elif run.cluster.violation:
@@ -158,7 +158,7 @@ def baseline_update(adapter: Adapter, findings: Iterable[Reproduction], baseline
             waiting.append(entry)  # every run replays it, so it must not show anything new either
             if numbers := [number for number, old in unconfirmed.items() if old.describes(entry.pattern)]:
                 renewed.update(dict.fromkeys(numbers, entry))
-                known += [unconfirmed.pop(number).pattern_for(entry.symptom) for number in numbers]
+                known += [unconfirmed.pop(number).pattern_for(entry.pattern) for number in numbers]
             else:
                 known.append(entry.pattern._replace(mistakes=None))  # as the file will store it
                 added = [*(other for other in added if not other.pattern.find_match(known[-1:])), entry]

@@ -20,7 +20,7 @@ from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, problem_of_schedule
-from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm, Symptom
+from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm
 from raftproof.judging.trace.guards import GUARDS, allowed_guards
 from raftproof.oracle.trace_format import Role
 
@@ -68,14 +68,15 @@ class KnownFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def parsed_schedule(self) -> Schedule:
         return msgspec.json.decode(self.schedule, type=StoredSchedule).schedule
 
-    def pattern_for(self, symptom: Symptom) -> FailurePattern:
-        """Return the entry's pattern. The file stores only the name of the symptom, so a run must supply the rest."""
-        return FailurePattern(symptom.broad, frozenset(self.cause), frozenset(self.needs))
+    def pattern_for(self, failure: FailurePattern) -> FailurePattern:
+        """Return the entry's pattern. A failure of its schedule supplies the details that the file does not store."""
+        needs = frozenset(self.needs)
+        return FailurePattern(failure.symptom.broad, frozenset(self.cause), needs, sizes=failure.sizes & needs)
 
     def describes(self, failure: FailurePattern) -> bool:
         """Return whether a failure has this entry's symptom and cause, and everything that the entry needs."""
         is_listable = failure.symptom.kind != "adapter" and str(failure.symptom) == self.symptom
-        return is_listable and failure.find_match([self.pattern_for(failure.symptom)]) is not None
+        return is_listable and failure.find_match([self.pattern_for(failure)]) is not None
 
 
 class Baseline(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -151,7 +152,7 @@ def replace_schedules(path: Path, text: str, renewed: Mapping[int, Reproduction]
 
 
 def entry_text(found: Reproduction) -> str:
-    symptom, cause, needs, _ = found.pattern
+    symptom, cause, needs, *_ = found.pattern
     fields = {"reason": "", "symptom": str(symptom), "cause": sorted(cause), "needs": sorted(needs)}
     lines = [f"[[known]]  # {printable(found.title)}"]
     lines += [f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in fields.items()]

@@ -13,12 +13,19 @@ from raftproof.judging.adapter.duties.elections import campaign_at_timeout
 from raftproof.judging.adapter.duties.timers import time_out
 from raftproof.judging.adapter.protocol import MODES
 from raftproof.judging.adapter.replay import FinishedRun
-from raftproof.judging.adapter.reproductions.ingredients import ingredients_of
+from raftproof.judging.adapter.reproductions.ingredients import (
+    EVEN_VOTERS,
+    MEMBERSHIP_CHANGE,
+    SINGLE_VOTER,
+    ingredients_of,
+    sizes_in,
+)
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
 from raftproof.judging.findings.proof_layers import DeviatingStep, Mistake, may_affect
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm, Symptom
 from raftproof.judging.judgement import Deviation
+from raftproof.judging.trace.guards import GUARDS
 
 TIME_INPUTS = {"tick", "timeout", "heartbeat", "check_quorum"}
 
@@ -39,12 +46,15 @@ class FailurePattern(NamedTuple):
         needs: The unusual events and settings of the run, such as "a restart".
         mistakes: For a safety violation, the kinds of step in which the preconditions were broken. A baseline does not
             store them, so its patterns have None, which matches all kinds.
+        sizes: Those `needs` that describe the number of voters, and that hold in the deviating steps themselves.
+            Another run must have them in such a step too, and not merely before or after a membership change.
     """
 
     symptom: Symptom
     cause: frozenset[str]
     needs: frozenset[str]
     mistakes: frozenset[Mistake] | None = None
+    sizes: frozenset[str] = frozenset()
 
     @property
     def signature(self) -> Signature:
@@ -60,7 +70,7 @@ class FailurePattern(NamedTuple):
 
     def _is_covered_by(self, known: "FailurePattern") -> bool:
         has_cause = known.cause in (self.cause, ANY_CAUSE) and known.mistakes in (self.mistakes, None)
-        return known.symptom == self.symptom and has_cause and known.needs <= self.needs
+        return known.symptom == self.symptom and has_cause and known.needs <= self.needs and known.sizes <= self.sizes
 
 
 def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePattern:
@@ -77,8 +87,13 @@ def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePatter
         steps = number_steps(run.cluster, len(run.cluster.executed))
         if causes := causes_of(symptom.requirement, steps, run.cluster.can):
             mistakes = mistakes_of(causes, steps)
-            return FailurePattern(symptom, frozenset(mistake.guard for mistake in mistakes), needs, mistakes)
-    return FailurePattern(symptom.broad, frozenset(cause_of(run, symptom)), needs)
+            sizes = sizes_in(run.cluster, (step for step in steps if step.number in dict(causes)))
+            guards = frozenset(mistake.guard for mistake in mistakes)
+            return FailurePattern(symptom, guards, needs, mistakes, needs & sizes)
+    sizes = needs & {EVEN_VOTERS, SINGLE_VOTER} if symptom.requirement in GUARDS else frozenset()
+    if sizes and MEMBERSHIP_CHANGE in needs:
+        sizes &= sizes_in(run.cluster, (step for step in number_steps(run.cluster, length) if step.request == length))
+    return FailurePattern(symptom.broad, frozenset(cause_of(run, symptom)), needs, sizes=sizes)
 
 
 def mistakes_of(causes: Iterable[DeviatingStep], steps: Sequence[NumberedStep]) -> frozenset[Mistake]:

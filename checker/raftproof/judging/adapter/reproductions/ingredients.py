@@ -4,18 +4,20 @@ Shrinking removes the ingredients that a bug does not need, so the remaining one
 store their names.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from raftproof.judging.adapter.cluster import Executed
+from raftproof.judging.adapter.cluster import AdapterCluster, Executed
 from raftproof.judging.adapter.protocol import MODES, ClusterSetup, EventKind
 from raftproof.judging.adapter.replay import Schedule
-from raftproof.oracle.trace_format import AppendEntriesResponse, InstallSnapshot, Other
+from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep
+from raftproof.oracle.trace_format import AppendEntriesResponse, InstallSnapshot, Other, TraceConfiguration
 
 RESTART = "a restart"
 MEMBERSHIP_CHANGE = "a membership change"
 EVEN_VOTERS = "an even number of voters"
+SINGLE_VOTER = "a single voter"
 
 UNUSUAL_EVENTS: Mapping[EventKind, str] = {
     "crash": RESTART,
@@ -71,7 +73,16 @@ def has_refusal_during_snapshot(run: Sequence[Executed]) -> bool:
 def ingredients_of_size(voters: int) -> list[str]:
     if voters % 2 == 0:
         return [EVEN_VOTERS]
-    return ["a single voter"] if voters == 1 else []
+    return [SINGLE_VOTER] if voters == 1 else []
+
+
+def sizes_in(cluster: AdapterCluster, steps: Iterable[NumberedStep]) -> frozenset[str]:
+    """Return the ingredients that describe the number of voters which the servers use in these steps."""
+    used: list[TraceConfiguration] = []
+    for step in steps:
+        reported = [state.configuration for state in (step.before, step.after) if state.configuration]
+        used += reported or cluster.configurations(step.log, since=step.before.commit)
+    return frozenset(name for members in used for name in ingredients_of_size(len(members.voters)))
 
 
 def option_title(name: str) -> str:
