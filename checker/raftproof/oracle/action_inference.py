@@ -170,9 +170,10 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
         append = append.without_known_entries(now.log)
     acknowledged, is_refused = responses_to(append, step)
     last = append.entries.last
+    has_committed = state.commit != now.commit_index or state.last_committed > now.last_committed
     if is_refused or state.last < append.entries.start:
         sequence.refuse_entries(append, state.last)
-    elif step.log is not None or state.commit != now.commit_index or (last in acknowledged and last > now.commit_index):
+    elif step.log is not None or has_committed or (last in acknowledged and last > now.last_committed):
         sequence.handle(append)
     elif last in acknowledged:
         sequence.take("AcknowledgeCommitted", append=append, i=last)

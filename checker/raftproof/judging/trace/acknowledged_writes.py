@@ -110,9 +110,15 @@ class EntriesWithoutData:
         self.possible = Writes()
         self._last_seen: dict[int, int] = {}
         self._last_at_election: dict[int, int] = {}
+        self._queued = Counter[int]()  # for each term, the requests for which its leader has no entry yet
 
     def is_from_election(self, entry: EntryId) -> bool:
         return entry.at <= self._last_at_election.get(entry.term, 0)
+
+    def note_input(self, step: msg.TraceStep) -> None:
+        """Count a request that a leader may have accepted, from a client or from a server that forwards it."""
+        if step.state.role == "leader" and (step.event == "propose" or type(step.message) is msg.Other):
+            self._queued[step.state.term] += not (step.log or step.refused or step.answers)
 
     def note(self, index: int, entry: msg.TracedEntry, step: msg.TraceStep, before: SpecServer) -> None:
         """Classify an entry that `step` reports. `before` is the state of its server before the step."""
@@ -130,11 +136,16 @@ class EntriesWithoutData:
         is_proposal = step.event == "propose" and (is_in_office or index == state.last)  # a sole voter may do both
         if is_own and not is_in_office and not is_proposal:
             self._last_at_election[entry.term] = index
-        elif not (entry.data or entry.configuration):
+            return
+        is_requested = is_proposal or type(step.message) is msg.Other
+        if not is_own:  # without the leader's own step, only the first entry of its term looks like a no-op
+            is_requested = last_seen > 0
+        elif not is_requested and self._queued[entry.term]:
+            self._queued[entry.term] -= 1
+            is_requested = True
+        if not (entry.data or entry.configuration):
             self.possible.add(entry_id)
-            is_forwarded = type(step.message) is msg.Other
-            # If the leader's own step is not recorded, only the first entry of its term looks like a no-op.
-            if is_proposal or (is_forwarded if is_own else last_seen > 0):
+            if is_requested:
                 self.requested.add(entry_id)
 
 
@@ -167,6 +178,8 @@ class AcknowledgedWrites:
 
     def note_logs(self, step: msg.TraceStep, before: SpecServer) -> None:
         """Remember the entries that a step stores. `before` is the state of its server before the step."""
+        if self._is_recording:
+            self._without_data.note_input(step)
         if step.disk and (change := step.disk.log):
             disk = self._disks.get(step.server, SpecLog())
             self._disks[step.server] = disk.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
@@ -215,7 +228,7 @@ class AcknowledgedWrites:
             )
 
         deviations = []
-        relays = () if before.leader or step.state.role == "leader" else missing.relays
+        relays = () if before.leader or step.state.role == "leader" else missing.relays_to(step.server)
         for value, count in Counter(filter(None, step.acknowledged)).items():  # a no-op has no client
             writes = self._writes_of(value, count_committed)
             if relays and count_committed(writes) < len(writes.waiting) + count:

@@ -4,12 +4,13 @@ A missing server may have taken any legal step, but it knows only what was sent 
 recorded servers. So it excuses the messages that arrive from it, but not what their receivers do with them.
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.trace.properties import EntryId, violation
 from raftproof.oracle import trace_format as msg
-from raftproof.oracle.action_inference import OF_ANY_TERM, Content, LeaderNotice, content_of
+from raftproof.oracle.action_inference import FROM_LEADER, OF_ANY_TERM, Content, LeaderNotice, content_of
 from raftproof.oracle.actions import Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import SpecLog
@@ -36,7 +37,8 @@ class MissingServers:
         self._recorded = recorded
         self._excused: dict[tuple[frozenset[str], str], Deviation] = {}
         self._votes: dict[tuple[str, int], str] = {}
-        self._relays: set[str] = set()
+        self._leaders: dict[int, str] = {}
+        self._relays = defaultdict[str, set[str]](set)
         self._last_shared: dict[int, int] = {}
         """For each term, the last of its entries that a missing server has sent or may have received."""
 
@@ -44,10 +46,25 @@ class MissingServers:
     def names(self) -> frozenset[str]:
         return frozenset(self._known).difference(self._recorded)
 
-    @property
-    def relays(self) -> frozenset[str]:
-        """The missing servers that have sent a custom message, which may have contained the answer for a client."""
-        return self.names & self._relays
+    def relays_to(self, server: str) -> frozenset[str]:
+        """Return the missing servers from which custom messages may have brought `server` the answer for a client."""
+        return self.names & self._relays[server]
+
+    def note_custom(self, message: msg.Other) -> None:
+        """Remember that the receiver of a custom message may now know whatever its sender knew."""
+        self._relays[message.to] |= {message.sender, *self._relays[message.sender]}
+
+    def leader_of(self, term: int) -> str | None:
+        """Return the first missing server that has acted as the leader of `term`, or None."""
+        return self._leaders.get(term)
+
+    def may_have_sent(self, message: msg.Message) -> bool:
+        """Return whether a missing server can have known enough to send a message to a recorded one."""
+        receiver = self._recorded[message.to]
+        is_counted = receiver.leader and receiver.current_term == message.term
+        if is_counted and type(message) is msg.AppendEntriesResponse and message.success and message.index:
+            return bool(self.possible_holders(EntryId(message.index, receiver.log.term_at(message.index))))
+        return True
 
     def possible_holders(self, entry: EntryId) -> frozenset[str]:
         """Return the missing servers that may store an entry. Once one of them has it, it can pass it on."""
@@ -68,13 +85,13 @@ class MissingServers:
         """
         own, *others = logs
         log = own
+        if type(message) in FROM_LEADER:
+            self._leaders.setdefault(message.term, message.sender)
         match message:
             case msg.RequestVoteResponse(granted=True):
                 self._check_vote(message)
-            case msg.Other():
-                self._relays.add(message.sender)
-                if not message.commit:
-                    return LeaderNotice(message.term, SpecLog())
+            case msg.Other(commit=0):
+                return LeaderNotice(message.term, SpecLog())
             case msg.InstallSnapshot(index=index, index_term=term):
                 log = next((log for log in (own, *others) if log.contains(index, term)), SpecLog())
                 if is_installed and log.last < index:

@@ -79,6 +79,8 @@ class SafetyProperties:
         self._led_terms: dict[str, LedTerm] = {}
         self._in_office: dict[str, int] = {}
         """The servers that still lead, as far as the trace shows, each with its term."""
+        self._unbound: dict[tuple[str, str], tuple[int, int, SpecLog]] = {}
+        """For each link whose last acknowledgement went to no leader: its term, its index and its sender's log."""
         self._commits: dict[str, TermIndex] = {}
         """Each server's highest commit index, with the term in which the server first reached it."""
         self._must_keep: dict[str, int] = {}
@@ -148,8 +150,21 @@ class SafetyProperties:
         if acknowledges:
             for message in sends:
                 index = msg.acknowledged_index(message)
-                if index is not None and self._in_office.get(message.to) == message.term:
-                    self._check_acknowledgement(server, message.term, index, after.log)
+                if index is not None:
+                    self._check_acknowledgement(message, index, after.log)
+
+    def check_received(
+        self, message: msg.Message, before: SpecServer, after: SpecServer, reported: msg.TraceConfiguration | None
+    ) -> None:
+        """Check a message that a server receives. `reported` is the configuration that the step reports, if any."""
+        if type(message) is msg.InstallSnapshot:
+            check_installed(message, before, after, reported)
+        elif self._unbound and (index := msg.acknowledged_index(message)) is not None and after.leader:
+            term, sent_index, log = self._unbound.get((message.sender, message.to), (0, 0, SpecLog()))
+            is_countable = (term, sent_index) == (message.term, index) and term == after.current_term
+            if is_countable and (mismatch := self._describe_mismatch(term, index, log)):
+                reason = f"server {message.sender} has acknowledged entry {index} to this leader, but {mismatch}"
+                raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
 
     def _check_state(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
         term = after.current_term
@@ -298,13 +313,24 @@ class SafetyProperties:
                 raise violation(properties.LOG_MATCHING, reason)
         self._logs[server] = log
 
-    def _check_acknowledgement(self, server: str, term: int, index: int, log: SpecLog) -> None:
-        """Check that a server stores the entries that it acknowledges, and that they match the log of the leader."""
+    def _describe_mismatch(self, term: int, index: int, log: SpecLog) -> str:
+        """Say how `log` differs at `index` from the log of the leader of `term`, or return "" if it does not."""
         theirs = self.log_of_leader(term) or log
-        if index > log.last or (index <= theirs.last and log.term_at(index) != theirs.term_at(index)):
-            reason = f"it acknowledges entry {index}, but its log is {log}"
-            reason += f", and the leader's entry has term {theirs.term_at(index)}" if index <= log.last else ""
-            raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
+        if index > log.last:
+            return f"its log is {log}"
+        if index <= theirs.last and log.term_at(index) != theirs.term_at(index):
+            return f"its log is {log}, and the leader's entry has term {theirs.term_at(index)}"
+        return ""
+
+    def _check_acknowledgement(self, message: msg.Message, index: int, log: SpecLog) -> None:
+        """Check that a server stores the entries that it acknowledges, and that they match the log of the leader."""
+        server, term = message.sender, message.term
+        if self._in_office.get(message.to) != term:  # its receiver may yet be elected, so `check_received` decides
+            self._unbound[server, message.to] = term, index, log
+            return
+        self._unbound.pop((server, message.to), None)
+        if mismatch := self._describe_mismatch(term, index, log):
+            raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, f"it acknowledges entry {index}, but {mismatch}")
         earlier = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
         if earlier.term == term and index <= earlier.last and index <= earlier.log.last:
             return

@@ -17,7 +17,7 @@ from raftproof.judging.trace.late_messages import ServerPast, possible_disks, un
 from raftproof.judging.trace.linearizable_reads import LinearizableReads
 from raftproof.judging.trace.missing_servers import MissingServers
 from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
-from raftproof.judging.trace.properties import SafetyProperties, check_installed
+from raftproof.judging.trace.properties import SafetyProperties
 from raftproof.model import Network
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.action_inference import Content, content_of
@@ -116,8 +116,8 @@ class SafetyValidator:
             self._check_with_pending_writes(step, known, after)
         else:
             properties.check(step.server, known, after, self._without_old_guarantees(step, after), starts)
-        if type(step.message) is msg.InstallSnapshot:
-            check_installed(step.message, known, after, step.state.configuration)
+        if step.message is not None:
+            properties.check_received(step.message, known, after, step.state.configuration)
         self.client_writes.note_logs(step, known)
         if starts or step.applied is not None or step.read is not None or step.answers:
             properties.check_applied(step, after, self.client_writes.excuse_missing_data)
@@ -278,7 +278,8 @@ class SafetyValidator:
 
     def _check_reads(self, step: msg.TraceStep) -> None:
         applied = self._properties.applied_by(step.server)
-        self._reads.check(step, applied, self.client_writes.last_index, may_be_relayed=bool(self._missing.relays))
+        may_be_relayed = bool(step.answers and self._missing.relays_to(step.server))
+        self._reads.check(step, applied, self.client_writes.last_index, may_be_relayed)
 
     def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
         """Return `step`, with the initial members filled in if a joining server reports an empty configuration.

@@ -265,6 +265,8 @@ class TraceValidator(SafetyValidator):
             sequence = self._explained_with_pending_writes(step, before, content, log)
         else:
             sequence = self._explained_with_sends(step, before, content, log)
+        if sequence.now.leader and not before.leader and (rival := self._missing.leader_of(step.state.term)):
+            self._note_second_leader(rival, step.server, step.state.term)
         for action in sequence.taken:
             self._action_counts[action] += 1
         if self._confirmations:
@@ -478,6 +480,8 @@ class TraceValidator(SafetyValidator):
         message = without_id(message)
         if message.sender not in self._servers and type(message) in FROM_LEADER:
             self._properties.note_unrecorded_leader(message.sender, message.term)
+        elif type(message) is msg.Other:
+            self._missing.note_custom(message)
         try:
             content: Content = self._network.receive((message.sender, message.to), message)
         except StepViolation:
@@ -499,8 +503,10 @@ class TraceValidator(SafetyValidator):
             has_finding = any(found.is_unsafe and not found.is_allowed for found in self.deviations.values())
             if (self.unsent or not has_finding) and len(self.unsent) < MAX_REMEMBERED:
                 self.unsent.setdefault(message, self._line)
-            reason = "the sender has sent no such message"
-            self._note_deviation(UnprovedDeviation("Network", reason, "receive-what-nobody-sent", missing))
+            reason, excusing = "the sender has sent no such message", missing
+            if missing and not self._missing.may_have_sent(message):
+                reason, excusing = f"server {sender} acknowledges an entry that was never sent to it", frozenset()
+            self._note_deviation(UnprovedDeviation("Network", reason, "receive-what-nobody-sent", excusing))
             return self._receive_from_missing(message) if missing else self._content_if_sent_now(message)
         self._note_deviation(
             StepViolation(
@@ -517,11 +523,15 @@ class TraceValidator(SafetyValidator):
         logs += (server.log for server in self._servers.values())
         is_installed = step.log is None and step.state.last_committed > before.last_committed
         content = self._missing.receive(message, logs, is_installed)
-        leader = self._properties.leader_of(message.term)
-        if leader and type(message) in FROM_LEADER:
-            reason = f"the message comes from server {message.sender}, but server {leader} leads term {message.term}"
-            self._note_deviation(StepViolation("AppendEntries", reason, "append-entries-from-anyone"))
-        return None if leader and type(content) is LeaderNotice else content
+        leader = self._properties.leader_of(message.term) or self._missing.leader_of(message.term)
+        if leader != message.sender and type(message) in FROM_LEADER:
+            self._note_second_leader(message.sender, leader, message.term)
+        return None if leader not in (None, message.sender) and type(content) is LeaderNotice else content
+
+    def _note_second_leader(self, missing: str, leader: str | None, term: int) -> None:
+        """Record the least that has gone wrong: without its steps, the `missing` server need not have been elected."""
+        reason = f"server {missing} sends a leader's messages in term {term}, but server {leader} leads that term"
+        self._note_deviation(StepViolation("AppendEntries", reason, "append-entries-from-anyone"))
 
     def _check_counts(self, sequence: ActionSequence, state: msg.TraceState) -> None:
         """Check that a leader's match indexes and a candidate's votes are justified by the replies it has received."""

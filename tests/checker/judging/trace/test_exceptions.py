@@ -234,6 +234,27 @@ PAIRS = {
         [*COMMITTED, step("b", "other", follower(1, 1), FORWARDED)],
         (retries("receive", message=FORWARDED), ["inconclusive"]),
         (retries("heartbeat"), [UNCOMMITTED])),
+    "a leader may append a write after its request": Pair(
+        COMMITTED,
+        ([step("a", "propose", leader(1, 1)), *retries("heartbeat")], ["inconclusive"]),
+        ([step("a", "propose", leader(1, 1), refused=["x"]), *retries("heartbeat")], [UNCOMMITTED])),
+    "an answer is relayed only along custom messages": Pair(
+        [header(), *STARTED[:2], gets({**RELAY, "term": 0}, NEW, {**FORWARDED, "term": 0})],
+        ([gets({**FORWARDED, "term": 0}, NEW, acknowledged=["x"])], ["inconclusive"]),
+        ([step("a", "other", NEW, acknowledged=["x"])], [UNCOMMITTED])),
+    "a missing server acknowledges only what was sent to it": Pair(
+        [header(), *(each for each in ELECTION if each["server"] != "c"),
+         step("a", "propose", leader(0, 2), log=log(1, SECOND))],
+        ([gets(success("ca", 1, 1), leader(1, 2))], ["inconclusive"]),
+        ([gets(success("ca", 1, 2), leader(2, 2))], ["receive-what-nobody-sent"])),
+    "missing servers have one leader in a term": Pair(
+        b_alone(gets(append("ab", 1, (0, 0), [], 0), follower(0, 0, voted=None))),
+        ([gets(append("cb", 2, (0, 0), [], 0), follower(0, 0, 2, None))], ["inconclusive"]),
+        ([gets(append("cb", 1, (0, 0), [], 0), follower(0, 0, voted=None))], ["append-entries-from-anyone"])),
+    "a missing leader leaves its term to no recorded one": Pair(
+        [header(), *ELECTION[:2], *ELECTION[3:-1]],
+        ([gets(append("cb", 2, (0, 0), [], 0), follower(0, 0, 2, None)), WINS], ["inconclusive"]),
+        ([gets(append("cb", 1, (0, 0), [], 0), follower(0, 0)), WINS], ["append-entries-from-anyone"])),
     "the first entry of a missing leader is its no-op": Pair(
         b_alone(),
         (copies_then_answers(entry(1), entry(1)), ["inconclusive"]),

@@ -48,6 +48,7 @@ CAMPAIGN_OF_C = [
 C_WINS = gets(vote("bc", 2), state(2, "c", "leader", 0, 1), append("ca", 2, (0, 0), [OF_C], 0), log=log(0, OF_C))
 C_RESTARTS = step("c", "start", state(2, "c", "follower", 0, 1))
 REPLACES = gets(append("ca", 2, (0, 0), [OF_C], 0), state(2, None, "follower", 0, 1), log=log(0, OF_C))
+COUNTS = gets(success("ac", 2, 1), state(2, "c", "leader", 1, 1))
 
 
 def acknowledges(link: str) -> Record:
@@ -61,16 +62,11 @@ def acknowledges(link: str) -> Record:
         ([C_WINS, acknowledges("ab"), REPLACES], [UNMATCHED]),
         ([acknowledges("ab"), C_WINS, REPLACES], [UNMATCHED]),
         ([C_WINS, C_RESTARTS, acknowledges("ac")], [UNMATCHED]),
-        (
-            [acknowledges("ac"), C_WINS, gets(success("ac", 2, 1), state(2, "c", "leader", 1, 1)),
-             step("a", "timeout", state(3, "a", "candidate", 0, 1), ask("ab", 3, 1, 1)),
-             gets(ask("ab", 3, 1, 1), state(3, "a", "follower", 0, 0), vote("ba", 3)),
-             gets(vote("ba", 3), state(3, "a", "leader", 0, 1))],
-            [UNMATCHED, "Leader Completeness"],
-        ),
+        ([acknowledges("ac"), C_WINS, COUNTS], [UNMATCHED, ENTRIES_STAY]),
+        ([acknowledges("ac"), C_WINS, {**REPLACES, "sends": [success("ac", 2, 1)]}, COUNTS], [UNMATCHED]),
     ],
-    ids=["to the leader", "to a follower", "before the election", "to a former leader", "counted after the election"],
-)  # fmt: skip
+    ids=["to the leader", "to a follower", "before the election", "to a former leader", "counted", "made true"],
+)
 def test_an_acknowledgement_binds_only_if_a_leader_can_count_it(steps: list[Record], expected: list[str]) -> None:
     assert findings([*CAMPAIGN_OF_C, *steps]) == expected
 
@@ -112,6 +108,15 @@ def of_c(commit: int, last: int, term: int = 1) -> Record:
 )
 def test_a_commit_index_ahead_of_the_log_commits_only_the_log(steps: list[Record], expected: list[str]) -> None:
     assert findings([*HEARS, *steps]) == [AHEAD, *expected]
+
+
+def test_a_snapshot_may_fill_the_log_up_to_such_a_commit_index() -> None:
+    snapshot = message("InstallSnapshot", "ac", 1, index=1, index_term=1)
+    steps = [
+        step("a", "other", state(1, "a", "leader", 1, 1), snapshot),
+        gets(snapshot, of_c(1, 1), success("ca", 1, 1)),
+    ]
+    assert findings([*HEARS, *steps]) == [AHEAD]
 
 
 def test_the_report_says_what_to_report_for_such_a_commit_index() -> None:

@@ -157,7 +157,8 @@ class CauseSearch:
         """Yield possible reasons why a server lacks an entry that it has committed or acknowledged."""
         last = self._last
         yield unsafe_in([last], is_about_entries)
-        yield unsafe_in([self._sender_of(last)], is_about_logs)
+        is_acknowledgement = last.received is not None and msg.acknowledged_index(last.received)
+        yield unsafe_in([self._sender_of(last)], is_about_entries if is_acknowledgement else is_about_logs)
         kept = next((at for at, entry in enumerate(last.old_log) if last.log[at : at + 1] != (entry,)), None)
         own_commit = None if kept is None else self._commit_of(last.server, kept + 1, last)
         if own_commit:
