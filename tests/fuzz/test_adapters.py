@@ -87,6 +87,7 @@ def test_a_first_start_that_is_rejected_ends_the_run() -> None:
     """The other servers have no state then. The scheduler once looked for a leader among them."""
     recorder = Recorder()
     recovered(recorder)
-    begin = recorder.lines[0].replace(b'"commit":0', b'"commit":1', 1)
-    adapter = responding("begin", msgspec.json.decode(begin))
+    begin = msgspec.json.decode(recorder.lines[0])
+    begin["steps"][0]["applied"] = {"keep": 1}
+    adapter = responding("begin", begin)
     assert reported(sampled(adapter, 20, servers=2)).verdict == "reject"
