@@ -170,6 +170,13 @@ def test_single_changes_become_whole_configurations(stub: Program) -> None:
         assert stub.step("deliver", message=message["id"])["log"] == step["log"]
 
 
+def test_a_message_of_the_library_has_its_name(stub: Program) -> None:
+    own, *others = stub.step("propose", server="1", value="join")["sends"]
+    assert (own["type"], own["what"]) == ("Other", "Join")
+    assert not any("what" in message for message in others)
+    assert stub.step("deliver", message=own["id"])["message"] == own
+
+
 def test_a_snapshot_keeps_the_log_whole(stub: Program) -> None:
     entries = stub.step("change", server="1", member="3", to="removed")["log"]["entries"]
     compaction = stub.step("compact", server="1")

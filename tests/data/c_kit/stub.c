@@ -24,6 +24,7 @@ static void send_log(KitHost *host, KitMessageType type, size_t previous) {
     memset(&message, 0, sizeof message);
     message.type = type;
     message.to = 2;
+    message.what = "Join";
     message.index = previous;
     message.entries.at = host->disk.log.at + previous;
     message.entries.count = host->disk.log.count - previous;
@@ -42,6 +43,7 @@ static void propose(KitHost *host, const char *value) {
     if (!strcmp(value, "divide")) raise(SIGFPE); // not every processor traps a division by zero
     if (!strcmp(value, "recurse")) recurse(0);
     if (!strcmp(value, "exit")) exit(3);
+    if (!strcmp(value, "join")) send_log(host, KIT_OTHER, 0);
     if (!strcmp(value, "fail")) kit_fail("cannot \"go\" on, %d", 7);
     if (!strcmp(value, "print")) printf("to stdout\n"), fprintf(stderr, "to stderr\n");
     if (!strcmp(value, "shut down")) kit_shut_down(host);

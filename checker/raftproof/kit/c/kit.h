@@ -75,6 +75,7 @@ typedef struct {
     // The library's own form of the message. Equal messages need equal bytes: clear pointers and padding.
     const void *bytes;
     size_t size;
+    const char *what; // optional: a name for a message of type KIT_OTHER, such as "Join", of up to 63 bytes
 } KitMessage;
 
 typedef enum { KIT_FOLLOWER, KIT_PRE_CANDIDATE, KIT_CANDIDATE, KIT_LEADER } KitRole;

@@ -76,6 +76,11 @@ void kit_send(KitHost *host, const KitMessage *message) {
     packet->from = host->id;
     packet->to = message->to;
     packet->ok = message->ok;
+    if (message->type == KIT_OTHER && message->what) {
+        if (strlen(message->what) >= sizeof packet->what)
+            kit_fail("the name of a message is too long: expected at most 63 bytes in \"%s\"", message->what);
+        strcpy(packet->what, message->what);
+    }
     packet->term = message->term;
     packet->index = message->index;
     packet->index_term = message->index_term;
@@ -104,6 +109,7 @@ KitMessage kit_unpack(Packet *packet) {
     message.entries.count = packet->entry_count;
     message.bytes = message.entries.at + packet->entry_count;
     message.size = packet->byte_count;
+    message.what = packet->what;
     return message;
 }
 

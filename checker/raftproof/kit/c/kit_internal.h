@@ -97,6 +97,7 @@ void kit_put_declarations(const KitLibrary *library, const Request *begin); // t
 typedef struct {
     uint64_t term, index, index_term, commit, entry_count, byte_count;
     int type, from, to, ok;
+    char what[64];
     KitMembers members;
     KitMembers members_before; // the configuration to which the first single change in its entries applies
     uint64_t size;             // with all that follows

@@ -313,6 +313,9 @@ void kit_put_message(const KitMessage *message, KitMembers members_before, uint6
         kit_put_number(",\"index_term\":", message->index_term);
         put_configuration(message->members);
         break;
+    case KIT_OTHER:
+        if (*message->what) put_text(",\"what\":", message->what);
+        break;
     default:
         break;
     }
