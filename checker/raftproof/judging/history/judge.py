@@ -375,15 +375,16 @@ class HistoryJudge:
         checked = count(call for call in decided if call.completed is not None and call.completed < first.position)
         judgement = replace(judgement, parts=judged, checked=checked)
         limit = min(self.max_configurations or MAX_EXPLANATION_STEPS, MAX_EXPLANATION_STEPS)
+        failed = judgement.history.failed
         try:
             if shrink:
                 searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS // model.search_cost)
                 first = explain(first, model, searcher)
             advice = initial_value_advice(first, parts, model, self.value_text, self.budget, limit)
         except KeyboardInterrupt as interrupt:
-            unexplained = replace(judgement, violation=search_violation(first, model, ""), explanation=first)
+            unexplained = replace(judgement, violation=search_violation(first, model, failed, ""), explanation=first)
             raise JudgeInterrupt(unexplained) from interrupt
-        return replace(judgement, violation=search_violation(first, model, advice), explanation=first)
+        return replace(judgement, violation=search_violation(first, model, failed, advice), explanation=first)
 
     def _search(self, parts: Sequence[HistoryPart], steps: ModelSteps, guide: Model | None) -> list[SearchResult]:
         """Search each group of keys for a linearization, and return one result per group.

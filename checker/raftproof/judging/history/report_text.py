@@ -6,7 +6,9 @@ from typing import Any
 
 from raftproof.common.wording import counted
 from raftproof.judging.history.events import (
+    UNKNOWN,
     ClientCall,
+    failed_write_text,
 )
 from raftproof.judging.history.explanation import (
     HistoryExplanation,
@@ -28,12 +30,17 @@ NOT_MINIMAL = "the contradiction is certain, but the search for a smaller one st
 NO_ORDER = "no operation order consistent with real time explains this result"
 
 
-def search_violation(explanation: HistoryExplanation, model: Model, advice: str) -> Violation:
-    """Build the `Violation` to report for a non-linearizable history: which response is impossible, where, and why."""
+def search_violation(
+    explanation: HistoryExplanation, model: Model, failed: Sequence[ClientCall], advice: str
+) -> Violation:
+    """Build the `Violation` to report for a non-linearizable history: which response is impossible, where, and why.
+
+    `failed` has the operations that are recorded as having had no effect.
+    """
     call = explanation.call
     keys = keys_text(explanation.part)
     place = f"line {call.completion_line}, {keys}" if keys else f"line {call.completion_line}"
-    reason = describe_stale_read(explanation, model) or NO_ORDER
+    reason = describe_failed_write(explanation, model, failed) or describe_stale_read(explanation, model) or NO_ORDER
     states = [model.show(state) for state in explanation.found.states(model)]
     if len(states) > MAX_STATES:
         states = [*states[:MAX_STATES], "another value"]
@@ -45,6 +52,24 @@ def search_violation(explanation: HistoryExplanation, model: Model, advice: str)
         before={"state": " or ".join(states)},
         after={"result": "done" if call.is_silent else short_text(call.result)},
     )
+
+
+def describe_failed_write(explanation: HistoryExplanation, model: Model, failed: Sequence[ClientCall]) -> str:
+    """Describe a read of a value that only a failed operation has written. Return "" for other violations."""
+    read = explanation.call
+    value = model.seen(read.operation, read.result)
+    if not isinstance(model, SingleValueModel) or value is UNKNOWN:
+        return ""
+
+    def writes_value(call: ClientCall) -> bool:
+        function, argument = call.operation.function, call.operation.value
+        written = argument[1] if function == "cas" and isinstance(argument, tuple) else argument
+        is_in_time = call.operation.key == read.operation.key and call.invoked < read.end
+        return is_in_time and function in ("write", "put", "cas") and distinct(written) == distinct(value)
+
+    write = next(filter(writes_value, reversed(failed)), None)
+    may_have_effect = (call for call in explanation.part.calls if call.result is not False)
+    return failed_write_text(value, write) if write and not any(map(writes_value, may_have_effect)) else ""
 
 
 def describe_stale_read(explanation: HistoryExplanation, model: Model) -> str:

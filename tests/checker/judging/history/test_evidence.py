@@ -224,3 +224,23 @@ def test_a_store_that_only_answers_reads_is_inconclusive(
     lines = ["{{:process {}, :type :{}, :f :{}, :value {}}}".format(*event) for event in events]
     (tmp_path / "history.edn").write_text("\n".join(lines))
     assert judge_history(tmp_path / "history.edn", model=model).verdict == answer
+
+
+@pytest.mark.parametrize(
+    ("operations", "is_shown"),
+    [
+        ("ok write 1; fail write 5; ok read 5", True),
+        ("ok write 1; fail cas [1 5]; ok cas [5 6]", True),
+        ("ok write 5; fail write 5; ok write 1; ok read 5", False),
+        ("ok write 1; fail write 4; ok read 5", False),
+        ("ok txn [[:w 1 1]]; fail txn [[:w 1 5]]; ok txn [[:r 1 5]]", True),
+        ("ok txn [[:append 1 1]]; fail txn [[:append 1 5]]; ok txn [[:r 1 [1 5]]]", True),
+        ("ok txn [[:w 1 1]]; fail txn [[:w 2 5]]; ok txn [[:r 1 5]]", False),
+    ],
+)
+def test_the_failed_write_of_a_value_that_was_read_is_shown(operations: str, is_shown: bool, tmp_path: Path) -> None:
+    file = tmp_path / "history.edn"
+    file.write_text(edn_of(operations))
+    judgement = judge_history(file)
+    assert judgement.verdict == "reject"
+    assert ("its write by process 1 (lines 3-4) is recorded as failed" in str(judgement)) == is_shown
