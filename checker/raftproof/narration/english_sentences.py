@@ -72,7 +72,7 @@ def add_sentence(
     has_led = "leader" in (before.role, after.role) and before.term == after.term
     commits = after.commit > before.commit and (has_led or is_elected)
     if is_elected:
-        cause = f" after {message_text(step.message)} from {server_phrase(step.message.sender)}" if step.message else ""
+        cause = f" after {message_text(step.message)} {origin_text(step.message, after.term)}" if step.message else ""
         told.text = f"becomes leader of term {after.term}{cause}"
         if step.event == "start":
             told.text = f"restarts as the leader of term {after.term}"
@@ -84,10 +84,12 @@ def add_sentence(
         if told.text == trace.EVENTS["other"] and step.sends:
             told.text = sent_text(step.sends)
     told.text, because, reason = told.text.partition(": it ")  # the reason for a refusal stays at the end
-    if after.commit > before.commit:
+    if log_view == "exact" and after.commit > max(before.commit, after.last):
+        told.text += f" and raises its commit index to {after.commit}, beyond its log"
+    elif after.commit > before.commit:
         entries = entries_text(before.commit + 1, after.commit)
         if has_led and not is_elected and step.message and trace.acknowledged_index(step.message) is not None:
-            told.text = f"commits {entries} after an acknowledgement from {server_phrase(step.message.sender)}"
+            told.text = f"commits {entries} after an acknowledgement {origin_text(step.message, after.term)}"
         else:
             effect = f"commits {entries}" if commits or applies_later else f"applies {entries}"
             if applies_later and not commits and step.applied and step.applied.entries:
@@ -95,6 +97,12 @@ def add_sentence(
             told.text = f"{told.text} and {effect}" if told.text else effect
     told.text += ending_text(before, step, is_elected) + because + reason
     told.is_key = is_elected or commits or step.event == "propose" or told.kind == "crash"
+
+
+def origin_text(message: trace.Message, term: int) -> str:
+    """Name the sender of a message, and the message's term if it is older than the receiver's `term`."""
+    old_term = f", sent in the old term {message.term}" if 0 < message.term < term else ""
+    return f"from {server_phrase(message.sender)}{old_term}"
 
 
 def ending_text(before: ShownState, step: trace.TraceStep, is_elected: bool) -> str:
@@ -120,8 +128,10 @@ def unprompted_text(before: ShownState, step: trace.TraceStep, applies_later: bo
     if step.event == "timeout":
         asks = any(isinstance(sent, trace.RequestVote) for sent in step.sends)
         role, term = step.state.role, step.state.term
-        if role == "candidate" and (before.role, before.term) != (role, term):
+        if role == "candidate" and before.term != term:
             return f"starts an election for term {term}"
+        if role == "candidate" and before.role != role:
+            return f"becomes a candidate, but stays in term {term}"
         if asks:
             return f"asks again for votes in term {term}" if role == "candidate" else f"asks for votes as a {role}"
         return "times out, but starts no election"
@@ -130,10 +140,11 @@ def unprompted_text(before: ShownState, step: trace.TraceStep, applies_later: bo
     return ""
 
 
-def sent_text(sends: tuple[trace.Message, ...]) -> str:
+def sent_text(sends: tuple[trace.Message, ...], with_terms: bool = False) -> str:
     addressees: dict[str, set[str]] = {}
     for message in sends:
-        addressees.setdefault(message_text(message), set()).add(server_phrase(message.to))
+        text = f"{message_text(message)} in term {message.term}" if with_terms else message_text(message)
+        addressees.setdefault(text, set()).add(server_phrase(message.to))
     return "sends " + ", and ".join(f"{text} to {listed(sorted(names))}" for text, names in addressees.items())
 
 

@@ -139,7 +139,7 @@ class Narration(Struct):
         skipped: The number of earlier steps that are omitted.
         properties: The description of each property that was checked in every step, by its name.
         violated: A property that the whole behaviour violates, and no single step.
-        stay_down: The servers that take no part in the liveness test at the end, even if no step crashes them.
+        absent: The servers that take no part in the liveness test at the end. Unless they are down, they are cut off.
         liveness_test_start: The number of steps before that test. The messages that are then in flight are lost.
         end: The final states, if omitted steps have changed them after the last step of a lane.
     """
@@ -157,7 +157,7 @@ class Narration(Struct):
     properties: dict[str, str] = field(default_factory=dict)
     violated: str = ""
     stuck_run: list[str] = field(default_factory=list)
-    stay_down: list[str] = field(default_factory=list)
+    absent: list[str] = field(default_factory=list)
     liveness_test_start: int | None = None
     end: list[ShownState] = field(default_factory=list)
 

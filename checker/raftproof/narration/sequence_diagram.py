@@ -138,7 +138,7 @@ class Diagram:
             ]
             items += [(role, alone._lane(0, ShownState(role, 1))) for role in ("follower", "candidate", "leader")]
         states = [*self._narration.start, *(step.state for step in self._narration.steps)]
-        if self._narration.stay_down or any(shown.role == DOWN for shown in states):
+        if any(shown.role == DOWN for shown in states):
             items.append((DOWN, alone._lane(0, ShownState(DOWN, 0))))
         return items
 
@@ -155,21 +155,14 @@ class Diagram:
         states = list(self._narration.start)
         since = [0] * len(states)
         for row, step in enumerate(self._narration.steps, 1):
-            changes = {step.lane: step.state} | dict.fromkeys(self._kept_down(row), ShownState(DOWN, 0))
-            for lane, new in changes.items():
-                if (states[lane].role, states[lane].term) != (new.role, new.term):
-                    yield Shape(since[lane], row, self._lane(lane, states[lane]))
-                    states[lane] = new
-                    since[lane] = row
+            lane, new = step.lane, step.state
+            if (states[lane].role, states[lane].term) != (new.role, new.term):
+                yield Shape(since[lane], row, self._lane(lane, states[lane]))
+                states[lane] = new
+                since[lane] = row
         end = len(self._narration.steps) + 1
         for lane, state in enumerate(states):
             yield Shape(since[lane], end, self._lane(lane, state))
-
-    def _kept_down(self, row: int) -> list[int]:
-        """Return the lanes of the servers that the liveness test keeps down in a row of the diagram."""
-        narration = self._narration
-        has_begun = narration.liveness_test_start is not None and row > narration.liveness_test_start
-        return [lane for lane, name in enumerate(narration.lanes) if has_begun and name in narration.stay_down]
 
     def _lane(self, lane: int, state: ShownState) -> str:
         x = self._x(lane)

@@ -118,7 +118,8 @@ def server_lines(narration: Narration, moment: str = "At the end", columns: int 
     has_terms = any(entry.term for state in states for entry in state.log)
     yield f"{moment} ({LOG_LEGEND}):" if has_terms or not any(state.log for state in states) else f"{moment}:"
     roles = [
-        DOWN if name in narration.stay_down else state.role for name, state in zip(narration.lanes, states, strict=True)
+        f"{state.role}, cut off" if name in narration.absent and state.role != DOWN else state.role
+        for name, state in zip(narration.lanes, states, strict=True)
     ]
     role_width = max(map(len, roles))
     for name, role, state in zip(narration.lanes, roles, states, strict=True):

@@ -60,17 +60,25 @@ CLAIMS: dict[str, Callable[..., object]] = {
     r"does not vote for server (\d)": lambda step, to: not any(answers(step, msg.RequestVoteResponse, to)),
     r"it has already voted for server (\d)": lambda step, first: step.before.vote == first,
     r"starts an election for term (\d+)": lambda step, term: (
-        (step.after.role, step.after.term) == ("candidate", int(term)) != (step.before.role, step.before.term)
+        step.after.role == "candidate" and step.after.term == int(term) != step.before.term
     ),
     r"enters term (\d+)": lambda step, term: step.before.term != step.after.term == int(term),
-    r"in the old term (\d+)": lambda step, term: step.executed.message.term == int(term) < step.before.term,
+    r"in the old term (\d+)": lambda step, term: step.executed.message.term == int(term) < step.after.term,
+    r"becomes leader of term (\d+) after a vote from server \d$": lambda step, term: step.received.term >= int(term),
+    r"before the crash, it sends .*? in term (\d+) to server (\d)": lambda step, term, to: any(
+        (sent.term, sent.to) == (int(term), to) for sent in step.sends
+    ),
     r"steps down": lambda step: step.before.role != "follower" == step.after.role,
     r"^stores entr.*? from server (\d)": has_stored,
     r"^refuses .*? from server (\d)": lambda step, to: False in answers(step, msg.AppendEntriesResponse, to),
     r"it lacks entry (\d+) of term (\d+)": lambda step, index, term: term_at(step, int(index)) != int(term),
     r"deleting its own entr\w+ (\d+)": lambda step, first: step.log[: int(first)] != step.old_log[: int(first)],
-    r"commits entr\w+ (?:\d+ to )?(\d+)": lambda step, last: step.before.commit < step.after.commit == int(last),
-    r"applies entr": lambda step: step.reported.applied.entries,
+    r"commits entr\w+ (?:\d+ to )?(\d+)": lambda step, last: (
+        step.before.commit < step.after.commit == int(last) <= step.after.last
+    ),
+    r"applies entr\w+ (\d+)": lambda step, first: (
+        step.reported.applied.entries[0] == step.log[int(first) - 1] or step.reported.applied.entries[0] not in step.log
+    ),
 }
 """What a phrase claims about its step."""
 
@@ -92,7 +100,7 @@ def faulty_runs() -> Iterator[AdapterCluster]:
     adapters = [
         *map(lying, FAULTS),
         *map(erratic, range(sized(30, 300))),
-        *map(mutant, sized(list(MUTANTS)[::6], MUTANTS)),
+        *map(mutant, sized([*list(MUTANTS)[::6], "commit-beyond-match"], MUTANTS)),
     ]
     for seed, adapter in enumerate(adapters):
         with suppress(*END_OF_RUN):

@@ -13,6 +13,7 @@ from raftproof.judging.adapter.baseline.file_format import is_accepted, severity
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.protocol import StackFrame
 from raftproof.judging.adapter.reproductions.apply_and_read_causes import UNGUARDED
+from raftproof.judging.adapter.reproductions.ingredients import SERVER_DOWN
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement, KitSearch, SweepCoverage
 from raftproof.judging.findings.deduplication import Finding, own_mistake
@@ -31,7 +32,7 @@ from raftproof.judging.report.content import (
 )
 from raftproof.judging.report.coverage_sections import unseen_code_section, unseen_code_summary, unseen_input_sections
 from raftproof.judging.report.duties_section import duty_details, duty_sections, duty_summary, times_neglected
-from raftproof.judging.report.narrators.schedules import narrate_schedule
+from raftproof.judging.report.narrators.schedules import names_of, narrate_schedule
 from raftproof.judging.report.recheck_sections import (
     difference_from_entries,
     entry_details,
@@ -145,7 +146,7 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
     else:
         yield from cause_facts(found)
     if found.needs and (found.symptom.kind != "deviation" or judgement.entries):
-        yield ReportRow("involves", listed(found.needs))
+        yield ReportRow("involves", ingredients_text(found))
     if difference := difference_from_entries(found, judgement):
         yield ReportRow("new", difference)
     if found.symptom.kind == "stall":
@@ -216,11 +217,17 @@ def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterato
     yield ReportRow("accept", f"with --write-baseline FILE, or everywhere with --allow {guard}")
 
 
+def ingredients_text(found: Reproduction) -> str:
+    """List the ingredients of a finding. Baselines have one name for an absent server, even if it has not crashed."""
+    absent = SERVER_DOWN if "down" in found.saved.absent else "a server that stays cut off"
+    return listed([absent if name == SERVER_DOWN else name for name in found.needs])
+
+
 def reason_of(found: Reproduction) -> str:
     violation = found.violation
     if found.symptom.kind == "stall":
-        down = listed([server_phrase(server) for server in found.saved.down or ()]) or "no server"
-        return f"{violation.requirement} is violated: with {down} down, {violation.reason}"
+        absent = listed([f"{names_of(servers)} {how}" for how, servers in found.saved.absent.items()])
+        return f"{violation.requirement} is violated: with {absent or 'no server down'}, {violation.reason}"
     if found.symptom.kind not in ("safety", "deviation") or not found.saved.numbered_steps:
         return violation.reason
     server = server_phrase(found.saved.numbered_steps[-1].server)
@@ -233,7 +240,7 @@ def is_guard(found: Reproduction) -> bool:
 
 
 def variant_text(found: Reproduction) -> str:
-    needs = f", with {listed(found.needs)}" if found.needs and not is_guard(found) else ""
+    needs = f", with {ingredients_text(found)}" if found.needs and not is_guard(found) else ""
     return f"{found.title}{needs} ({counted(len(found.saved.numbered_steps), 'step')})"
 
 

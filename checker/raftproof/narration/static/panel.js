@@ -14,8 +14,7 @@ const colour = (term) => `var(--t${term > 0 ? ((term - 1) % TERM_COLOURS) + 1 : 
 function statesAfter(page, steps) {
   const states = [...page.start];
   for (const step of steps) states[step.lane] = step.state;
-  const down = isInLivenessTest(page, steps) ? page.stay_down : [];
-  return states.map((state, lane) => (down.includes(page.lanes[lane]) ? { ...state, role: "down" } : state));
+  return states;
 }
 
 /** Return whether the liveness test has begun after some steps. It may have no steps of its own.
@@ -169,7 +168,7 @@ function messageList(page, steps) {
   /** @param {ShownMessage} message */
   const isLost = ({ sent, to }) =>
     isInLivenessTest(page, steps) &&
-    (sent <= (page.liveness_test_start ?? 0) || page.stay_down.includes(page.lanes[to]));
+    (sent <= (page.liveness_test_start ?? 0) || page.absent.includes(page.lanes[to]));
   return [
     messageGroup(page, "messages", "in flight", waiting.filter((message) => !isLost(message))),
     messageGroup(page, "lost-messages", "lost", waiting.filter(isLost)),

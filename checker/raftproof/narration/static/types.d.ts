@@ -54,7 +54,7 @@ interface Page {
   properties: Record<string, string>;
   violated: string;
   end: ShownState[];
-  stay_down: string[];
+  absent: string[];
   liveness_test_start: number | null;
   drawing: string;
   legend: [meaning: string, markup: string][];

@@ -359,7 +359,7 @@ def test_a_report_lets_the_reader_choose_a_finding_and_its_steps(page: Page, tmp
 
 
 @pytest.mark.slow
-def test_the_page_of_a_stall_shows_lost_messages_and_servers_that_stay_down(page: Page, tmp_path: Path) -> None:
+def test_the_page_of_a_stall_shows_lost_messages_and_calls_no_running_server_down(page: Page, tmp_path: Path) -> None:
     adapter = ReferenceAdapter(IgnoresRejections)
     report = adapter_report(replayed(adapter, after(leave_one_behind, adapter, down="2").schedule))
     save_report(report, tmp_path)
@@ -369,6 +369,7 @@ def test_the_page_of_a_stall_shows_lost_messages_and_servers_that_stay_down(page
     expect(page.locator("#servers .down, #lost-messages")).to_have_count(0)
     newest = page.locator("#messages li span").first.inner_text()
     page.keyboard.press("ArrowRight")
-    expect(page.locator("#servers .down")).to_have_count(1)
+    expect(page.locator("#servers .down")).to_have_count(0)
+    expect(page.locator("body")).to_contain_text("server 2 stays cut off")
     expect(page.locator("#lost-messages")).to_contain_text(newest)
     expect(page.locator("#messages li", has_text=newest)).to_have_count(0)

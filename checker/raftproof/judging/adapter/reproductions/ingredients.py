@@ -53,6 +53,22 @@ def ingredients_of(setup: ClusterSetup, run: Sequence[Executed], down: Sequence[
     return frozenset(ingredients.union(*map(ingredients_of_size, sizes)))
 
 
+def unfulfilled_requests(setup: ClusterSetup, run: Sequence[Executed]) -> frozenset[str]:
+    """Return the kinds of membership change that no configuration of a run shows, even if a request asks for them."""
+    steps = (step for executed in run for step in executed.steps)
+    changes = [entry.configuration for step in steps if step.log for entry in step.log.entries if entry.configuration]
+    voters, has_demotion = set(setup.members), False
+    for members in changes:
+        has_demotion |= not voters.isdisjoint(members.learners)
+        voters |= members.voters
+    has_happened = {
+        "a learner": any(members.learners for members in changes),
+        "a demotion": has_demotion,
+        "joint consensus": any(members.outgoing for members in changes),
+    }
+    return frozenset(name for name, happened in has_happened.items() if not happened)
+
+
 def has_refusal_during_snapshot(run: Sequence[Executed]) -> bool:
     """Return whether a leader receives a refusal from a member to which it has just sent a snapshot.
 

@@ -103,6 +103,15 @@ class SavedSchedule(StoredSchedule, frozen=True):
     """For a stall, how many `numbered_steps` precede the loop that the stuck cluster keeps repeating."""
 
     @property
+    def absent(self) -> dict[str, list[str]]:
+        """The servers that take no part in the liveness test, under "down" if they have crashed, or else "cut off"."""
+        has_crashed = {step.server: step.crashes for step in self.numbered_steps}
+        absent: dict[str, list[str]] = {}
+        for server in self.down or ():
+            absent.setdefault("down" if has_crashed.get(server) else "cut off", []).append(server)
+        return absent
+
+    @property
     def later_steps(self) -> list[TraceStep]:
         """The trace without each server's initial startup, which reports do not show."""
         first = {step.server: position for position, step in reversed(list(enumerate(self.trace)))}

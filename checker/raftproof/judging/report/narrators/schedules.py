@@ -1,6 +1,6 @@
 """Narrate a schedule that `raftproof judge adapter` has saved. Its report and the explorer show the same narration."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -10,13 +10,26 @@ from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedul
 from raftproof.judging.adapter.schedule_labels import acknowledgements_of, describe_result, short_data
 from raftproof.judging.report.narrators.traces import MAX_ENTRIES, NEW_SERVER, MessageMatcher, add_violation
 from raftproof.judging.trace.guards import GUARDS
-from raftproof.narration.english_sentences import add_sentence, message_text
+from raftproof.narration.english_sentences import add_sentence, message_text, sent_text
 from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownState
 from raftproof.oracle.action_inference import is_refusal
 from raftproof.oracle.trace_format import Message, PreVote, RequestVote, TraceState, TraceStep
 from raftspec.properties import CATALOGUE, NO_PANIC
 
 ACTIONS_WITH_GUARDS = {guard.action for guard in GUARDS.values()} - CATALOGUE.keys()
+
+GUARDS_OF_SENDS = {
+    *(guard.name for guard in GUARDS.values() if guard.action in ("AppendEntries", "AcknowledgeCommitted")),
+    "acknowledge-before-the-write",
+    "acknowledge-unmatched-entries",
+    "ask-for-votes-as-follower",
+    "grant-pre-vote-unasked",
+    "lead-before-the-write",
+    "refuse-in-another-term",
+    "send-in-another-term",
+    "vote-before-the-write",
+    "vote-unasked",
+}
 
 
 def narrate_schedule(saved: SavedSchedule) -> Narration:
@@ -95,6 +108,7 @@ class ScheduleNarrator:
         told = NarratedStep(self._saved.servers.index(server), "input", step.input, step.input, before)
         if reported:
             self._down.discard(server)
+            reported = with_applied_indexes(reported, log)
             told.state = shown_state(reported.state, log, is_complete=True)
             told.changes = list(filter(None, [describe_result(reported, self._latest[server][0])]))
             self._latest[server] = reported.state, log
@@ -103,6 +117,8 @@ class ScheduleNarrator:
         elif message := self._sent.get(step.message_id):
             told.text = f"gets {message_text(message)} from {server_phrase(message.sender)}"
         told.text += step.remark
+        if reported and reported.sends and not told.text.startswith("sends") and (step.crashes or is_about_sends(step)):
+            told.text += f"; {'before the crash, ' * step.crashes}it {sent_text(reported.sends, with_terms=True)}"
         if step.crashes:
             told.kind, told.is_key = "crash", True
             self._down.add(server)
@@ -116,7 +132,25 @@ class ScheduleNarrator:
         members = step.state.configuration.voters if step.state.configuration else self._saved.schedule.setup.members
         if step.event != "heartbeat" or not addressees or {*members} <= {step.server, *addressees}:
             return ""
-        return f", and sends only to {listed([server_phrase(server) for server in addressees])}"
+        return f", and sends only to {names_of(addressees)}"
+
+
+def is_about_sends(step: SavedStep) -> bool:
+    """Return whether a step is marked for a message that it sends, which its sentence would not mention otherwise."""
+    return any(f"({guard})" in mark.title for mark in step.marks for guard in GUARDS_OF_SENDS)
+
+
+def with_applied_indexes(step: TraceStep, log: Log) -> TraceStep:
+    """Return a step whose applied entries have their indexes in `log`.
+
+    An adapter only lists what the state machine gets, so the positions in that list hide a skipped or repeated entry.
+    """
+    applied = step.applied
+    if applied is None or not applied.entries:
+        return step
+    starts = (keep for keep in range(len(log)) if log[keep : keep + len(applied.entries)] == applied.entries)
+    keep = min(starts, key=lambda keep: abs(keep - applied.keep), default=applied.keep)
+    return replace(step, applied=replace(applied, keep=keep))
 
 
 def client_results(step: TraceStep) -> str:
@@ -124,6 +158,10 @@ def client_results(step: TraceStep) -> str:
     results += acknowledgements_of(step)
     results += [f"refuses {'the ' * (name in ('change', 'transfer'))}{name}" for name in step.refused]
     return f"; it {listed(results)}" if results else ""
+
+
+def names_of(servers: Iterable[str]) -> str:
+    return listed([server_phrase(server) for server in servers])
 
 
 def add_failure(narration: Narration, reason: str) -> None:
@@ -141,8 +179,8 @@ def add_stall(narration: Narration, saved: SavedSchedule) -> None:
     last = len(saved.numbered_steps)
     liveness_test_start = saved.liveness_test_start or 0
     loop_start = len(saved.numbered_steps) if saved.loop_start is None else saved.loop_start
-    down = [server_phrase(server) for server in saved.down or ()]
-    stay = f", but {listed(down)} {'stays' if len(down) == 1 else 'stay'} down" if down else ""
+    absent = [f"{names_of(names)} {'stay' if names[1:] else 'stays'} {how}" for how, names in saved.absent.items()]
+    stay = f", but {listed(absent)}" if absent else ""
     end_of_faults = f"Messages in flight are lost. Then the faults end{stay}"
     for number, step in enumerate(narration.steps):
         headings = [end_of_faults] * (number == liveness_test_start) + ["These steps repeat"] * (number == loop_start)
@@ -150,7 +188,7 @@ def add_stall(narration: Narration, saved: SavedSchedule) -> None:
         step.repeats = number >= loop_start
     narration.title = f"The cluster stalls: {saved.requirement} is violated"
     narration.violated = saved.requirement
-    narration.stay_down = list(saved.down or ())
+    narration.absent = list(saved.down or ())
     narration.liveness_test_start = liveness_test_start
     ending = f"Steps {loop_start + 1} to {last} repeat" if loop_start < last else "Nothing more happens"
     narration.explanation = f"{ending}: {saved.reason}."
