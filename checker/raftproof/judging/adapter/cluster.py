@@ -336,7 +336,7 @@ class AdapterCluster:
                 if response.steps is None:
                     return self._on_unsupported(event, response.unsupported or "")
                 self._note_response(event, message, response.steps)
-                self.duties.note_threads(event.server, response.waits)
+                self.duties.note_waiting(event.server, response)
         except StoppedError as error:
             self._on_stop(event, error)
         except (AdapterError, NoResponseError) as error:

@@ -13,9 +13,9 @@ from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.version import __version__
 from raftproof.kit.python.event_loop import EventLoopServer, LibraryTiming
-from raftproof.kit.python.failures import describe_failure
+from raftproof.kit.python.failures import FAILURES, FIRST_MISUSE, describe_failure
 from raftproof.kit.python.figure_2 import require_known_keys
-from raftproof.kit.python.observed_server import FAILURES, REQUESTS, Messages, ObservedServer
+from raftproof.kit.python.observed_server import REQUESTS, Messages, ObservedServer
 from raftproof.kit.python.patches import CLOCK_PATCHES, Patches
 from raftproof.kit.python.server import Host, Json, Server
 from raftproof.kit.python.threaded_server import ThreadedServer
@@ -55,6 +55,7 @@ class Cluster:
     Attributes:
         error: The last exception that a server has raised. The protocol reports only its text and its traceback.
         response: The last response.
+        callbacks: How often the timers, tasks and threads of all earlier runs have run, as a measure of simulated work.
         measured_timing: The library's timers as the kit has measured them, or None if it has not needed to, because
             the server states its `timing` or has no event loop.
     """
@@ -70,6 +71,7 @@ class Cluster:
         self._may_have_event_loop = True  # a factory reveals the class of its servers only when it is called
         self._has_threads = isinstance(new_server, type) and issubclass(new_server, ThreadedServer)
         self.response: Json = {}
+        self.callbacks = 0
         self.measured_timing: LibraryTiming | None = None
         self._random_state = random.Random(0).getstate()
         self._has_own_random_state = False
@@ -93,8 +95,10 @@ class Cluster:
             self._runtime.patches.search_new_modules()
             if not self._has_begun:
                 self._runtime.patches.search_modules_behind(self.new_server)
+        FIRST_MISUSE.clear()
         with self._own_random_state(), self._own_clocks():
-            self.response = self._execute(request)
+            response = self._execute(request)
+        self.response = self._failure(FIRST_MISUSE.pop()) if FIRST_MISUSE else response
         return self.response
 
     @property
@@ -143,10 +147,12 @@ class Cluster:
     def _discard_members(self) -> None:
         for member in self.members.values():
             member.discard()
+            self.callbacks += member.callbacks
         self.members = {}
 
     def _begin(self, request: Mapping[str, Any]) -> Json:
         self._discard_members()
+        FIRST_MISUSE.clear()  # the clean-up of the previous run's servers is no part of this run
         self._begun = request
         self._seed()
         self._sent = Messages()
@@ -214,8 +220,7 @@ class Cluster:
         if not member.knows(do):
             return {"unsupported": f"this adapter does not know {do}"}
         try:
-            steps = member.steps(request)
-            return {"steps": steps, "waits": True} if member.is_waiting else {"steps": steps}
+            return {"steps": member.steps(request), **member.waiting}
         except FAILURES as error:
             return self._failure(error)
 

@@ -4,6 +4,7 @@ import asyncio
 from abc import abstractmethod
 from collections.abc import Awaitable, Mapping
 from copy import deepcopy
+from itertools import count
 from typing import Any, ClassVar, NamedTuple
 
 import msgspec
@@ -48,6 +49,7 @@ class RemoteCall(NamedTuple):
     a stored traceback would keep the library's tasks alive, and their unhandled exceptions would go unnoticed.
     """
 
+    number: int
     peer: str
     request: Any
     reply: asyncio.Future[Any]
@@ -97,6 +99,7 @@ class EventLoopServer(Server):
         self.loop = SteppedLoop(0.0)
         self.waiting_calls: list[RemoteCall] = []
         self.failed_calls: list[RemoteCall] = []
+        self._call_numbers = count()
 
     @property
     def peers(self) -> list[str]:
@@ -117,7 +120,8 @@ class EventLoopServer(Server):
         """
         if peer == self.host.name:
             return deepcopy(await result_of(self.respond(peer, deepcopy(request))))
-        call = RemoteCall(peer, deepcopy(request), self.loop.create_future(), self.loop.now + timeout, [])
+        deadline = self.loop.now + timeout
+        call = RemoteCall(next(self._call_numbers), peer, deepcopy(request), self.loop.create_future(), deadline, [])
         timer = self.loop.call_later(timeout, fail_call, call, CallTimeoutError(f"no reply from server {peer}"))
         self.waiting_calls.append(call)
         self.host.send(peer, call)

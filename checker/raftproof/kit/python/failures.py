@@ -2,20 +2,40 @@
 
 import linecache
 import sys
+from asyncio import CancelledError
 from collections.abc import Mapping
 from os.path import basename
 from traceback import walk_tb
 from types import FrameType, ModuleType
-from typing import Any
+from typing import Any, TypeGuard
 
-from raftproof.kit.python.server import Json
+from raftproof.common.errors import UsageError
 
 KIT = "raftproof.kit"
 
 MAX_FRAMES = 30
 
+FAILURES = (Exception, SystemExit, CancelledError)
+"""The exception types that count as a failure of the library when a server raises them."""
 
-def describe_failure(error: BaseException) -> Json:
+FIRST_MISUSE: list[UsageError] = []
+"""The first usage error that the kit has raised into the library's code during the present request, if any."""
+
+
+def misuse(problem: str) -> UsageError:
+    """Return a usage error to raise into the library's code. It ends the request even if the library catches it."""
+    error = UsageError(problem)
+    if not FIRST_MISUSE:
+        FIRST_MISUSE.append(error)
+    return error
+
+
+def is_interruption(error: BaseException | None) -> TypeGuard[BaseException]:
+    """Return whether an exception stops the test from outside, like Ctrl-C or the time limit of pytest-timeout."""
+    return error is not None and not isinstance(error, FAILURES)
+
+
+def describe_failure(error: BaseException) -> dict[str, Any]:
     """Return the response for an exception. Its traceback omits the kit and the standard library."""
     frames = [
         {

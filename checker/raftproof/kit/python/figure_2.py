@@ -162,8 +162,10 @@ class Record:
         best = max(self.field_paths(), key=similarity, default="")
         return best if similarity(best)[0] else "FIELD"
 
-    def error(self, problem: str, entries: Mapping[str, Any], alternative: str = "") -> UsageError:
-        fields = ", ".join(self.field_paths()[:MAX_LISTED_FIELDS])
+    def error(
+        self, problem: str, entries: Mapping[str, Any], alternative: str = "", paths: Sequence[str] = ()
+    ) -> UsageError:
+        fields = ", ".join((paths or self.field_paths())[:MAX_LISTED_FIELDS])
         seen = f"Its fields are {fields}" if fields else f"It is {reprlib.repr(self.value)}, without any fields"
         line = f"field_names = {json.dumps(entries, default=repr)}"
         return UsageError(
@@ -228,8 +230,16 @@ class LibraryServer(Record):
         if isinstance(log, Mapping):  # by index
             return [log[index] for index in sorted(log, key=lambda key: int(key) if str(key).isdigit() else 0)]
         if isinstance(log, str | bytes) or not (isinstance(log, Iterable) or hasattr(log, "__getitem__")):
-            raise self.error(f"has a {type(log).__name__} as its log, which is no list of entries", {"log": "FIELD"})
+            raise self._wrapped_log_error(log)
         return list(log)
+
+    def _wrapped_log_error(self, log: Any) -> UsageError:
+        """Return the error for a log that is an object. It lists the fields of that object, private ones too."""
+        path = next((path for path in self.declared("log") if isinstance(path, str)), self.plain_name("log"))
+        fields = {f"{path}.{name}": value for name, value in getattr(log, "__dict__", {}).items() if path}
+        lists = [name for name, value in fields.items() if isinstance(value, Sized) and not isinstance(value, SCALARS)]
+        problem = f"has a {type(log).__name__} as its log, which is no list of entries"
+        return self.error(problem, {"log": lists[0] if len(lists) == 1 else "FIELD"}, paths=list(fields))
 
     def last_index(self) -> int:
         return len(self.stored_entries()) - self.server.has_dummy_entry

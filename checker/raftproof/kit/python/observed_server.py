@@ -1,8 +1,8 @@
 """Turn a request into calls to a `Server`, and report their effects as steps."""
 
-from asyncio import CancelledError
+import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from copy import copy
 from inspect import iscoroutinefunction
 from typing import Any
@@ -11,6 +11,7 @@ import msgspec
 
 from raftproof.common.errors import UsageError
 from raftproof.kit.python.event_loop import EventLoopServer, RemoteReply
+from raftproof.kit.python.failures import FAILURES
 from raftproof.kit.python.figure_2 import REPLIES, STATE_FIELDS, LibraryServer, require_index_of_empty_log
 from raftproof.kit.python.server import Json, ObservedVote, Sent, Server
 
@@ -73,9 +74,6 @@ MUTABLE_KEYS = ("match", "votes")
 MAX_ITERATIONS = 100
 """The most iterations of a library's loop after one input. A library that is still busy then counts as failed."""
 
-FAILURES = (Exception, SystemExit, CancelledError)
-"""The exception types that count as a failure of the library when a server raises them."""
-
 
 class Messages:
     """Stores all sent messages and their descriptions by id."""
@@ -107,6 +105,9 @@ class ObservedServer:
         self._state: Json = {}
         self._log: list[Json] = []
         self._applied: list[Json] = []
+        self._callers_directory = ""
+        self._directory: str | None = None
+        """The working directory of the server, if it differs from that of the caller."""
 
     @property
     def capabilities(self) -> list[str]:
@@ -132,9 +133,14 @@ class ObservedServer:
         return self.server.declared_clock
 
     @property
-    def is_waiting(self) -> bool:
-        """Whether a thread waits for a remote call, or is still busy with a client's write."""
-        return False
+    def waiting(self) -> Json:
+        """The fields of a response that say what the server still waits for: "waits" or "open_calls"."""
+        return {}
+
+    @property
+    def callbacks(self) -> int:
+        """How often the server's timers, tasks and threads have run. This measures the work of simulating it."""
+        return 0
 
     def knows(self, do: str) -> bool:
         method = METHODS.get(do, do)
@@ -149,6 +155,7 @@ class ObservedServer:
             sender, _, message = self._messages.sent[request["message"]]
             self._receive(sender, message)
         elif request["do"] == "restart":
+            os.chdir(self._first_directory())
             self._call("start")
             self._require_methods()
             if self._is_new:
@@ -165,6 +172,24 @@ class ObservedServer:
             method = METHODS.get(request["do"], request["do"])
             self._call(method, *(request[field] for field in ARGUMENTS[method]))
         self._complete_at_once()
+
+    def _first_directory(self) -> str | os.PathLike[str]:
+        """Return the working directory in which the server starts, also after a crash."""
+        return self._callers_directory
+
+    @contextmanager
+    def _own_directory(self) -> Iterator[None]:
+        """Give the server a working directory of its own during a block, as a process would have."""
+        self._callers_directory = os.getcwd()
+        if self._directory:
+            os.chdir(self._directory)
+        try:
+            yield
+        finally:
+            directory = os.getcwd()
+            self._directory = None if directory == self._callers_directory else directory
+            if self._directory:
+                os.chdir(self._callers_directory)
 
     def _call(self, method: str, *arguments: Any) -> None:
         getattr(self.server, method)(*arguments)
@@ -226,10 +251,11 @@ class ObservedServer:
 
     def discard(self) -> None:
         """Let a server that is no longer needed close its files. It may have failed before."""
-        if self._is_up:
-            with suppress(*FAILURES):
-                self.take({"do": "crash"})
-        self._unwind()
+        with self._own_directory():
+            if self._is_up:
+                with suppress(*FAILURES):
+                    self.take({"do": "crash"})
+            self._unwind()
         self.server.host.remove_folder()
 
     def _unwind(self) -> None:
@@ -300,6 +326,11 @@ class ObservedServer:
         self._applied = self._read_entries("applied") if hasattr(self.server, "applied") else []
 
     def steps(self, request: Mapping[str, Any]) -> list[Json]:
+        """Execute a request of the adapter protocol, and return the steps of its response."""
+        with self._own_directory():
+            return self._steps(request)
+
+    def _steps(self, request: Mapping[str, Any]) -> list[Json]:
         self.take(request)
         if request["do"] == "crash":
             return []

@@ -2,16 +2,20 @@
 
 import math
 from collections.abc import Callable, Mapping
-from contextlib import chdir, nullcontext
 from copy import deepcopy
 from functools import partial
+from os import PathLike
 from typing import Any
 
+from raftproof.common.errors import UsageError
 from raftproof.kit.python.event_loop import CALL_TIMEOUT_S, RemoteCall, RemoteReply
 from raftproof.kit.python.server import Json
 from raftproof.kit.python.threaded_server import ThreadedServer
-from raftproof.kit.python.threads import Delivery, ServerThreads, SimulatedThread
+from raftproof.kit.python.threads import NO_TIME_PASSES, WAITING_LOOP, Delivery, ServerThreads, SimulatedThread
 from raftproof.kit.python.timers import UNMEASURED, ObservedLoopServer
+
+MAX_DELAYED_STEPS = 1_000
+"""How many steps a server's threads may take without any input or timer before we report an endless loop."""
 
 
 class ObservedThreadedServer(ObservedLoopServer):
@@ -30,17 +34,16 @@ class ObservedThreadedServer(ObservedLoopServer):
         return list(dict.fromkeys(thread.place for thread in self._lives[-1].alive)) if self._is_up else []
 
     @property
-    def is_waiting(self) -> bool:
+    def waiting(self) -> Json:
         has_write = self._is_up and self._lives[-1].holds(lambda delivery: delivery.request["do"] == "propose")
-        return has_write or bool(self.server.waiting_calls)
+        return {"waits": True} if has_write or self.server.waiting_calls else {}
 
     def _unwind(self) -> None:
-        with self._in_folder():
-            for threads in self._lives:
-                threads.unwind()
+        for threads in self._lives:
+            threads.unwind()
 
-    def _in_folder(self) -> Any:
-        return chdir(self.server.host.folder) if self.server.runs_in_folder else nullcontext()
+    def _first_directory(self) -> str | PathLike[str]:
+        return self.server.host.folder if self.server.runs_in_folder else super()._first_directory()
 
     def _start_input(self, method: str, *arguments: Any) -> None:
         if method == "start":
@@ -48,7 +51,7 @@ class ObservedThreadedServer(ObservedLoopServer):
             timeout = CALL_TIMEOUT_S if self._timing is UNMEASURED else 2 * self._timing.max_election
             self._lives += (ServerThreads(self.server, timeout, self._timing.min_election or math.inf),)
         work = partial(getattr(self.server, method), *arguments)
-        if method == "propose":  # its step is reported at once, so it is followed only for the sake of `is_waiting`
+        if method == "propose":  # its step is reported at once, so it is followed only for the sake of `waiting`
             SimulatedThread(self._lives[-1], work, Delivery({"do": method}, is_handled=True))
         else:
             self._start_thread(work)
@@ -64,22 +67,28 @@ class ObservedThreadedServer(ObservedLoopServer):
         threads = self._lives[-1]
         SimulatedThread(threads, work, threads.delivery)
 
-    def steps(self, request: Mapping[str, Any]) -> list[Json]:
-        execute = partial(super().steps, request)
-        with self._in_folder():
-            steps = self._handle(Delivery(request), execute) if self._delivers_request(request) else execute()
-            return steps + self._delayed_steps()
-
-    def idle(self, seconds: float) -> list[Json]:
-        with self._in_folder():
-            return super().idle(seconds)
+    def _steps(self, request: Mapping[str, Any]) -> list[Json]:
+        execute = partial(super()._steps, request)
+        steps = self._handle(Delivery(request), execute) if self._delivers_request(request) else execute()
+        return steps + self._delayed_steps()
 
     def _delayed_steps(self) -> list[Json]:
-        steps = []
+        """Resume the threads that need a step of their own. No time passes meanwhile.
+
+        Brief pauses are skipped only once for each peer's request. Otherwise threads that poll could hand a lock or a
+        request back and forth forever.
+        """
+        steps: list[Json] = []
+        resumed: list[Delivery] = []
         while self._is_up and self._has_delayed_work:
             thread = self._lives[-1].delayed.popleft()
-            assert thread.delivery is not None
-            steps += self._handle(thread.delivery, partial(self._resume, thread, thread.delivery))
+            delivery = thread.delivery
+            assert delivery is not None
+            if len(resumed) == MAX_DELAYED_STEPS:
+                raise UsageError(f"{thread.place} {NO_TIME_PASSES}: expected {WAITING_LOOP}")
+            skips_pauses = delivery.request["do"] == "deliver" and delivery not in resumed
+            resumed.append(delivery)
+            steps += self._handle(delivery, partial(self._resume, thread, delivery, skips_pauses))
         return steps
 
     @property
@@ -92,9 +101,9 @@ class ObservedThreadedServer(ObservedLoopServer):
             return False
         return not str(self._messages.described[request["message"]].get("type")).endswith("Response")
 
-    def _resume(self, thread: SimulatedThread, delivery: Delivery) -> list[Json]:
+    def _resume(self, thread: SimulatedThread, delivery: Delivery, skips_pauses: bool) -> list[Json]:
         self.server.host.prepare({})
-        self._run(thread.resume)
+        self._run(thread.resume, skips_pauses)
         self._complete_at_once()
         steps = self._whole_step({"do": "other"} if delivery.is_handled else delivery.request)
         self._note_leader(steps)

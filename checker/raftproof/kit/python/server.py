@@ -12,6 +12,7 @@ from tempfile import mkdtemp
 from typing import Any, ClassVar, NamedTuple
 
 from raftproof.common.errors import UsageError
+from raftproof.kit.python.failures import misuse
 from raftproof.kit.python.figure_2 import LibraryServer, Message
 
 Json = dict[str, Any]
@@ -116,7 +117,7 @@ class Host:
     def send(self, to: str, message: Any) -> None:
         """Send a message. Do not modify the message afterwards, because it may be delivered several times."""
         if to not in self.first_members and to not in self.spares:
-            raise UsageError(f"cannot send to {to!r}: expected one of {[*self.first_members, *self.spares]}")
+            raise misuse(f"cannot send to {to!r}: expected one of {[*self.first_members, *self.spares]}")
         self._effects_left -= 1
         if self._effects_left >= 0:
             self.sent.append(Sent(self.name, to, message))

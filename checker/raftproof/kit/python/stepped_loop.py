@@ -9,7 +9,7 @@ from contextvars import Context
 from heapq import heappop, heappush
 from typing import Any, NamedTuple, NoReturn
 
-from raftproof.kit.python.failures import user_line
+from raftproof.kit.python.failures import is_interruption, misuse, user_line
 from raftproof.kit.python.unread_exceptions import ErrorContext, UnreadExceptions
 
 MAX_CALLBACKS = 100_000
@@ -44,6 +44,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
 
     Attributes:
         now: The time in seconds.
+        callbacks: How many inputs, timers and callbacks have run in all.
         callbacks_in_a_row: How many callbacks have run since the last input or timer.
     """
 
@@ -52,6 +53,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
     def __init__(self, now: float) -> None:
         super().__init__()
         self.now = now
+        self.callbacks = 0
         self.callbacks_in_a_row = 0
         self._timers_set = 0
         self._errors: list[BaseException] = []
@@ -76,6 +78,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
                 yield
                 self._run_ready()
         finally:
+            self.callbacks += 1 + self.callbacks_in_a_row
             asyncio._set_running_loop(outer)
 
     def _run_ready(self) -> None:
@@ -90,7 +93,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
             del handle
         else:
             self._ready.clear()
-            raise RuntimeError("a task spins without waiting for a timer or a message")
+            raise misuse("a task is in a loop in which no time passes: expected it to await a timer or a message")
 
     def take_errors(self, server: object, fatal: tuple[type[BaseException], ...] = ()) -> list[BaseException]:
         """Return the library's unhandled exceptions since the last call.
@@ -209,6 +212,8 @@ class SteppedLoop(asyncio.BaseEventLoop):
 
     def _note_end(self, task: asyncio.Task[Any]) -> None:
         del self._tasks[task]
+        if is_interruption(task._exception):  # the library may never read it, and would then seem to stall
+            raise task._exception
         self._unread.watch(task)
 
     def create_future(self) -> asyncio.Future[Any]:
@@ -217,6 +222,8 @@ class SteppedLoop(asyncio.BaseEventLoop):
         return future
 
     def call_exception_handler(self, context: ErrorContext) -> None:
+        if "handle" in context and is_interruption(error := context.get("exception")):
+            raise error
         if "future" in context and context.get("message", "").endswith("never retrieved"):
             self._unread.note_destruction(context)
         elif "exception" in context:
@@ -239,6 +246,8 @@ class SteppedLoop(asyncio.BaseEventLoop):
         """Do nothing: this loop never sleeps, so `call_soon_threadsafe` need not wake it."""
 
     def _refuse_socket(self, *args: Any, **options: Any) -> NoReturn:
-        raise RuntimeError("the simulated event loop has no sockets: replace the library's transport in the adapter")
+        expected = "the adapter to replace the transport, with self.call or host.send"
+        raise misuse(f"{user_line(sys._getframe())} uses a socket, which is not simulated: expected {expected}")
 
     create_server = create_connection = create_datagram_endpoint = getaddrinfo = _refuse_socket
+    create_unix_server = create_unix_connection = _refuse_socket

@@ -19,7 +19,14 @@ from typing import Any, NoReturn
 from greenlet import getcurrent
 
 from raftproof.kit.python.patches import ABSENT, CLOCKS, Patches, Place, Simulated, attribute_place
-from raftproof.kit.python.threads import Lock, SimulatedThread, refuse, refusing_busy_loops, running_thread
+from raftproof.kit.python.threads import (
+    Lock,
+    SimulatedThread,
+    is_simulated,
+    refuse,
+    refusing_busy_loops,
+    running_thread,
+)
 
 SHORTEST_SLEEP_S = 0.001
 
@@ -27,10 +34,6 @@ DEFAULT_WORKERS = 32
 """The default size of a simulated thread pool. It is fixed, because Python's own default depends on the machine."""
 
 IS_KIT_RUNNING = ContextVar("is_kit_running", default=False)
-
-
-def is_simulated() -> bool:
-    return isinstance(getcurrent(), SimulatedThread)
 
 
 def sleep(seconds: float) -> None:

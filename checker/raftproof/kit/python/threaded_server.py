@@ -3,6 +3,7 @@
 from typing import Any, ClassVar
 
 from raftproof.kit.python.event_loop import CallError, EventLoopServer
+from raftproof.kit.python.patches import is_in_server
 
 
 class ThreadedServer(EventLoopServer):
@@ -44,6 +45,8 @@ def blocking_call(peer: str, request: Any, timeout: float | None = None) -> Any:
         ConnectionError: The call has failed at once. As after a timeout, the peer may have handled the request.
         UsageError: The caller is no thread of a server, or the peer is unknown.
     """
-    from raftproof.kit.python.threads import running_thread  # other adapters need no greenlets
+    from raftproof.kit.python.threads import is_simulated, refuse, running_thread  # other adapters need no greenlets
 
+    if is_in_server() and not is_simulated():
+        refuse("calls blocking_call on an event loop", "`await self.call(peer, request)`, or a ThreadedServer")
     return running_thread("calls blocking_call").call(peer, request, timeout)

@@ -20,12 +20,15 @@ from greenlet import GreenletExit, getcurrent, greenlet
 
 from raftproof.common.errors import UsageError
 from raftproof.kit.python.event_loop import EventLoopServer
-from raftproof.kit.python.failures import user_frame, user_line
+from raftproof.kit.python.failures import misuse, user_frame, user_line
 
 MAX_BUSY_CPU_S = 2
 
 MAX_SWITCHES_IN_NO_TIME = 10_000
 """How many thread switches may occur without any input or timer before we report an endless loop."""
+
+NO_TIME_PASSES = "is in a loop in which no time passes"
+WAITING_LOOP = "the loop to sleep, or to await a timer or message"
 
 SIGNAL_PATIENCE_S = 2
 """How long a thread that locks a lock twice may wait for another thread to release it, before we report a deadlock."""
@@ -169,7 +172,7 @@ class SimulatedThread(greenlet):
             self.delivery = None
         loop = self.threads.loop
         if loop.callbacks_in_a_row > MAX_SWITCHES_IN_NO_TIME:
-            self.abandon("is in a loop in which no time passes", "the loop to sleep, or to await a timer or message")
+            self.abandon(NO_TIME_PASSES, WAITING_LOOP)
         timer = None if seconds is None else loop.set_timer(seconds, on_time or self.resume, self.place)
         assert self.parent is not None
         self.parent.switch()
@@ -304,17 +307,22 @@ def deadlock_of(cycle: list[SimulatedThread]) -> DeadlockError:
     return DeadlockError(f"deadlock: the thread at {user_line(sys._getframe())} waits for {others}{last}")
 
 
+def is_simulated() -> bool:
+    return isinstance(getcurrent(), SimulatedThread)
+
+
 def running_thread(action: str) -> SimulatedThread:
     """Return the calling thread. Raises UsageError, which names the `action`, if that is not a simulated thread."""
     thread = getcurrent()
     if not isinstance(thread, SimulatedThread):
-        refuse(f"{action} outside a server's threads", "this call in a method like start, not in __init__ or state")
+        expected = "this call in a method like start of a ThreadedServer, but not in __init__ or state"
+        refuse(f"{action} outside a server's threads", expected)
     return thread
 
 
 def refuse(action: str, expected: str) -> NoReturn:
     """End the run with a UsageError that names the user's current line, its `action`, and what was `expected`."""
-    error = UsageError(f"{user_line(sys._getframe())} {action}: expected {expected}")
+    error = misuse(f"{user_line(sys._getframe())} {action}: expected {expected}")
     thread = getcurrent()
     if isinstance(thread, SimulatedThread):
         thread.fail(error)

@@ -22,7 +22,8 @@ from raftproof.kit.python.event_loop import (
     fail_call,
     result_of,
 )
-from raftproof.kit.python.observed_server import FAILURES, Messages, ObservedServer
+from raftproof.kit.python.failures import FAILURES
+from raftproof.kit.python.observed_server import Messages, ObservedServer
 from raftproof.kit.python.patches import Patches
 from raftproof.kit.python.server import Host, Json, Server
 from raftproof.kit.python.stepped_loop import BRIEF_PAUSE_S, SteppedLoop
@@ -68,6 +69,7 @@ class ObservedLoopServer(ObservedServer):
     ) -> None:
         super().__init__(server, messages, has_pending_writes)
         self._timing = timing
+        self._makes_calls = type(server).respond is not EventLoopServer.respond
         self._seeds = count()
         self._crashed_loops: list[SteppedLoop] = []
         self._may_idle_until = 0.0
@@ -75,9 +77,8 @@ class ObservedLoopServer(ObservedServer):
 
     @property
     def capabilities(self) -> list[str]:
-        makes_calls = type(self.server).respond is not EventLoopServer.respond
         timers = ["tick", "own_timers"] if self.clock else []
-        return [*super().capabilities, *timers, *(["unreachable"] if makes_calls else [])]
+        return [*super().capabilities, *timers, *(["unreachable"] if self._makes_calls else [])]
 
     @property
     def lacking(self) -> Mapping[str, str]:
@@ -97,6 +98,14 @@ class ObservedLoopServer(ObservedServer):
             "max_election_ticks": math.ceil(round(max_election / tick, 6)),
         }
 
+    @property
+    def waiting(self) -> Json:
+        return {"open_calls": [call.number for call in self.server.waiting_calls]} if self._makes_calls else {}
+
+    @property
+    def callbacks(self) -> int:
+        return sum(loop.callbacks for loop in (*self._crashed_loops, self.server.loop))
+
     def knows(self, do: str) -> bool:
         return do in ("tick", "unreachable") or super().knows(do)
 
@@ -105,7 +114,7 @@ class ObservedLoopServer(ObservedServer):
             with suppress(*FAILURES):
                 loop.unwind()
 
-    def steps(self, request: Mapping[str, Any]) -> list[Json]:
+    def _steps(self, request: Mapping[str, Any]) -> list[Json]:
         match request["do"]:
             case "timeout":
                 causes = self._until_timeout()
@@ -119,14 +128,15 @@ class ObservedLoopServer(ObservedServer):
             case "deliver" if is_late(self._messages.sent[request["message"]].message):
                 causes = iter(())
             case _:
-                steps = super().steps(request)
+                steps = super()._steps(request)
                 self._note_leader(steps)
                 return steps
         return self._report_each(request, causes)
 
     def idle(self, seconds: float) -> list[Json]:
         """Let some time pass, and return the steps."""
-        return self._report_each({}, self._fire_timers(self.server.loop.now + seconds))
+        with self._own_directory():
+            return self._report_each({}, self._fire_timers(self.server.loop.now + seconds))
 
     def _report_each(self, request: Mapping[str, Any], causes: Iterator[Json]) -> list[Json]:
         """Report one step for each timer that fires or call that fails, and say which it was."""
@@ -171,7 +181,7 @@ class ObservedLoopServer(ObservedServer):
     def _start_input(self, method: str, *arguments: Any) -> Any:
         return getattr(self.server, method)(*arguments)
 
-    def _run(self, action: Callable[[], Any]) -> None:
+    def _run(self, action: Callable[[], Any], skips_pauses: bool = True) -> None:
         """Run an input and all the work that follows from it. The input may return a coroutine."""
         loop = self.server.loop
         self._seed()
@@ -179,7 +189,8 @@ class ObservedLoopServer(ObservedServer):
         with loop.running():
             if isinstance(result := action(), Awaitable):
                 loop.start_input(result_of(result))
-        loop.skip_brief_pauses()
+        if skips_pauses:
+            loop.skip_brief_pauses()
         self._raise_errors()
 
     def _seed(self) -> None:

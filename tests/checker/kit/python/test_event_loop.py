@@ -8,6 +8,7 @@ import random
 import runpy
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from time import monotonic
@@ -17,11 +18,13 @@ import pytest
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft as Core
+from raftproof import UsageError
 from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, judge_adapter
 from raftproof.judging.adapter.reference import ReferenceServer
-from raftproof.kit import Cluster, EventLoopServer, LibraryTiming
+from raftproof.kit import Cluster, EventLoopServer, LibraryTiming, blocking_call
 from raftproof.kit.projects import TEMPLATES
+from raftproof.testing import assert_follows_raft, script
 from tests.checker.judging.adapter.adapters import is_rejected, sampled
 from tests.support.seeds import discover
 from tests.support.sizes import sized
@@ -346,3 +349,93 @@ def test_a_cancellation_that_escapes_is_a_failure_and_does_not_end_the_adapter()
         raise asyncio.CancelledError
 
     assert "CancelledError" in Cluster("cancelled", new_server).ask({"do": "begin", "servers": ["1"]})["error"]
+
+
+# The kit's own faults are not charged to the library
+
+REFUSAL = "timeout 3; timeout 3; timeout 3; timeout 3; timeout 3; timeout 2; RequestVote 2->3; RequestVoteResponse 3->2"
+"""Server 2 campaigns in term 1, and server 3 refuses it in term 5, while the call to server 1 is still open."""
+
+
+class Gathers(Raft):
+    """Reads the replies of an election only when all its calls have ended."""
+
+    call_timeout = 1.0
+
+    def for_each_peer(self, work):
+        if work == self.request_vote:
+            self.election = asyncio.create_task(self.ask_all())
+        else:
+            super().for_each_peer(work)
+
+    async def ask_all(self):
+        request = {"type": "RequestVote", "term": self.term, "last_log_index": 0, "last_log_term": 0}
+        replies = await asyncio.gather(*(self.call(peer, request) for peer in self.peers), return_exceptions=True)
+        self.read([reply for reply in replies if isinstance(reply, dict)])
+
+    def read(self, replies):
+        for reply in replies:
+            self.adopt_term(reply["term"])
+
+
+class IgnoresGatheredReplies(Gathers):
+    call_timeout = 1.0
+
+    def read(self, replies):
+        pass
+
+
+def test_a_gathered_reply_may_be_read_late_but_must_not_be_ignored(cluster_of: Callable[..., Cluster]) -> None:
+    """The later elections keep other calls open all the time, which must not postpone the deadline."""
+    events = script(f"{REFUSAL}; timeout 2; unreachable 2 member='1'; timeout 2; timeout 2")
+    timing = LibraryTiming(0.05, 0.15, 0.3)
+    assert_follows_raft(cluster_of(Gathers, timing=timing), events)
+    with pytest.raises(AssertionError, match="neglected duty: adopt-a-newer-term"):
+        assert_follows_raft(cluster_of(IgnoresGatheredReplies, timing=timing), events)
+
+
+async def opens_a_socket(_):
+    await asyncio.open_connection("localhost", 1)
+
+
+async def sends_to_a_stranger(server):
+    server.host.send("client", "hello")
+
+
+async def calls_a_stranger(server):
+    await server.call("localhost:2", {})
+
+
+async def blocks(_):
+    blocking_call("2", {})
+
+
+@pytest.mark.parametrize(
+    ("mistake", "text"),
+    [
+        (opens_a_socket, r"test_event_loop\.py:\d+ uses a socket"),
+        (sends_to_a_stranger, "cannot send to 'client'"),
+        (calls_a_stranger, "cannot send to 'localhost:2'"),
+        (blocks, r"calls blocking_call on an event loop: expected `await self\.call"),
+    ],
+)
+def test_a_usage_error_reaches_the_user_although_the_library_catches_it(
+    mistake: Callable[[Any], Any], text: str, cluster_of: Callable[..., Cluster]
+) -> None:
+    async def propose(server, value):
+        with suppress(BaseException):
+            await mistake(server)
+
+    with pytest.raises(UsageError, match=text):
+        assert_follows_raft(cluster_of(propose=propose, timing=LibraryTiming(0.05, 0.15, 0.3)), script("propose 1"))
+
+
+def test_a_time_limit_that_ends_a_task_ends_the_test(cluster_of: Callable[..., Cluster]) -> None:
+    async def expire():
+        pytest.fail("Timeout")  # as the signal handler of pytest-timeout does
+
+    def propose(server, value):
+        server.kept_task = asyncio.create_task(expire())
+
+    with pytest.raises(pytest.fail.Exception, match="Timeout"):
+        assert_follows_raft(cluster_of(propose=propose, timing=LibraryTiming(0.05, 0.15, 0.3)), script("propose 1"))

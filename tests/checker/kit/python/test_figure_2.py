@@ -120,6 +120,7 @@ def test_a_message_outside_figure_2_is_declared_by_its_label() -> None:
 @pytest.mark.parametrize(
     ("raft", "text"),
     [
+        (node(log=SimpleNamespace(_entries=[], path="log")), r'log._entries, log.path. .*"log": "log._entries"'),
         (node(commit_index=..., commit_length=0), 'no commitIndex.*commit_length.*{"commitIndex": "commit_length"}'),
         (node(current_term=..., disk=SimpleNamespace(current_term=1)), '{"currentTerm": "disk.current_term"}'),
         (node(current_term=..., counter=1, election_term=1), '{"currentTerm": "election_term"}'),

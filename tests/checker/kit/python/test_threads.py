@@ -3,6 +3,8 @@
 import _thread
 import _threading_local
 import asyncio
+import os
+import queue
 import runpy
 import selectors
 import socket
@@ -18,7 +20,7 @@ from typing import Any
 import pytest
 
 from raftproof import UsageError
-from raftproof.kit import Cluster, LibraryTiming, ThreadedServer
+from raftproof.kit import Cluster, EventLoopServer, LibraryTiming, ThreadedServer, blocking_call
 from raftproof.kit.python.threads import DeadlockError
 from tests.checker.kit.python import thread_programs
 from tests.checker.kit.python.thread_programs import PROGRAMS, together
@@ -138,6 +140,12 @@ def sleeps_with_a_global_lock():
         time.sleep(1)
 
 
+def starts_a_thread_quietly(_):
+    with suppress(Exception):
+        threading.Thread().start()
+    return []
+
+
 def connects():
     with suppress(Exception), socket.socket() as connection:
         connection.connect(("127.0.0.1", 1))
@@ -157,6 +165,7 @@ def connects():
         (lambda: _thread.start_new_thread(print, ()), {}, "reaches _thread.start_new_thread"),
         (list, {"timing": None, "start": lambda _: CAPTURED.clock()}, "calls the real time.monotonic"),
         (list, {"log": lambda _: threading.Thread().start()}, "starts a thread outside"),
+        (list, {"log": starts_a_thread_quietly}, "starts a thread outside"),
     ],
 )
 def test_an_escape_is_a_usage_error(program: Callable[[], Any], members: dict[str, Any], text: str) -> None:
@@ -188,6 +197,111 @@ def test_a_folder_survives_a_crash_and_is_new_for_each_run() -> None:
         for request in (begin, {"do": "crash", "server": "1"}, {"do": "restart", "server": "1"}, begin):
             cluster.ask(request)
     assert [(folder.exists(), had_file) for folder, had_file in seen] == [(False, False), (False, True), (False, False)]
+
+
+@pytest.mark.parametrize("base", [ThreadedServer, EventLoopServer])
+def test_each_server_keeps_its_own_working_directory_until_it_crashes(base: type) -> None:
+    seen = []
+
+    def start(self):
+        seen.append(Path.cwd().name)
+        (self.host.folder / self.host.name).mkdir(exist_ok=True)
+        os.chdir(self.host.folder / self.host.name)
+
+    members = {name: vars(Idle)[name] for name in ("timing", "state", "log")}
+    server = type("Moves", (base,), {**members, "start": start, "propose": lambda *_: seen.append(Path.cwd().name)})
+    home = Path.cwd()
+    with closing(Cluster("directories", server)) as cluster:
+        cluster.ask({"do": "begin", "servers": ["1", "2"]})
+        for do in ("propose", "crash", "restart", "propose"):
+            cluster.ask({"do": do, "server": "1", "value": "w1"})
+            assert Path.cwd() == home
+    assert seen == [home.name, home.name, "1", home.name, "1"]
+
+
+def test_a_restart_begins_in_the_servers_folder_again() -> None:
+    seen = []
+
+    class Descends(Idle):
+        runs_in_folder = True
+
+        def start(self):
+            os.makedirs("data", exist_ok=True)
+            os.chdir("data")
+            seen.append(Path("term").exists())
+
+        def propose(self, value):
+            Path("term").touch()
+
+    with closing(Cluster("files", Descends)) as cluster:
+        cluster.ask({"do": "begin", "servers": ["1"]})
+        for do in ("propose", "crash", "restart"):
+            cluster.ask({"do": do, "server": "1", "value": "w1"})
+    assert seen == [False, True]
+
+
+# Simulated time never stands still
+
+
+def run_beside_requests(poll: Callable[[Any], None]) -> None:
+    """Run `poll` in three threads of a server, while two requests each hold that server's lock for a slow write."""
+
+    def start(self):
+        self.lock, self.inbox = threading.Lock(), queue.Queue()
+        for _ in range(3):
+            threading.Thread(target=poll, args=[self]).start()
+
+    def respond(self, sender, request):
+        with self.lock:
+            time.sleep(0.02)
+            self.inbox.put([request])
+
+    server = type("Polls", (Idle,), {"start": start, "respond": respond, "propose": lambda *_: blocking_call("2", 0)})
+    with closing(Cluster("polling", server)) as cluster:
+        cluster.ask({"do": "begin", "servers": ["1", "2"]})
+        for number in range(2):
+            cluster.ask({"do": "propose", "server": "1", "value": "w1"})
+            cluster.ask({"do": "deliver", "message": number})
+        cluster.ask({"do": "tick", "server": "2"})
+        if cluster.error:
+            raise cluster.error
+        assert cluster.members["2"].server.loop.now == pytest.approx(0.5)
+
+
+def polls_under_the_lock(server):
+    while True:
+        time.sleep(0.01)
+        with server.lock:
+            time.sleep(0.001)
+
+
+def polls_with_new_timers(server):
+    with server.lock:
+        threading.Timer(0.005, polls_with_new_timers, [server]).start()
+
+
+def puts_requests_back(server):
+    while True:
+        server.inbox.put(server.inbox.get())
+        time.sleep(0.002)
+
+
+def polls_without_a_pause(server):
+    while not server.lock.locked():
+        time.sleep(0.01)
+    while True:
+        with server.lock:
+            pass
+
+
+@pytest.mark.parametrize("poll", [polls_under_the_lock, polls_with_new_timers, puts_requests_back])
+def test_time_passes_although_threads_poll(poll: Callable[[Any], None]) -> None:
+    run_beside_requests(poll)
+
+
+def test_threads_that_hand_a_lock_on_without_a_pause_are_a_usage_error() -> None:
+    with pytest.raises(UsageError, match=r"test_threads\.py:\d+ is in a loop in which no time passes"):
+        run_beside_requests(polls_without_a_pause)
 
 
 # The recipes of the guide

@@ -39,7 +39,8 @@ class Due(NamedTuple):
         is_met_later: Set if the server may also act a little later. For the next few heartbeat rounds, this function is
             called after each input to see whether it has.
         is_met_by_thread: Set if the duty follows from a reply or a write, which a thread may read much later. For a
-            server with threads, this function takes the place of `is_met_later`.
+            server with threads, this function takes the place of `is_met_later`. It also applies to the replies that
+            a task collects.
         values: The numbers that the text of a neglect shows, as "{0}", "{1}" and so on.
     """
 

@@ -14,7 +14,7 @@ from raftproof.judging.adapter.duties.inferred_state import ServerMemory
 from raftproof.judging.adapter.duties.reported_state import ReportedServer
 from raftproof.judging.adapter.duties.run_history import TO_LEADER, VOTE_REQUESTS, RunHistory, RunTime
 from raftproof.judging.adapter.duties.turns import Input
-from raftproof.judging.adapter.protocol import ClusterEvent
+from raftproof.judging.adapter.protocol import AdapterResponse, ClusterEvent
 from raftproof.oracle import trace_format as msg
 
 GRACE_ROUNDS = 2
@@ -72,16 +72,21 @@ class GracePeriod:
 
 @dataclass
 class UnreadInput:
-    """A duty that follows from a reply or a write, and that a server with threads has not met yet.
+    """A duty that follows from a reply or a write, and that a server with threads or tasks has not met yet.
 
     A thread may first collect other replies, wait for a lock, or leave the input to a thread that polls. So the
     deadline begins only when no thread waits for a call or has a write, and it lasts for the longest election timeout.
+    A task may collect replies too. Its deadline begins when the calls have ended that were open when the duty fell due.
+
+    Attributes:
+        awaited_calls: Those of these calls that are still open, or None until the adapter has reported them.
     """
 
     duty: Duty
     due: Due
     began: Turn
     last_tick: float = math.inf
+    awaited_calls: set[int] | None = None
 
 
 @cache
@@ -110,6 +115,7 @@ class DutyMonitor:
         self._open_turns: dict[str, Turn] = {}
         self._grace_periods: dict[str, GracePeriod] = {}
         self._unread: dict[str, list[UnreadInput]] = {}
+        self._has_tasks = False
         self._delivered: set[object] = set()
         self._removed: set[str] = set()
         """The servers that have seen their own removal. They have no duties, because some libraries then shut down."""
@@ -125,10 +131,15 @@ class DutyMonitor:
         has_reads = leadership is not None and bool(leadership.reads)
         return has_reads or leader in self._grace_periods or leader in self._open_turns
 
-    def note_threads(self, server: str, are_waiting: bool) -> None:
-        """Start the deadlines for the duties that a threaded server has yet to meet, unless its threads are blocked."""
-        for unread in () if are_waiting else self._unread.get(server, ()):
-            unread.last_tick = min(unread.last_tick, self._ticks[server] + self.history.clock.max_election_ticks)
+    def note_waiting(self, server: str, response: AdapterResponse) -> None:
+        """Start the deadlines for the duties that a server has yet to meet, unless its threads or tasks still wait."""
+        self._has_tasks = response.open_calls is not None
+        for unread in self._unread.get(server, ()):
+            if unread.awaited_calls is None:
+                unread.awaited_calls = set(response.open_calls or ())
+            unread.awaited_calls.intersection_update(response.open_calls or ())
+            if not (response.waits or unread.awaited_calls):
+                unread.last_tick = min(unread.last_tick, self._ticks[server] + self.history.clock.max_election_ticks)
 
     def observe(
         self,
@@ -218,12 +229,17 @@ class DutyMonitor:
     def _check(self, turn: Turn, waits_for_disk: bool) -> None:
         for duty in duties_at(turn.input, turn.before.role == "leader", waits_for_disk):
             for due in duty.check(turn):
-                if not (due.is_met or turn.refused) and due.is_met_by_thread and "threads" in self.history.can:
+                if not (due.is_met or turn.refused) and self._may_be_unread(due):
                     self._unread.setdefault(turn.server, []).append(UnreadInput(duty, due, turn))
                 elif due.is_met or due.is_met_later is None or turn.refused:
                     self._count(duty, due, turn)
                 else:
                     self._grace_periods.setdefault(turn.server, GracePeriod(duty, due, turn))
+
+    def _may_be_unread(self, due: Due) -> bool:
+        """Return whether the server may not have read the input yet: a thread's reply or write, or a task's reply."""
+        is_reply = due.is_met_later is None
+        return due.is_met_by_thread is not None and ("threads" in self.history.can or (self._has_tasks and is_reply))
 
     def _continue_grace(self, grace: GracePeriod, turn: Turn) -> None:
         assert grace.due.is_met_later is not None
