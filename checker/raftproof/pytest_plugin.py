@@ -186,6 +186,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> None:
     if testing := sys.modules.get("raftproof.testing.integration"):
         unreported_caveats.extend(testing.CAVEATS)
         testing.CAVEATS.clear()
+        testing.UNREPORTED_FAILURE.clear()
     item.user_properties.extend((CAVEATS_PROPERTY, line) for line in unreported_caveats)
     unreported_caveats.clear()
 

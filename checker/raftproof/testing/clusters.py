@@ -2,6 +2,7 @@
 
 import io
 import re
+import sys
 import threading
 import warnings
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -24,11 +25,12 @@ from raftproof.judging.adapter.protocol import AdapterError
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import FinishedRun, replay
 from raftproof.judging.adapter.reproductions.reproduction import (
+    Reproduction,
+    Shrinking,
     deviation_symptoms,
     find_turning_point,
     reproduction_of,
     schedule_showing,
-    shrunk_reproduction,
     violation_symptom,
 )
 from raftproof.judging.adapter.suite.capability_checks import needed_checks, run_capability_checks
@@ -37,10 +39,11 @@ from raftproof.judging.findings.symptoms import REPLAY, Symptom
 from raftproof.judging.report.adapters import shown_reproduction
 from raftproof.judging.report.text import narration_block
 from raftproof.kit import Cluster, Host, Server
+from raftproof.kit.python.failures import is_interruption
 from raftproof.narration.terminal_layout import SEE_THE_PAGE
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.testing.cluster_schedules import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
-from raftproof.testing.integration import CAVEATS, is_reported
+from raftproof.testing.integration import CAVEATS, UNREPORTED_FAILURE, is_reported
 from raftproof.testing.mistakes import find_mistakes
 from raftproof.testing.reports import advice_row, example_lines, report_columns
 
@@ -48,6 +51,9 @@ Tested = type[Server] | Callable[[Host], Server] | type[Raft] | Cluster
 
 MAX_SHRINKING_REQUESTS = 100_000
 """The maximum number of server inputs to spend on shrinking a failed run. They take up to a minute."""
+
+MAX_SHRINKING_CALLBACKS = 400_000
+"""The same limit for the callbacks of timers, tasks and threads. An input causes a few, or hundreds if threads poll."""
 
 RUNS_WITHOUT_TICKS = 50
 """How many runs without ticks try to reproduce a failure from a run with ticks, because they shrink better."""
@@ -118,8 +124,19 @@ def assert_follows_raft(
         ...
     """
     __tracebackhide__ = True
+    try:
+        check_schedule(cluster_of(server), schedule, allow)
+    except BaseException as error:
+        if is_interruption(error) and UNREPORTED_FAILURE:
+            error.add_note(
+                f"\nBefore it was interrupted, the test had found this failure:\n\n{UNREPORTED_FAILURE.pop()}"
+            )
+        raise
+
+
+def check_schedule(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule, allow: Collection[str]) -> None:
+    __tracebackhide__ = True
     allowed = entries_for(allow)
-    adapter = cluster_of(server)
     run = checked_run(adapter, schedule)
     if skips_time_out(adapter, run):
         allowed = entries_for([*allow, time_out.name])
@@ -183,12 +200,26 @@ def mistake_of(adapter: Cluster, problem: str) -> BaseException:
 
 def report_of(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule | WrittenSchedule) -> str:
     __tracebackhide__ = True
-    if not (isinstance(schedule, WrittenSchedule) or is_reported()):
-        return symptom.requirement
+    summary = "\n".join([headline_of(run, symptom), *example_lines(repr(schedule), type(schedule))])
+    UNREPORTED_FAILURE[:] = [summary]
+    if isinstance(schedule, RandomSchedule):
+        if not is_reported():
+            return symptom.requirement
+        # This line is all that remains if a time limit kills the process.
+        print(f"Shrinking {schedule!r}, which fails: {headline_of(run, symptom)}", file=sys.stderr)
     with redirect_stdout(io.StringIO()):  # what the library prints in further runs would bury the report
         if isinstance(schedule, WrittenSchedule):
-            return narrate(adapter, run, symptom)
-        return shrink_and_narrate(adapter, run, symptom, schedule)
+            report = narrate(adapter, run, symptom)
+        else:
+            report = shrink_and_narrate(adapter, run, symptom, schedule)
+    UNREPORTED_FAILURE.clear()
+    return report
+
+
+def headline_of(run: FinishedRun, symptom: Symptom) -> str:
+    """Return one line that says what is wrong with a run. Unlike `narrate`, this needs no further runs."""
+    shown = shown_reproduction(reproduction_of(run, symptom, REPLAY), judgement_of_replay(run, ()))
+    return f"{shown.title}: {shown.reason}"
 
 
 def failures_of(run: FinishedRun, allowed: Sequence[AcceptedDeviation]) -> Iterator[Symptom]:
@@ -207,7 +238,7 @@ def warn_of_deviations(
     for name, symptom in {symptom.requirement: symptom for symptom in symptoms_of(run, allowed)}.items():
         text = f'harmless deviation {name}: run with -W error to see the steps, or pass allow=["{name}"]'
         try:
-            warnings.warn(text, HarmlessDeviationWarning, stacklevel=4)
+            warnings.warn(text, HarmlessDeviationWarning, stacklevel=5)
         except HarmlessDeviationWarning as warning:
             warning.add_note(report_of(adapter, run, symptom, schedule))
             raise
@@ -298,32 +329,53 @@ def note_skipped_events(schedule: WrittenSchedule, run: FinishedRun) -> None:
 
 
 def shrink_and_narrate(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> str:
-    """Shrink a failed run, and return the failure message: the run's steps, and an `@example` that repeats them."""
+    """Shrink a failed run, and return the failure message. An interruption gets the shortest run found so far."""
     error = adapter.error
-    found = reproduction_of(plainest_run(adapter, run, symptom, schedule), symptom, REPLAY)
-    found = shrunk_reproduction(adapter, found, MAX_SHRINKING_REQUESTS, must_stop=lambda: False)
-    example = as_script(adapter, found.saved.schedule)
-    # The narration comes from the script itself, which shows that the script fails when it is pasted.
-    short_run = example.run(adapter)
-    # Hypothesis calls a test flaky if it raises an exception at another line than before.
-    is_alike = short_run.cluster.traceback[-1:] == run.cluster.traceback[-1:]
-    if is_alike and schedule_showing(short_run, symptom):
-        told = violation_symptom(short_run) or symptom  # shrinking a deviation may have turned it into a violation
-        limit = ["Shrinking has reached its limit, so a shorter run may fail too."] if found.can_shrink else []
-        return "\n".join([narrate(adapter, short_run, told), *limit, *example_lines(repr(example), RandomSchedule)])
+    last_callback = adapter.callbacks + MAX_SHRINKING_CALLBACKS
+
+    def must_stop() -> bool:
+        return adapter.callbacks >= last_callback
+
+    found = reproduction_of(plainest_run(adapter, run, symptom, schedule, must_stop), symptom, REPLAY)
+    shrinking = Shrinking(adapter, found, MAX_SHRINKING_REQUESTS, must_stop)
+    try:
+        shrinking.run()
+    except BaseException as stop:
+        if is_interruption(stop):
+            UNREPORTED_FAILURE[:] = [shrunk_report(adapter, shrinking.result(), run) or UNREPORTED_FAILURE[0]]
+        raise
+    found = shrinking.result()
+    if report := shrunk_report(adapter, found, run):
+        return report
     adapter.error = error
     warning = [] if found.is_repeated else ["A replay did not fail in the same way. Is the server deterministic?"]
     return "\n".join([narrate(adapter, run, symptom), *warning, *example_lines(repr(schedule), RandomSchedule)])
 
 
-def plainest_run(adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule) -> FinishedRun:
+def shrunk_report(adapter: Cluster, found: Reproduction, run: FinishedRun) -> str | None:
+    """Return the steps of a shrunk run and an `@example` that repeats them, or None if they fail unlike `run`."""
+    example = as_script(adapter, found.saved.schedule)
+    # The narration comes from the script itself, which shows that the script fails when it is pasted.
+    short_run = example.run(adapter)
+    # Hypothesis calls a test flaky if it raises an exception at another line than before.
+    is_alike = short_run.cluster.traceback[-1:] == run.cluster.traceback[-1:]
+    if not (is_alike and schedule_showing(short_run, found.symptom)):
+        return None
+    told = violation_symptom(short_run) or found.symptom  # shrinking a deviation may have turned it into a violation
+    limit = ["Shrinking has ended early, so a shorter run may fail too."] if found.can_shrink else []
+    return "\n".join([narrate(adapter, short_run, told), *limit, *example_lines(repr(example), RandomSchedule)])
+
+
+def plainest_run(
+    adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule, must_stop: Callable[[], bool]
+) -> FinishedRun:
     """Return a run with the same symptom that is a better start for shrinking, or else `run` itself.
 
     A run with ticks shrinks badly, because few ticks can be removed. But most bugs do not depend on time.
     """
     if run.cluster.setup.options.ticks:
         seeds = range(schedule.seed, schedule.seed + RUNS_WITHOUT_TICKS)
-        others = (replace(schedule, seed=seed).run(adapter, may_tick=False) for seed in seeds)
+        others = (replace(schedule, seed=seed).run(adapter, may_tick=False) for seed in seeds if not must_stop())
         run = next((other for other in others if schedule_showing(other, symptom)), run)
     with_default_seed = replay(adapter, run.schedule._replace(setup=run.cluster.setup._replace(seed=DEFAULT_SEED)))
     return with_default_seed if schedule_showing(with_default_seed, symptom) else run

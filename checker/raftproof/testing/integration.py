@@ -23,6 +23,9 @@ CHECKS = frozenset({"assert_allowed", "assert_follows_raft"})
 CAVEATS: dict[str, None] = {}
 """Notes on what the running test has skipped although it passes. raftproof's pytest plugin lists and clears them."""
 
+UNREPORTED_FAILURE: list[str] = []
+"""The best description so far of a failure that the running test has found but not reported yet, if there is one."""
+
 IS_WORTH_SHRINKING = WeakKeyDictionary[SearchStrategy[Any], bool]()
 """Maps each strategy that `raftproof.testing` has made to whether Hypothesis should shrink its values."""
 
