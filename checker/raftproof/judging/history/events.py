@@ -163,14 +163,6 @@ class ClientCall:
         return str(self.operation) if self.is_silent else f"{self.operation} -> {short_text(self.result)}"
 
 
-def failed_write_text(value: Any, write: ClientCall) -> str:
-    """Say that `value` was read, although its only `write` is recorded as failed."""
-    return (
-        f"{short_text(value)} is read, but its write by process {process_text(write.process)} ({write.lines}) is "
-        "recorded as failed; if it may have taken effect, as after a timeout, record it as info"
-    )
-
-
 def process_text(process: Hashable) -> str:
     return process if isinstance(process, str) else text_of(process)
 

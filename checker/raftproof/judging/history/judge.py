@@ -31,6 +31,7 @@ from raftproof.judging.history.events import (
     numbered,
 )
 from raftproof.judging.history.explanation import LimitedSearcher, first_impossible
+from raftproof.judging.history.failed_writes import describe_failed_write
 from raftproof.judging.history.initial_value_advice import initial_value_advice
 from raftproof.judging.history.key_groups import HistoryPart, parts_of
 from raftproof.judging.history.linearizability import ModelSteps, SearchResult, search, search_all
@@ -186,9 +187,10 @@ def with_limitations(judgement: HistoryJudgement, history: ClientHistory, allow:
                 open_conditions=(f"{judgement.violation.where}, but {reasons[0]}", *reasons[1:]),
                 has_unconfirmed_violation=True,
             )
-        return replace(
-            judgement, caveats=(*history.caveats, *(condition.text for condition in judgement.allowable_conditions))
-        )
+        reason, _, advice = judgement.violation.reason.partition("; ")  # advice may end with an option to copy
+        reason = "; ".join(filter(None, [reason, describe_failed_write(judgement), advice]))
+        skipped = (*history.caveats, *(condition.text for condition in judgement.allowable_conditions))
+        return replace(judgement, violation=replace(judgement.violation, reason=reason), caveats=skipped)
     conditions = (*judgement.open_conditions, *describe_unallowed(judgement.allowable_conditions, allow))
     if conditions:
         return replace(judgement, open_conditions=conditions, caveats=())
@@ -375,16 +377,15 @@ class HistoryJudge:
         checked = count(call for call in decided if call.completed is not None and call.completed < first.position)
         judgement = replace(judgement, parts=judged, checked=checked)
         limit = min(self.max_configurations or MAX_EXPLANATION_STEPS, MAX_EXPLANATION_STEPS)
-        failed = judgement.history.failed
         try:
             if shrink:
                 searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS // model.search_cost)
                 first = explain(first, model, searcher)
             advice = initial_value_advice(first, parts, model, self.value_text, self.budget, limit)
         except KeyboardInterrupt as interrupt:
-            unexplained = replace(judgement, violation=search_violation(first, model, failed, ""), explanation=first)
+            unexplained = replace(judgement, violation=search_violation(first, model, ""), explanation=first)
             raise JudgeInterrupt(unexplained) from interrupt
-        return replace(judgement, violation=search_violation(first, model, failed, advice), explanation=first)
+        return replace(judgement, violation=search_violation(first, model, advice), explanation=first)
 
     def _search(self, parts: Sequence[HistoryPart], steps: ModelSteps, guide: Model | None) -> list[SearchResult]:
         """Search each group of keys for a linearization, and return one result per group.

@@ -6,16 +6,14 @@ from typing import Any
 
 from raftproof.common.wording import counted
 from raftproof.judging.history.events import (
-    UNKNOWN,
     ClientCall,
-    failed_write_text,
 )
 from raftproof.judging.history.explanation import (
     HistoryExplanation,
 )
 from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.models.anomaly import Anomaly
-from raftproof.judging.history.models.base import INVARIANTS, LINEARIZABLE, Model
+from raftproof.judging.history.models.base import INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model
 from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.values import distinct, short_text, text_of
@@ -30,17 +28,12 @@ NOT_MINIMAL = "the contradiction is certain, but the search for a smaller one st
 NO_ORDER = "no operation order consistent with real time explains this result"
 
 
-def search_violation(
-    explanation: HistoryExplanation, model: Model, failed: Sequence[ClientCall], advice: str
-) -> Violation:
-    """Build the `Violation` to report for a non-linearizable history: which response is impossible, where, and why.
-
-    `failed` has the operations that are recorded as having had no effect.
-    """
+def search_violation(explanation: HistoryExplanation, model: Model, advice: str) -> Violation:
+    """Build the `Violation` to report for a non-linearizable history: which response is impossible, where, and why."""
     call = explanation.call
     keys = keys_text(explanation.part)
     place = f"line {call.completion_line}, {keys}" if keys else f"line {call.completion_line}"
-    reason = describe_failed_write(explanation, model, failed) or describe_stale_read(explanation, model) or NO_ORDER
+    reason = describe_stale_read(explanation, model) or NO_ORDER
     states = [model.show(state) for state in explanation.found.states(model)]
     if len(states) > MAX_STATES:
         states = [*states[:MAX_STATES], "another value"]
@@ -52,24 +45,6 @@ def search_violation(
         before={"state": " or ".join(states)},
         after={"result": "done" if call.is_silent else short_text(call.result)},
     )
-
-
-def describe_failed_write(explanation: HistoryExplanation, model: Model, failed: Sequence[ClientCall]) -> str:
-    """Describe a read of a value that only a failed operation has written. Return "" for other violations."""
-    read = explanation.call
-    value = model.seen(read.operation, read.result)
-    if not isinstance(model, SingleValueModel) or value is UNKNOWN:
-        return ""
-
-    def writes_value(call: ClientCall) -> bool:
-        function, argument = call.operation.function, call.operation.value
-        written = argument[1] if function == "cas" and isinstance(argument, tuple) else argument
-        is_in_time = call.operation.key == read.operation.key and call.invoked < read.end
-        return is_in_time and function in ("write", "put", "cas") and distinct(written) == distinct(value)
-
-    write = next(filter(writes_value, reversed(failed)), None)
-    may_have_effect = (call for call in explanation.part.calls if call.result is not False)
-    return failed_write_text(value, write) if write and not any(map(writes_value, may_have_effect)) else ""
 
 
 def describe_stale_read(explanation: HistoryExplanation, model: Model) -> str:
@@ -215,6 +190,7 @@ class HistoryDetails(Details):
         watch_events: The events that all watches together received.
         other_lines: The lines of a log that are not events of clients.
         other_processes: The events of each process that is not a client.
+        witness: Whether an independent check has confirmed an accepted history, in words; "" for other verdicts.
     """
 
     anomaly: AnomalyDetails | None
@@ -236,6 +212,7 @@ class HistoryDetails(Details):
     watch_events: int
     other_lines: int
     other_processes: Mapping[str, int]
+    witness: str
 
     def evidence(self) -> Iterator[str]:
         if self.anomaly:
@@ -281,6 +258,8 @@ class HistoryDetails(Details):
         yield from (f"{title}: {count}" for title, count in unless_zero.items() if count)
         if self.groups:
             yield f"Configurations searched: {self.configurations}"
+        if self.witness:
+            yield f"Confirmed by a witness: {self.witness}"
 
 
 def details(judgement: HistoryJudgement) -> HistoryDetails:
@@ -307,7 +286,16 @@ def details(judgement: HistoryJudgement) -> HistoryDetails:
         watch_events=sum(len(watch.events) for watch in history.watches),
         other_lines=history.other_lines,
         other_processes=dict(history.other_processes),
+        witness=witness_text(judgement) if judgement.is_accepted else "",
     )
+
+
+def witness_text(judgement: HistoryJudgement) -> str:
+    if judgement.parts:
+        return "yes, the order that the search found was checked independently"
+    if judgement.consistency == SEQUENTIAL and LINEARIZABLE in judgement.model.consistencies:
+        return "only if the history is also linearizable"
+    return "no, this check looks for anomalies, and finds no order"
 
 
 def contradiction_details(explanation: HistoryExplanation) -> ContradictionDetails:

@@ -236,6 +236,12 @@ def test_a_store_that_only_answers_reads_is_inconclusive(
         ("ok txn [[:w 1 1]]; fail txn [[:w 1 5]]; ok txn [[:r 1 5]]", True),
         ("ok txn [[:append 1 1]]; fail txn [[:append 1 5]]; ok txn [[:r 1 [1 5]]]", True),
         ("ok txn [[:w 1 1]]; fail txn [[:w 2 5]]; ok txn [[:r 1 5]]", False),
+        ("ok write 1; fail write nil; ok read nil", False),
+        ("ok add 1; fail add 5; ok read #{1 5}", True),
+        ("ok add 1; fail add 4; ok read #{1 5}", False),
+        ("ok enqueue 1; fail enqueue 5; ok dequeue 5", True),
+        ("ok enqueue 1; fail enqueue 5; ok drain [1 5]", True),
+        ("ok enqueue 5; fail enqueue 5; ok dequeue 5; ok dequeue 5", False),
     ],
 )
 def test_the_failed_write_of_a_value_that_was_read_is_shown(operations: str, is_shown: bool, tmp_path: Path) -> None:
@@ -243,4 +249,39 @@ def test_the_failed_write_of_a_value_that_was_read_is_shown(operations: str, is_
     file.write_text(edn_of(operations))
     judgement = judge_history(file)
     assert judgement.verdict == "reject"
-    assert ("its write by process 1 (lines 3-4) is recorded as failed" in str(judgement)) == is_shown
+    assert ("by process 1 (lines 3-4) is recorded as failed" in str(judgement)) == is_shown
+
+
+@pytest.mark.parametrize(
+    ("model", "write", "result"),
+    [
+        ("keyvalue", {"f": "put", "value": "b"}, "b"),
+        ("keyvalue", {"f": "append", "value": "b"}, "ab"),
+        ("etcd", {"f": "put", "value": "b"}, {"value": "b"}),
+        ("etcd", {"f": "put", "value": "b"}, {"value": "b", "mod_revision": 3}),
+    ],
+)
+@pytest.mark.parametrize("key", ["k", "other"])
+def test_a_failed_write_is_shown_only_for_the_key_that_was_read(model: str, write: Any, result: Any, key: str) -> None:
+    records = [
+        {"type": "invoke", "process": 0, "f": "put", "key": "k", "value": "a"},
+        {"type": "ok", "process": 0, "f": "put"},
+        {"type": "invoke", "process": 1, "key": key, **write},
+        {"type": "fail", "process": 1, "f": write["f"]},
+        {"type": "invoke", "process": 2, "f": "get", "key": "k"},
+        {"type": "ok", "process": 2, "f": "get", "result": result},
+    ]
+    judgement = judge_history(records, model=model)
+    assert judgement.verdict == "reject"
+    assert ('the write of "b" by process 1' in str(judgement)) == (key == "k")
+
+
+@pytest.mark.parametrize(
+    ("operations", "consistency", "answer"),
+    [("ok write 1; ok read 1", None, "yes"), ("ok txn [[:append 1 1]]; ok txn [[:r 1 [1]]]", "serializable", "no")],
+)
+def test_the_details_say_whether_a_witness_confirmed_the_verdict(
+    operations: str, consistency: str | None, answer: str, tmp_path: Path
+) -> None:
+    (tmp_path / "history.edn").write_text(edn_of(operations))
+    assert f"Confirmed by a witness: {answer}," in str(judge_history(tmp_path / "history.edn", consistency=consistency))

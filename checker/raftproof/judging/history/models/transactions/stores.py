@@ -1,14 +1,13 @@
 """Models of stores whose operations are transactions: lists of reads and writes."""
 
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterator, Sequence
 from copy import copy
 from graphlib import CycleError, TopologicalSorter
 from itertools import chain, groupby, pairwise
-from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from raftproof.common.errors import FormatError
-from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, failed_write_text
+from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import SEQUENTIAL, KeyAccess, Model, State, StepCounter, require
 from raftproof.judging.history.models.registers import SingleValueModel
@@ -168,15 +167,14 @@ class ReadWriteRegister(MultiRegister):
     Most stores are only slightly stale, and a search within such a bound is much faster.
     """
 
-    _failed_writes: Mapping[Hashable, ClientCall] = MappingProxyType({})
+    _failed_writes: Collection[Hashable] = ()
 
     def fitted(self, history: ClientHistory) -> Model:
         model: Any = copy(super().fitted(history))
         model._failed_writes = {
-            distinct((call.operation.key, key, value)): call
+            distinct((call.operation.key, key, value))
             for call in history.failed
-            for is_read, key, value in actions(call.operation, UNKNOWN)
-            if not is_read
+            for _, key, value in actions(call.operation, UNKNOWN)
         }
         written = set()
         for call in history.calls:
@@ -204,7 +202,7 @@ class ReadWriteRegister(MultiRegister):
             dirty_reads = versions.reads if level == READ_UNCOMMITTED else []
             if dirty_reads:
                 self._forget_uncommitted(versions, calls)
-            for found in chain(self._find_writers(versions, calls, level), impossible_reads(dirty_reads, versions)):
+            for found in chain(self._find_writers(versions, level), impossible_reads(dirty_reads, versions)):
                 reason = f"key {short_text(versions.key)}: {found.reason}"
                 yield Anomaly(found.name, reason, tuple(calls[number] for number in found.transactions))
         yield from self._cycles(calls, list(keys.values()), level, count)
@@ -252,7 +250,7 @@ class ReadWriteRegister(MultiRegister):
             return same(value, own[-1])
         return versions.add_read(VersionRead(reader, () if same(value, self.first) else (value,)), may_differ)
 
-    def _find_writers(self, versions: Versions, calls: Sequence[ClientCall], level: str) -> Iterator[KeyAnomaly]:
+    def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
         """Match each read with the transaction that wrote its value.
 
         Yield an anomaly for each read of an aborted (G1a) or intermediate (G1b) write.
@@ -261,9 +259,7 @@ class ReadWriteRegister(MultiRegister):
         for reader, elements, _ in versions.reads:
             if not all(map(writers.__contains__, distinct_items(elements))):
                 value = next(value for value in elements if distinct(value) not in writers)
-                reason = f"{short_text(value)} is read, but no transaction writes it"
-                if failed := self._failed_writes.get(distinct((calls[reader].operation.key, versions.key, value))):
-                    reason = failed_write_text(value, failed)
+                reason = f"{short_text(value)} is read, but no committed transaction writes it"
                 yield KeyAnomaly("G1a", reason, (reader,))
             writer = writers[distinct(elements[-1])] if elements else INITIAL
             if writer != INITIAL and level != READ_UNCOMMITTED and not same(elements[-1], versions.writes[writer][-1]):
@@ -303,12 +299,12 @@ class ListAppend(ReadWriteRegister):
         has_own = not own or same(before_own + own, items)
         return has_own and versions.add_read(VersionRead(reader, before_own, own if may_differ else ()), may_differ)
 
-    def _find_writers(self, versions: Versions, calls: Sequence[ClientCall], level: str) -> Iterator[KeyAnomaly]:
+    def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
         """Match reads with their writers, derive the order of the appends, and yield any anomalies.
 
         The longest read shows the order, and every other read must be a prefix of it.
         """
-        yield from super()._find_writers(versions, calls, level)
+        yield from super()._find_writers(versions, level)
         lists = [(read.reader, read.elements + read.own) for read in versions.reads]
         longest_reader, longest = max(lists, key=lambda pair: len(pair[1]), default=(INITIAL, ()))
         order = distinct_items(longest)
