@@ -194,6 +194,7 @@ async function search(event) {
 
 fill("help", "↑ and ↓ choose the next step, and Enter takes it. ← and → go back and forward. R takes a random step, and P plays and pauses.");
 fill("goals", (page.goals ?? []).map((value) => el("option", { value })));
+if (page.goals?.length) byId("condition").setAttribute("placeholder", `e.g. ${page.goals[0]}`);
 byId("search").hidden = byId("random").hidden = false;
 byId("play").onclick = () => play(!isPlaying);
 byId("random").onclick = randomStep;

@@ -112,7 +112,8 @@ function serverTable(page, steps) {
       el("th", { scope: "col", class: "log", "aria-label": "log" }, "log", last > 0 && numbers))),
     el("tbody", {},
       processRows(page, steps, (old, now, lane) => [
-        el("td", { class: "role" }, isDown(now) ? el("b", {}, "down") : compared(old.role, now.role)),
+        el("td", { class: "role" }, isDown(now) ? el("b", {}, "down") : compared(old.role, now.role),
+          !isDown(now) && isInLivenessTest(page, steps) && page.absent.includes(page.lanes[lane]) && el("b", {}, " cut off")),
         el("td", {}, compared(old.term, now.term)),
         el("td", {}, compared(old.vote ?? "–", now.vote ?? "–")),
         log(old, now, lane),

@@ -214,6 +214,8 @@ def test_a_loop_is_drawn_and_reopens_in_the_explorer(
 @pytest.mark.slow
 def test_two_leaders_are_found_in_a_mutant_and_not_in_raft(page: Page, url: str) -> None:
     page.goto(url)
+    example = page.get_by_label("Take me there").get_attribute("placeholder")
+    assert example == "e.g. two leaders in one term"
     assert "no path leads there" in search(page, "two leaders")
     assert "invalid condition" in search(page, "__import__('os')")
     with served("--mutant half-rounded-down") as mutant:
@@ -371,5 +373,6 @@ def test_the_page_of_a_stall_shows_lost_messages_and_calls_no_running_server_dow
     page.keyboard.press("ArrowRight")
     expect(page.locator("#servers .down")).to_have_count(0)
     expect(page.locator("body")).to_contain_text("server 2 stays cut off")
+    expect(page.locator("#servers .role", has_text="cut off")).to_have_count(1)
     expect(page.locator("#lost-messages")).to_contain_text(newest)
     expect(page.locator("#messages li", has_text=newest)).to_have_count(0)
