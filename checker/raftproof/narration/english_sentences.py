@@ -7,14 +7,18 @@ The sentences for inputs of the model, such as a crash, a read or a leadership t
 `raftproof.checking.raft.notation`: properties quote them too, and may not import this package.
 """
 
+from collections.abc import Mapping
 from typing import Literal
 
-from raftproof.common.wording import listed, server_phrase
+from raftproof.common.wording import counted, listed, server_phrase
 from raftproof.narration.records import NarratedStep, ShownState
 from raftproof.oracle import trace_format as trace
 
 LogView = Literal["exact", "applied", "unrelated"]
 """How to interpret a step's displayed log: as the message's effect, as only the applied entries, or as unrelated."""
+
+TracedLog = Mapping[int, trace.TracedEntry]
+"""The known entries of a log, by their index."""
 
 
 def entries_text(first: int, last: int) -> str:
@@ -60,12 +64,12 @@ def add_sentence(
     told: NarratedStep,
     before: ShownState,
     step: trace.TraceStep,
-    applies_later: bool = False,
+    log: TracedLog | None = None,
     log_view: LogView = "exact",
 ) -> None:
     """Reword a step that handles a message or a timeout, so that it names the effect, such as "votes for s1".
 
-    With `applies_later`, a follower is said to apply entries only if the step reports that.
+    With `log`, the server's entries after the step, a follower is said to apply entries only if the step reports that.
     """
     after = told.state
     is_elected = after.role == "leader" and (before.role, before.term) != ("leader", after.term)
@@ -80,7 +84,7 @@ def add_sentence(
     elif step.message:
         told.text = received_text(before, after, step.message, step, log_view)
     else:
-        told.text = unprompted_text(before, step, applies_later) or told.text
+        told.text = unprompted_text(before, step, log) or told.text
         if told.text == trace.EVENTS["other"] and step.sends:
             told.text = sent_text(step.sends)
     told.text, because, reason = told.text.partition(": it ")  # the reason for a refusal stays at the end
@@ -91,18 +95,20 @@ def add_sentence(
         if has_led and not is_elected and step.message and trace.acknowledged_index(step.message) is not None:
             told.text = f"commits {entries} after an acknowledgement {origin_text(step.message, after.term)}"
         else:
-            effect = f"commits {entries}" if commits or applies_later else f"applies {entries}"
-            if applies_later and not commits and step.applied and step.applied.entries:
-                effect = applied_text(step.applied)
+            effect = f"commits {entries}" if commits or log is not None else f"applies {entries}"
+            if log is not None and not commits and step.applied and step.applied.entries:
+                effect = applied_text(step.applied, log, after.last)
             told.text = f"{told.text} and {effect}" if told.text else effect
     told.text += ending_text(before, step, is_elected) + because + reason
     told.is_key = is_elected or commits or step.event == "propose" or told.kind == "crash"
 
 
 def origin_text(message: trace.Message, term: int) -> str:
-    """Name the sender of a message, and the message's term if it is older than the receiver's `term`."""
-    old_term = f", sent in the old term {message.term}" if 0 < message.term < term else ""
-    return f"from {server_phrase(message.sender)}{old_term}"
+    """Name the sender of a message, and the message's term if it differs from the receiver's `term`."""
+    sender = f"from {server_phrase(message.sender)}"
+    if message.term in (0, term):
+        return sender
+    return f"{sender}, sent in {'the old ' * (message.term < term)}term {message.term}"
 
 
 def ending_text(before: ShownState, step: trace.TraceStep, is_elected: bool) -> str:
@@ -118,7 +124,7 @@ def ending_text(before: ShownState, step: trace.TraceStep, is_elected: bool) -> 
     return f"{text} (timer: {step.timer})" if step.timer and (step.event == "timeout" or not step.failed_call) else text
 
 
-def unprompted_text(before: ShownState, step: trace.TraceStep, applies_later: bool) -> str:
+def unprompted_text(before: ShownState, step: trace.TraceStep, log: TracedLog | None) -> str:
     """Describe a step that receives no message, such as a timeout. Return "" if its default description is better."""
     if step.failed_call and step.event != "timeout":
         return f"sees that {failed_call_text(step)}"
@@ -135,8 +141,8 @@ def unprompted_text(before: ShownState, step: trace.TraceStep, applies_later: bo
         if asks:
             return f"asks again for votes in term {term}" if role == "candidate" else f"asks for votes as a {role}"
         return "times out, but starts no election"
-    if applies_later and is_timer and step.applied and step.applied.entries:
-        return applied_text(step.applied)
+    if log is not None and is_timer and step.applied and step.applied.entries:
+        return applied_text(step.applied, log, step.state.last)
     return ""
 
 
@@ -148,8 +154,36 @@ def sent_text(sends: tuple[trace.Message, ...], with_terms: bool = False) -> str
     return "sends " + ", and ".join(f"{text} to {listed(sorted(names))}" for text, names in addressees.items())
 
 
-def applied_text(applied: trace.LogChange) -> str:
-    return f"applies {entries_text(applied.keep + 1, applied.keep + len(applied.entries))}"
+def escaped_text(sends: tuple[trace.Message, ...], crashes: bool) -> str:
+    """Return the end of a sentence whose step sends a wrong message, or `crashes` after it has sent a message."""
+    return f"; {'before the crash, ' * crashes}it {sent_text(sends, with_terms=True)}" if sends else ""
+
+
+def applied_text(applied: trace.LogChange, log: TracedLog, last: int) -> str:
+    """Name the applied entries by their indexes in a log that ends at `last`.
+
+    A step only lists what the state machine gets, so the positions in that list hide a skipped or repeated entry.
+    """
+    spans: list[range] = []
+    foreign = 0
+    expected = applied.keep + 1
+    for entry in applied.entries:
+        known = log.get(expected, entry)
+        lacks_data = entry.data is None and entry.term == known.term and entry not in log.values()
+        is_expected = expected <= last and (entry == known or lacks_data)
+        indexes = [expected] if is_expected else [index for index, logged in log.items() if logged == entry]
+        if not indexes:
+            foreign += 1
+            expected += 1
+            continue
+        _, index = min((abs(index - expected), index) for index in indexes)
+        first = spans.pop().start if spans and spans[-1].stop == index else index
+        expected = index + 1
+        spans.append(range(first, expected))
+    parts = [entries_text(span[0], span[-1]) for span in spans]
+    if foreign:
+        parts.append(f"{counted(foreign, 'entry', 'entries')} that its log does not show")
+    return f"applies {listed(parts)}"
 
 
 def failed_call_text(step: trace.TraceStep) -> str:

@@ -106,6 +106,12 @@ class PlacedEntry(LogEntry):
     configuration: TraceConfiguration | None
 
 
+ACTIONS_THAT_SEND = frozenset(
+    ["RequestVote", "RequestPreVote", "HandleRequestPreVote", "AppendEntries", "AcknowledgeCommitted", "TellCommitted"]
+)
+"""The actions of the specification that only send a message, so that the message is wrong if they are violated."""
+
+
 class StepViolation(Exception):  # noqa: N818 - a result of the judgement, not an error
     """Raised when an action is not possible, or a property is violated.
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from raftproof.narration.english_sentences import add_sentence
+from raftproof.narration.english_sentences import add_sentence, applied_text
 from raftproof.narration.records import NarratedStep, ShownEntry, ShownState
 from raftproof.oracle import trace_format as trace
 
@@ -65,3 +65,26 @@ def test_only_its_answer_decides_a_pre_vote(sends: tuple[trace.Message, ...], pe
 def test_a_step_without_an_input_says_what_it_sends() -> None:
     sends = tuple(trace.Other("Hello", sender="1", to=to, term=1) for to in "23")
     assert sentence_of(FOLLOWER, "other", sends=sends) == "sends a Hello message to server 2 and server 3"
+
+
+@pytest.mark.parametrize(
+    ("commands", "text"),
+    [
+        ("ab", "entries 1 to 2"),
+        ("ac", "entry 1 and entry 3"),
+        ("aa", "entry 1 and entry 1"),
+        ("c", "entry 3"),
+        ("x", "1 entry that its log does not show"),
+    ],
+)
+def test_an_applied_entry_has_its_index_in_the_log(commands: str, text: str) -> None:
+    log = {index: trace.TracedEntry(1, data) for index, data in enumerate("abc", 1)}
+    applied = trace.LogChange(0, tuple(trace.TracedEntry(1, data) for data in commands))
+    assert applied_text(applied, log, last=3) == f"applies {text}"
+
+
+def test_a_server_that_only_changes_its_role_starts_no_election() -> None:
+    state = trace.TraceState(term=0, vote=None, role="candidate", commit=0, last=0)
+    told = NarratedStep(0, "input", "", "", ShownState("candidate", 0))
+    add_sentence(told, ShownState("follower", 0), trace.TraceStep(server="1", event="timeout", state=state))
+    assert told.text == "becomes a candidate, but stays in term 0"

@@ -12,12 +12,14 @@ import pytest
 from examples.libraries.faulty import FAULTS
 from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
-from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun
+from raftproof.judging.adapter.protocol import Adapter, ClusterEvent, ClusterSetup
+from raftproof.judging.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
+from raftproof.judging.adapter.reproductions.ingredients import actual_ingredients
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.saved_schedules import saved_schedule
 from raftproof.judging.judgement import Violation
 from raftproof.judging.report.narrators.schedules import narrate_schedule
+from raftproof.narration.terminal_layout import server_lines
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.actions import ACTIONS
 from tests.checker.judging.adapter.adapters import Ask, Changed, lying, mutant, random_run
@@ -43,6 +45,32 @@ def has_stored(step: NumberedStep, sender: str) -> bool:
 def term_at(step: NumberedStep, index: int) -> int | None:
     return step.old_log[index - 1].term if 0 < index <= len(step.old_log) else None
 
+
+def has_applied(step: NumberedStep, entries: str) -> bool:
+    spans = re.findall(r"entr\w+ (\d+)(?: to (\d+))?", entries)
+    named = [entry for first, last in spans for entry in step.log[int(first) - 1 : int(last or first)]]
+    return named == [entry for entry in step.reported.applied.entries if entry in step.log]
+
+
+def configurations(steps: list[NumberedStep]) -> list[msg.TraceConfiguration]:
+    return [entry.configuration for step in steps for entry in step.log if entry.configuration]
+
+
+def accepted(steps: list[NumberedStep], event: str) -> list[NumberedStep]:
+    return [step for step in steps if step.reported and step.reported.event == event and not step.reported.refused]
+
+
+INGREDIENTS: dict[str, Callable[[list[NumberedStep]], object]] = {
+    "a membership change": configurations,
+    "a learner": lambda steps: any(members.learners for members in configurations(steps)),
+    "a demotion": lambda steps: any(members.learners for members in configurations(steps)),
+    "joint consensus": lambda steps: any(members.outgoing for members in configurations(steps)),
+    "a restart": lambda steps: accepted(steps, "start"),
+    "a snapshot": lambda steps: any(step.after.commit for step in accepted(steps, "compact")),
+    "a transfer": lambda steps: any(step.sends or step.after.role == "leader" for step in accepted(steps, "transfer")),
+    "a read at a follower": lambda steps: any(step.before.role != "leader" for step in accepted(steps, "read")),
+}
+"""What an ingredient claims about the steps of its run."""
 
 CLAIMS: dict[str, Callable[..., object]] = {
     r"becomes leader of term (\d+)": lambda step, term: (
@@ -76,9 +104,8 @@ CLAIMS: dict[str, Callable[..., object]] = {
     r"commits entr\w+ (?:\d+ to )?(\d+)": lambda step, last: (
         step.before.commit < step.after.commit == int(last) <= step.after.last
     ),
-    r"applies entr\w+ (\d+)": lambda step, first: (
-        step.reported.applied.entries[0] == step.log[int(first) - 1] or step.reported.applied.entries[0] not in step.log
-    ),
+    r"applies (entr[^;(]*)": has_applied,
+    r"but applies nothing": lambda step: not step.reported.applied,
 }
 """What a phrase claims about its step."""
 
@@ -96,11 +123,27 @@ def erratic(seed: int) -> Adapter:
     return Changed(change)
 
 
+def forgetful(seed: int) -> Adapter:
+    """Return the reference, but if a step applies several entries, the state machine misses one of them."""
+    random = Random(seed)
+
+    def change(request: Any, ask: Ask) -> Any:
+        answer = ask(request)
+        for step in answer["steps"]:
+            entries = step.get("applied", {}).get("entries", [])
+            if len(entries) > 1:
+                del entries[random.randrange(len(entries) - 1)]
+        return answer
+
+    return Changed(change)
+
+
 def faulty_runs() -> Iterator[AdapterCluster]:
     adapters = [
         *map(lying, FAULTS),
+        *map(forgetful, range(sized(5, 50))),
         *map(erratic, range(sized(30, 300))),
-        *map(mutant, sized([*list(MUTANTS)[::6], "commit-beyond-match"], MUTANTS)),
+        *map(mutant, sized([*list(MUTANTS)[::6], "commit-beyond-match", "snapshot-not-restored"], MUTANTS)),
     ]
     for seed, adapter in enumerate(adapters):
         with suppress(*END_OF_RUN):
@@ -119,6 +162,9 @@ def test_the_sentences_of_faulty_runs_are_true() -> None:
                 if claim := re.search(phrase, told.text):
                     assert is_true(step, *claim.groups()), f"{told.text!r} is not true of {step.reported}"
                     checked[phrase] += 1
+        for end in {*range(5, len(cluster.executed), 5), len(cluster.executed)}:
+            for name in actual_ingredients(FinishedRun(cluster), end) & INGREDIENTS.keys():
+                assert INGREDIENTS[name]([step for step in numbered if step.request <= end]), name
         if cluster.violation and (claim := re.search(r"(\d) and (\d) both lead term (\d+)", cluster.violation.reason)):
             leaders = {step.server for step in steps if (step.after.role, step.after.term) == ("leader", int(claim[3]))}
             assert leaders == {claim[1], claim[2]}
@@ -126,3 +172,29 @@ def test_the_sentences_of_faulty_runs_are_true() -> None:
             names = set(re.findall(r"\w+", deviation.first.reason)) - {"AppendEntries", "RequestVote"}
             assert names.isdisjoint(ACTIONS), deviation.first.reason
     assert len(checked) >= len(CLAIMS) - 2, f"too few kinds of sentences occurred: {checked}"
+
+
+@pytest.mark.slow
+def test_a_server_is_called_down_only_if_it_has_crashed() -> None:
+    def ignores_writes(request: Any, ask: Ask) -> Any:
+        return {"steps": []} if request["do"] == "propose" else ask(request)
+
+    words = set()
+    for seed in range(sized(4, 100)):
+        adapter = Changed(ignores_writes)
+        earlier = random_run(adapter, ClusterSetup(seed=seed), 30)
+        absent = "3"
+        crash = [ClusterEvent(earlier.events[-1].number + 1, "crash", absent)] * (seed % 2)
+        run = replay(adapter, Schedule(earlier.setup, (*earlier.events, *crash), (absent,)))
+        if run.stall is None:
+            continue
+        end = run.stall.loop.stop
+        steps = number_steps(run.cluster, end, run.stall)
+        narration = narrate_schedule(saved_schedule(run, end, Violation("", "", "", ""), steps, {}))
+        word = "down" if absent in run.cluster.crashed else "cut off"
+        assert word in next(line for line in server_lines(narration) if f"server {absent}" in line)
+        assert all(f"stays {word}" in step.heading for step in narration.steps if "faults end" in step.heading)
+        assert f"a server that stays {word}" in actual_ingredients(run, end)
+        assert word != "down" or all(step.server != absent for step in steps if step.request > run.stall.start)
+        words.add(word)
+    assert words == {"down", "cut off"}

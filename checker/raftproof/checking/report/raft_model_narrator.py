@@ -38,7 +38,7 @@ from raftproof.checking.report.model_narrator import Narrator, note_if_false
 from raftproof.common.errors import ModelError
 from raftproof.common.wording import listed, name_the_server, requirement_text, sentence
 from raftproof.model import Property, Step, System, always_step
-from raftproof.narration.english_sentences import add_sentence, message_text
+from raftproof.narration.english_sentences import add_sentence, escaped_text, message_text
 from raftproof.narration.records import (
     Cause,
     NarratedStep,
@@ -49,7 +49,7 @@ from raftproof.narration.records import (
     ShownState,
 )
 from raftproof.oracle.action_sequence import USUAL_ACTION_OF
-from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.actions import ACTIONS_THAT_SEND, StepViolation
 from raftproof.oracle.trace_format import Message, TraceStep
 from raftproof.proving.flexible_quorums import flexible_quorums
 from raftspec.proof import RAFT
@@ -172,7 +172,8 @@ class RaftNarrator(Narrator):
         step: Any = transition.step
         told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
         forbidden = next((note for note in told.notes if note.property == REFINEMENT_NAME), None)
-        if forbidden and (violation := self._refinement.violation(node, input, step)):
+        violation = self._refinement.violation(node, input, step) if forbidden else None
+        if forbidden and violation:
             forbidden.text = deviation_text(violation)
         # Every new leader initializes these fields in the same way, so they matter only if Raft forbids the step.
         if not forbidden and told.state.role == core.Role.LEADER.value != node.server.role.value:
@@ -190,9 +191,19 @@ class RaftNarrator(Narrator):
             is_stale = isinstance(given, core.Receive) and given.message.term < node.server.current_term
             if is_stale and step.state == node and not told.notes:
                 told.is_minor = True
-        for output in step.outputs:
-            if isinstance(output, core.ReadReady):
-                told.text += f"; it answers read {output.request_id}"
+        reads = (output for output in step.outputs if isinstance(output, core.ReadReady))
+        told.text += "".join(f"; it answers read {read.request_id}" for read in reads)
+        crashes = node.crash_after is not None
+        if crashes or (violation and violation.action in ACTIONS_THAT_SEND):
+            told.text += escaped_text(self._sends(told.lane, step.outputs), crashes)
+
+    def _sends(self, sender: int, outputs: Sequence[core.Output]) -> tuple[Message, ...]:
+        sends = (output for output in outputs if isinstance(output, core.Send))
+        records = [trace_encoding.message_record(self._names, sender, send.to, send.message) for send in sends]
+        try:
+            return msgspec.convert(records, tuple[Message, ...])
+        except msgspec.ValidationError:  # wrong rules may send anything
+            return ()
 
     def add_evidence(self, note: Note, state: GlobalState, earlier: Sequence[NarratedStep]) -> None:
         if note.property == REFINEMENT_NAME:

@@ -64,7 +64,9 @@ def describe_input(event: ClusterEvent, message: Message | None, peer_prefix: st
     elif event.do == "change":
         text += f" remove {member}" if event.to == "removed" else f" make {member} a {event.to}"
     elif event.do == "change_voters":
-        text += f" add {in_braces(frozenset(event.add))} and remove {in_braces(frozenset(event.remove))}"
+        parts = {"add": event.add, "remove": event.remove}
+        wanted = [f"{verb} {in_braces(frozenset(servers))}" for verb, servers in parts.items() if servers]
+        text += f" {listed(wanted) or 'keep its voters'}"
     elif event.do in ("transfer", "unreachable"):
         text += f" {member}"
     if event.hears_leader:
@@ -143,7 +145,7 @@ def acknowledgements_of(step: TraceStep) -> list[str]:
 
 def outputs_of(step: TraceStep) -> Iterator[str]:
     if step.applied and step.event == "other":
-        yield f"applies entries up to {step.applied.keep + len(step.applied.entries)}"
+        yield f"has applied {counted(step.applied.keep + len(step.applied.entries), 'entry', 'entries')}"
     for answer in step.answers:
         yield f"answers {answer.read} with {counted(answer.applied, 'entry', 'entries')} applied"
     yield from acknowledgements_of(step)

@@ -13,7 +13,6 @@ from raftproof.judging.adapter.baseline.file_format import is_accepted, severity
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.protocol import StackFrame
 from raftproof.judging.adapter.reproductions.apply_and_read_causes import UNGUARDED
-from raftproof.judging.adapter.reproductions.ingredients import SERVER_DOWN
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import AdapterJudgement, KitSearch, SweepCoverage
 from raftproof.judging.findings.deduplication import Finding, own_mistake
@@ -100,7 +99,8 @@ def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> Show
         details={
             "found_by": found.found_by,
             "servers": saved.servers,
-            "down": saved.down,
+            "down": None if saved.down is None else saved.absent.get("down", []),
+            "cut_off": saved.absent.get("cut off", []),
             "events": saved.events,
             "obstacle": found.obstacle or None,
             "turning_point": found.turning_point,
@@ -146,7 +146,7 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
     else:
         yield from cause_facts(found)
     if found.needs and (found.symptom.kind != "deviation" or judgement.entries):
-        yield ReportRow("involves", ingredients_text(found))
+        yield ReportRow("involves", listed(found.needs))
     if difference := difference_from_entries(found, judgement):
         yield ReportRow("new", difference)
     if found.symptom.kind == "stall":
@@ -217,12 +217,6 @@ def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterato
     yield ReportRow("accept", f"with --write-baseline FILE, or everywhere with --allow {guard}")
 
 
-def ingredients_text(found: Reproduction) -> str:
-    """List the ingredients of a finding. Baselines have one name for an absent server, even if it has not crashed."""
-    absent = SERVER_DOWN if "down" in found.saved.absent else "a server that stays cut off"
-    return listed([absent if name == SERVER_DOWN else name for name in found.needs])
-
-
 def reason_of(found: Reproduction) -> str:
     violation = found.violation
     if found.symptom.kind == "stall":
@@ -240,7 +234,7 @@ def is_guard(found: Reproduction) -> bool:
 
 
 def variant_text(found: Reproduction) -> str:
-    needs = f", with {ingredients_text(found)}" if found.needs and not is_guard(found) else ""
+    needs = f", with {listed(found.needs)}" if found.needs and not is_guard(found) else ""
     return f"{found.title}{needs} ({counted(len(found.saved.numbered_steps), 'step')})"
 
 

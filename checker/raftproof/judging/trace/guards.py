@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from raftproof.common.errors import UsageError, known_name
 from raftproof.oracle.action_sequence import CHANGED_BY, USUAL_ACTION_OF
-from raftproof.oracle.actions import ACTIONS, MEANINGS, StepViolation
+from raftproof.oracle.actions import ACTIONS, ACTIONS_THAT_SEND, MEANINGS, StepViolation
 from raftspec import properties
 
 
@@ -160,6 +160,20 @@ def all_guards() -> Iterator[JudgedGuard]:
 
 
 GUARDS = {guard.name: guard for guard in all_guards()}
+
+GUARDS_OF_SENDS = frozenset(guard.name for guard in GUARDS.values() if guard.action in ACTIONS_THAT_SEND) | {
+    "acknowledge-before-the-write",
+    "acknowledge-unmatched-entries",
+    "campaign-before-the-write",
+    "fetch-with-another-log",
+    "lead-before-the-write",
+    "refuse-in-another-term",
+    "send-in-another-term",
+    "vote-before-the-write",
+    "vote-in-another-term",
+    "vote-unasked",
+}
+"""The guards that a step breaks by sending a message, which reports then show."""
 
 
 def guard_of(violation: StepViolation) -> JudgedGuard:

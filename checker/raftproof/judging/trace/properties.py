@@ -396,21 +396,21 @@ class SafetyProperties:
             reason = f"the state machine has {counted(had, 'entry', 'entries')}, but continues after entry {keep}"
             raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
         if last > after.commit_index:
-            reason = f"it applies entry {last}, but its commit index is {after.commit_index}"
+            reason = f"{has_applied(last)}, but its commit index is {after.commit_index}"
             raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
         if last > after.log.last:
-            reason = f"it applies entry {last}, but its log ends at {after.log.last}"
+            reason = f"{has_applied(last)}, but its log ends at {after.log.last}"
             raise violation(properties.STATE_MACHINE_SAFETY, reason)
         for index, entry in enumerate(step.applied.entries, keep + 1):
             if entry.term != after.log.term_at(index) or entry.configuration != after.log.change_at(index):
                 logged = after.log.entry(index)
                 applied = LogEntry(entry.term, entry.configuration)
-                reason = f"at index {index}, it applies {applied}, but its log has {logged}"
+                reason = f"it applies {applied} in place of entry {index}, which is {logged}"
                 raise violation(properties.STATE_MACHINE_SAFETY, reason)
             entry_id = EntryId(index, entry.term)
             data = self._data_of(entry_id)
             if entry.data != data and not (None in (entry.data, data) and excuse_missing_data(entry_id, entry.data)):
-                reason = f"at index {index}, it applies {entry.data!r}, but its log has {data!r}"
+                reason = f"it applies {data_text(entry.data)} in place of entry {index}, which is {data_text(data)}"
                 raise violation(properties.STATE_MACHINE_SAFETY, reason)
         self._applied[step.server] = last
 
@@ -485,3 +485,12 @@ def check_installed(
     if committed is not None and not members.has_voters_of(committed):
         reason = f"a snapshot installs the members {members} at {snapshot.index}, but {committed} were committed there"
         raise violation(properties.STATE_MACHINE_SAFETY, reason)
+
+
+def has_applied(count: int) -> str:
+    """Give a number and no index, since the state machine may have got an entry twice."""
+    return f"it has applied {counted(count, 'entry', 'entries')}"
+
+
+def data_text(data: str | None) -> str:
+    return "a no-op" if data is None else repr(data)

@@ -10,9 +10,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from raftproof.common.wording import counted
+from raftproof.common.wording import counted, listed
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.trace.acknowledged_writes import AcknowledgedWrites
+from raftproof.judging.trace.guards import GUARDS_OF_SENDS
 from raftproof.judging.trace.late_messages import ServerPast, possible_disks, undo_steps
 from raftproof.judging.trace.linearizable_reads import LinearizableReads
 from raftproof.judging.trace.missing_servers import MissingServers
@@ -66,6 +67,7 @@ class SafetyValidator:
         self.client_writes = AcknowledgedWrites(is_recording)
         self._snapshots = DuplicatingNetwork()
         self._pasts = defaultdict[str, ServerPast](ServerPast)
+        self._last_sends: dict[str, tuple[msg.Message, ...]] = {}
         self._remembers_past = True
         self._first_term = 0
         self._line = 0
@@ -90,9 +92,26 @@ class SafetyValidator:
         try:
             self._judge(step, before)
         except StepViolation as violation:
-            return described(violation, step, before, self.checked + 1, self._line)
+            return self._described(violation, step, before, self.checked + 1)
+        if step.sends and step.event != "start":
+            self._last_sends[step.server] = step.sends
         self.checked += 1
         return None
+
+    def _described(
+        self, violation: StepViolation, step: msg.TraceStep, before: SpecServer | None, number: int
+    ) -> Violation:
+        """Turn a StepViolation into a `Violation` for the report. Name the message that matters, if it is a sent one."""
+        where = f"step {number:,}" + (f" (line {self._line:,})" if self._line else "")
+        remark = ""
+        if step.sends and violation.guard in GUARDS_OF_SENDS:
+            remark = f", and sends {messages_text(step.sends)}"
+        if step.event == "start" and (escaped := self._last_sends.get(step.server)):
+            remark += f"; before the crash, it last sent {messages_text(escaped)}"
+        known = before.described() if before else {}
+        return Violation(
+            where, f"{step}{remark}", violation.action, violation.reason, known, reported(step), violation.precondition
+        )
 
     def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
         """Check one step, and raise StepViolation if it is wrong. `before` is None for a server's first step."""
@@ -345,15 +364,12 @@ def without_id(message: msg.Message) -> msg.Message:
     return message if message.id is None else replace(message, id=None)
 
 
-def described(
-    violation: StepViolation, step: msg.TraceStep, before: SpecServer | None, number: int, line: int
-) -> Violation:
-    """Turn a StepViolation into a `Violation` for the report. `line` is 0 if the step is not from a file."""
-    where = f"step {number:,}" + (f" (line {line:,})" if line else "")
-    known = before.described() if before else {}
-    return Violation(
-        where, str(step), violation.action, violation.reason, known, reported(step), violation.precondition
-    )
+def messages_text(sends: Sequence[msg.Message]) -> str:
+    """Describe sent messages with their terms and receivers. A broadcast is named once."""
+    receivers = defaultdict[str, list[str]](list)
+    for message in sends:
+        receivers[message.content_text()].append(f"server {message.to}")
+    return ", and ".join(f"{content} to {listed(names)}" for content, names in receivers.items())
 
 
 def reported(step: msg.TraceStep) -> dict[str, Any]:

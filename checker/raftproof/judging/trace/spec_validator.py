@@ -31,7 +31,7 @@ from raftproof.judging.trace.network import MAX_REMEMBERED, NETWORKS, Duplicatin
 from raftproof.judging.trace.pending_writes import DiskGuarantees, own_count
 from raftproof.judging.trace.properties import SafetyMonitorState, Vote
 from raftproof.judging.trace.read_quorums import ReadConfirmations
-from raftproof.judging.trace.safety_only_validator import SafetyValidator, described, without_id
+from raftproof.judging.trace.safety_only_validator import SafetyValidator, without_id
 from raftproof.judging.trace.statistics import TraceDetails
 from raftproof.judging.trace.voters import last_change_of_voters
 from raftproof.model import Network
@@ -216,7 +216,7 @@ class TraceValidator(SafetyValidator):
 
     def _deviation(self, false_guard: FalseGuard) -> Deviation:
         guard, violation, step, before, number = false_guard
-        first = described(violation, step, before, number, self._line)
+        first = self._described(violation, step, before, number)
         return Deviation(first, guard.name, guard.is_needed, 1, guard.name in self._allowed)
 
     def _note_deviation(self, violation: StepViolation) -> None:

@@ -18,6 +18,7 @@ from raftproof.common.wording import find_name, printable
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
+from raftproof.judging.adapter.reproductions.ingredients import KINDS_OF_CHANGE
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, problem_of_schedule
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm
@@ -153,6 +154,7 @@ def replace_schedules(path: Path, text: str, renewed: Mapping[int, Reproduction]
 
 def entry_text(found: Reproduction) -> str:
     symptom, cause, needs, *_ = found.pattern
+    needs -= KINDS_OF_CHANGE.difference(found.needs)  # such as a demotion that the library has not made
     fields = {"reason": "", "symptom": str(symptom), "cause": sorted(cause), "needs": sorted(needs)}
     lines = [f"[[known]]  # {printable(found.title)}"]
     lines += [f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in fields.items()]

@@ -19,7 +19,6 @@ from raftproof.judging.adapter.reproductions.ingredients import (
     SINGLE_VOTER,
     ingredients_of,
     sizes_in,
-    unfulfilled_requests,
 )
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
@@ -49,8 +48,6 @@ class FailurePattern(NamedTuple):
             store them, so its patterns have None, which matches all kinds.
         sizes: Those `needs` that describe the number of voters, and that hold in the deviating steps themselves.
             Another run must have them in such a step too, and not merely before or after a membership change.
-        requested: The ingredients that the run only asks for, such as a demotion that the library does not make.
-            Baselines of version 0.2.0 list them as `needs`.
     """
 
     symptom: Symptom
@@ -58,7 +55,6 @@ class FailurePattern(NamedTuple):
     needs: frozenset[str]
     mistakes: frozenset[Mistake] | None = None
     sizes: frozenset[str] = frozenset()
-    requested: frozenset[str] = frozenset()
 
     @property
     def signature(self) -> Signature:
@@ -74,8 +70,7 @@ class FailurePattern(NamedTuple):
 
     def _is_covered_by(self, known: "FailurePattern") -> bool:
         has_cause = known.cause in (self.cause, ANY_CAUSE) and known.mistakes in (self.mistakes, None)
-        has_needs = known.needs <= self.needs | self.requested and known.sizes <= self.sizes
-        return known.symptom == self.symptom and has_cause and has_needs
+        return known.symptom == self.symptom and has_cause and known.needs <= self.needs and known.sizes <= self.sizes
 
 
 def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePattern:
@@ -83,8 +78,6 @@ def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePatter
     executed = run.cluster.executed[:length]
     down = run.stall.down if run.stall and not symptom.deviation else None
     needs = ingredients_of(run.cluster.setup, executed, down) - {MODES["ticks"].title}  # only how time has passed
-    requested = needs & unfulfilled_requests(run.cluster.setup, executed) if MEMBERSHIP_CHANGE in needs else frozenset()
-    needs -= requested
     if symptom.kind == "panic":  # one assertion may catch many bugs, but no argument tells which deviation led there
         unsafe = (deviation for event in executed for deviation in event.deviations if deviation.is_unsafe)
         needs |= {
@@ -96,11 +89,11 @@ def pattern_of(run: FinishedRun, symptom: Symptom, length: int) -> FailurePatter
             mistakes = mistakes_of(causes, steps)
             sizes = sizes_in(run.cluster, (step for step in steps if step.number in dict(causes)))
             guards = frozenset(mistake.guard for mistake in mistakes)
-            return FailurePattern(symptom, guards, needs, mistakes, needs & sizes, requested)
+            return FailurePattern(symptom, guards, needs, mistakes, needs & sizes)
     sizes = needs & {EVEN_VOTERS, SINGLE_VOTER} if symptom.requirement in GUARDS else frozenset()
     if sizes and MEMBERSHIP_CHANGE in needs:
         sizes &= sizes_in(run.cluster, (step for step in number_steps(run.cluster, length) if step.request == length))
-    return FailurePattern(symptom.broad, frozenset(cause_of(run, symptom)), needs, None, sizes, requested)
+    return FailurePattern(symptom.broad, frozenset(cause_of(run, symptom)), needs, sizes=sizes)
 
 
 def mistakes_of(causes: Iterable[DeviatingStep], steps: Sequence[NumberedStep]) -> frozenset[Mistake]:

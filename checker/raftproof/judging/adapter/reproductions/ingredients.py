@@ -1,7 +1,8 @@
 """The *ingredients* of a run are its unusual events and settings, such as a restart, a snapshot or a library option.
 
 Shrinking removes the ingredients that a bug does not need, so the remaining ones help to tell bugs apart. Baselines
-store their names.
+store their names. Both deal with what a schedule asks for, since even a request that the library refuses can trigger a
+bug. A report lists only what has happened: see `actual_ingredients`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -10,9 +11,9 @@ from msgspec.structs import replace
 
 from raftproof.judging.adapter.cluster import AdapterCluster, Executed
 from raftproof.judging.adapter.protocol import MODES, ClusterSetup, EventKind
-from raftproof.judging.adapter.replay import Schedule
+from raftproof.judging.adapter.replay import FinishedRun, Schedule
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep
-from raftproof.oracle.trace_format import AppendEntriesResponse, InstallSnapshot, Other, TraceConfiguration
+from raftproof.oracle.trace_format import AppendEntriesResponse, InstallSnapshot, Other, TimeoutNow, TraceConfiguration
 
 RESTART = "a restart"
 MEMBERSHIP_CHANGE = "a membership change"
@@ -32,6 +33,10 @@ UNUSUAL_EVENTS: Mapping[EventKind, str] = {
 }
 
 SERVER_DOWN = "a server that stays down"
+SERVER_CUT_OFF = "a server that stays cut off"
+READ_AT_FOLLOWER = "a read at a follower"
+
+KINDS_OF_CHANGE = frozenset(["a learner", "a demotion", "joint consensus"])
 
 
 def ingredients_of(setup: ClusterSetup, run: Sequence[Executed], down: Sequence[str] | None = None) -> frozenset[str]:
@@ -53,20 +58,65 @@ def ingredients_of(setup: ClusterSetup, run: Sequence[Executed], down: Sequence[
     return frozenset(ingredients.union(*map(ingredients_of_size, sizes)))
 
 
-def unfulfilled_requests(setup: ClusterSetup, run: Sequence[Executed]) -> frozenset[str]:
-    """Return the kinds of membership change that no configuration of a run shows, even if a request asks for them."""
-    steps = (step for executed in run for step in executed.steps)
-    changes = [entry.configuration for step in steps if step.log for entry in step.log.entries if entry.configuration]
-    voters, has_demotion = set(setup.members), False
-    for members in changes:
-        has_demotion |= not voters.isdisjoint(members.learners)
-        voters |= members.voters
+def actual_ingredients(run: FinishedRun, end: int) -> frozenset[str]:
+    """Return the ingredients that the first `end` events of a run show, whatever these events have asked for."""
+    cluster, stall = run
+    executed = cluster.executed[: stall.start if stall else end]
+    requested = ingredients_of(cluster.setup, executed)
+    ingredients = set(requested - {*UNUSUAL_EVENTS.values(), READ_AT_FOLLOWER, *KINDS_OF_CHANGE})
+    ingredients.update(name for event in executed for name in effects_of_event(event))
+    if MEMBERSHIP_CHANGE in requested:  # a library may also log its initial members
+        ingredients.update(changes_in(cluster.setup, executed))
+    crashed: set[str] = set()
+    for event in (later.event for later in cluster.executed[:end]):  # the liveness test may restart a server too
+        if event.do == "restart":
+            ingredients.add(RESTART)
+            crashed.discard(event.server)
+        if event.do == "crash" or event.crash_after is not None:
+            crashed.add(event.server)
+    absent = stall.down if stall else ()
+    ingredients.update(SERVER_DOWN if server in crashed else SERVER_CUT_OFF for server in absent)
+    if crashed.difference(absent):
+        ingredients.add("a crash")
+    return frozenset(ingredients)
+
+
+def effects_of_event(executed: Executed) -> Iterator[str]:
+    """Yield the ingredients of an event that the library has acted on, other than changes and restarts."""
+    event, steps = executed.event, executed.steps
+    sends = [sent for step in steps for sent in step.sends]
+    is_accepted = bool(steps) and not any(step.refused for step in steps)
     has_happened = {
-        "a learner": any(members.learners for members in changes),
-        "a demotion": has_demotion,
-        "joint consensus": any(members.outgoing for members in changes),
+        "a snapshot": any(step.event == "compact" and step.state.commit for step in steps)
+        or any(isinstance(sent, InstallSnapshot) for sent in sends),
+        # A leader may wait for its successor to catch up, and a follower may forward the request.
+        "a transfer": (event.do == "transfer" and is_accepted and (sends or executed.before.role == "leader"))
+        or any(isinstance(sent, TimeoutNow) for sent in sends),
+        READ_AT_FOLLOWER: event.do == "read" and is_accepted and executed.before.role != "leader",
+        "a failed call": (event.do == "unreachable" and steps)
+        or any(step.failed_call and step.state != executed.before for step in steps),
+        "a failed write": event.do == "fail",
+        "a paused process": event.do == "pause",
     }
-    return frozenset(name for name, happened in has_happened.items() if not happened)
+    return (name for name, happened in has_happened.items() if happened)
+
+
+def changes_in(setup: ClusterSetup, run: Sequence[Executed]) -> Iterator[str]:
+    """Yield the kinds of membership change that the configurations in the logs of a run show."""
+    voters = set(setup.members)  # all servers that have ever been voters
+    for executed in run:
+        entries = (entry for step in executed.steps if step.log for entry in step.log.entries)
+        for members in (entry.configuration for entry in entries if entry.configuration):
+            is_requested = UNUSUAL_EVENTS.get(executed.event.do) == MEMBERSHIP_CHANGE
+            if is_requested or members.learners or members.outgoing or members.voters != set(setup.members):
+                yield MEMBERSHIP_CHANGE
+            if members.learners:
+                yield "a learner"
+            if not voters.isdisjoint(members.learners):
+                yield "a demotion"
+            if members.outgoing:
+                yield "joint consensus"
+            voters |= members.voters
 
 
 def has_refusal_during_snapshot(run: Sequence[Executed]) -> bool:
@@ -118,7 +168,7 @@ def ingredients_of_event(executed: Executed) -> Iterator[str]:
     if event.do == "change_voters":
         yield "joint consensus"
     if event.do == "read" and before.role != "leader":
-        yield "a read at a follower"
+        yield READ_AT_FOLLOWER
     if event.to == "learner" and not any(step.refused for step in steps):
         yield "a learner"
         if before.configuration and event.member in before.configuration.voters:

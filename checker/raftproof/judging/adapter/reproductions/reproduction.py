@@ -20,7 +20,7 @@ from raftproof.judging.adapter.reproductions.failure_patterns import (
     mistakes_of,
     pattern_of,
 )
-from raftproof.judging.adapter.reproductions.ingredients import ingredients_of, unfulfilled_requests, without_ingredient
+from raftproof.judging.adapter.reproductions.ingredients import actual_ingredients, without_ingredient
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
 from raftproof.judging.adapter.reproductions.saved_schedules import Mark, SavedSchedule, saved_schedule
@@ -372,13 +372,11 @@ def reproduction_of(
         turning_point = next((step.number for step in steps if turning_request <= step.request <= stall.start), None)
         marks[turning_point or 0].append(TURNING_POINT)
     length = stall.start if stall else end
-    executed = cluster.executed[:length]
-    needs = ingredients_of(cluster.setup, executed, run.schedule.down) - unfulfilled_requests(cluster.setup, executed)
     return Reproduction(
         symptom,
         violation if stall else replace(violation, where=f"step {steps[-1].number:,}"),
         causes,
-        tuple(sorted(needs)),
+        tuple(sorted(actual_ingredients(run, end))),
         saved_schedule(run, end, violation, steps, marks),
         pattern_of(run, symptom, length),
         found_by,

@@ -9,27 +9,14 @@ from raftproof.judging.adapter.reproductions.numbered_steps import Log, logs_aft
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule, SavedStep
 from raftproof.judging.adapter.schedule_labels import acknowledgements_of, describe_result, short_data
 from raftproof.judging.report.narrators.traces import MAX_ENTRIES, NEW_SERVER, MessageMatcher, add_violation
-from raftproof.judging.trace.guards import GUARDS
-from raftproof.narration.english_sentences import add_sentence, message_text, sent_text
+from raftproof.judging.trace.guards import GUARDS, GUARDS_OF_SENDS
+from raftproof.narration.english_sentences import add_sentence, escaped_text, message_text
 from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownState
 from raftproof.oracle.action_inference import is_refusal
-from raftproof.oracle.trace_format import Message, PreVote, RequestVote, TraceState, TraceStep
+from raftproof.oracle.trace_format import InstallSnapshot, Message, PreVote, RequestVote, TraceState, TraceStep
 from raftspec.properties import CATALOGUE, NO_PANIC
 
 ACTIONS_WITH_GUARDS = {guard.action for guard in GUARDS.values()} - CATALOGUE.keys()
-
-GUARDS_OF_SENDS = {
-    *(guard.name for guard in GUARDS.values() if guard.action in ("AppendEntries", "AcknowledgeCommitted")),
-    "acknowledge-before-the-write",
-    "acknowledge-unmatched-entries",
-    "ask-for-votes-as-follower",
-    "grant-pre-vote-unasked",
-    "lead-before-the-write",
-    "refuse-in-another-term",
-    "send-in-another-term",
-    "vote-before-the-write",
-    "vote-unasked",
-}
 
 
 def narrate_schedule(saved: SavedSchedule) -> Narration:
@@ -108,23 +95,28 @@ class ScheduleNarrator:
         told = NarratedStep(self._saved.servers.index(server), "input", step.input, step.input, before)
         if reported:
             self._down.discard(server)
-            reported = with_applied_indexes(reported, log)
             told.state = shown_state(reported.state, log, is_complete=True)
             told.changes = list(filter(None, [describe_result(reported, self._latest[server][0])]))
             self._latest[server] = reported.state, log
-            add_sentence(told, before, reported, applies_later=True)
-            told.text += self._addressees(reported) + client_results(reported)
+            add_sentence(told, before, reported, dict(enumerate(log, 1)))
+            told.text += self._addressees(reported) + self._unrestored(reported, before) + client_results(reported)
         elif message := self._sent.get(step.message_id):
             told.text = f"gets {message_text(message)} from {server_phrase(message.sender)}"
         told.text += step.remark
-        if reported and reported.sends and not told.text.startswith("sends") and (step.crashes or is_about_sends(step)):
-            told.text += f"; {'before the crash, ' * step.crashes}it {sent_text(reported.sends, with_terms=True)}"
+        if reported and not told.text.startswith("sends") and (step.crashes or is_about_sends(step)):
+            told.text += escaped_text(reported.sends, step.crashes)
         if step.crashes:
             told.kind, told.is_key = "crash", True
             self._down.add(server)
         told.state = self._state_of(server)  # a picture has room only for the end of a log
         told.notes = [Note("", title, text) for title, text in step.marks]
         return told
+
+    def _unrestored(self, step: TraceStep, before: ShownState) -> str:
+        """Return a clause if a server takes a snapshot's commit index, but does not hand it to its state machine."""
+        is_installed = isinstance(step.message, InstallSnapshot) and step.state.commit > before.commit
+        is_unrestored = is_installed and not step.applied and any(other.applied for other in self._saved.trace)
+        return ", but applies nothing" if is_unrestored else ""
 
     def _addressees(self, step: TraceStep) -> str:
         """Return a clause such as ", and sends only to server 2" if a heartbeat omits a voter; otherwise ""."""
@@ -137,20 +129,8 @@ class ScheduleNarrator:
 
 def is_about_sends(step: SavedStep) -> bool:
     """Return whether a step is marked for a message that it sends, which its sentence would not mention otherwise."""
-    return any(f"({guard})" in mark.title for mark in step.marks for guard in GUARDS_OF_SENDS)
-
-
-def with_applied_indexes(step: TraceStep, log: Log) -> TraceStep:
-    """Return a step whose applied entries have their indexes in `log`.
-
-    An adapter only lists what the state machine gets, so the positions in that list hide a skipped or repeated entry.
-    """
-    applied = step.applied
-    if applied is None or not applied.entries:
-        return step
-    starts = (keep for keep in range(len(log)) if log[keep : keep + len(applied.entries)] == applied.entries)
-    keep = min(starts, key=lambda keep: abs(keep - applied.keep), default=applied.keep)
-    return replace(step, applied=replace(applied, keep=keep))
+    guards = (name for mark in step.marks for name in mark.title.partition("(")[2].removesuffix(")").split(", "))
+    return not GUARDS_OF_SENDS.isdisjoint(guards)
 
 
 def client_results(step: TraceStep) -> str:

@@ -16,8 +16,9 @@ from raftproof.judging.trace.api import judge_trace
 from raftproof.judging.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
 from raftproof.judging.trace.etcd.validator import EtcdTraceValidator
 from raftproof.judging.trace.formats import FormatName
+from raftproof.judging.trace.guards import GUARDS_OF_SENDS
 from raftproof.judging.trace.spec_validator import STEP, TraceValidator, without_id
-from raftproof.narration.english_sentences import add_sentence, message_text
+from raftproof.narration.english_sentences import add_sentence, escaped_text, message_text
 from raftproof.narration.records import (
     NarratedStep,
     Narration,
@@ -122,6 +123,7 @@ class TraceWindow:
         # a faulty implementation may give two entries the same index and term.
         self._commands: dict[tuple[int, int], str] = {}
         self._own_commands: dict[str, dict[tuple[int, int], str]] = defaultdict(dict)
+        self._logs: dict[str, dict[int, trace.TracedEntry]] = defaultdict(dict)  # as far as the window shows them
 
     def add(self, validator: TraceValidator | EtcdTraceValidator, step: RecordedStep) -> None:
         if self._step_count == self._end:
@@ -178,10 +180,15 @@ class TraceWindow:
         if before and step.event == "start":
             told.kind = "crash"
             told.text = "restarts"
+        if step.log:
+            kept = {index: entry for index, entry in self._logs[judged.server].items() if index <= step.log.keep}
+            self._logs[judged.server] = kept | dict(enumerate(step.log.entries, step.log.keep + 1))
         members = [entry.configuration for entry in step.log.entries if entry.configuration] if step.log else []
         if step.event == "propose" and members:
             told.text = f"changes the membership to {members[-1]}"
-        add_sentence(told, before or NEW_SERVER, step, applies_later=True)
+        add_sentence(told, before or NEW_SERVER, step, self._logs[judged.server])
+        if not told.text.startswith("sends") and any(found.guard in GUARDS_OF_SENDS for found in judged.deviations):
+            told.text += escaped_text(step.sends, crashes=False)
         return told
 
     def _state_after(self, judged: ValidatedStep) -> ShownState:
