@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from raftproof.common.wording import counted, listed
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.trace.acknowledged_writes import AcknowledgedWrites
-from raftproof.judging.trace.guards import GUARDS_OF_SENDS
+from raftproof.judging.trace.guards import GUARDS_OF_SENDS, guard_of
 from raftproof.judging.trace.late_messages import ServerPast, possible_disks, undo_steps
 from raftproof.judging.trace.linearizable_reads import LinearizableReads
 from raftproof.judging.trace.missing_servers import MissingServers
@@ -101,10 +101,10 @@ class SafetyValidator:
     def _described(
         self, violation: StepViolation, step: msg.TraceStep, before: SpecServer | None, number: int
     ) -> Violation:
-        """Turn a StepViolation into a `Violation` for the report. Name the message that matters, if it is a sent one."""
+        """Turn a StepViolation into a `Violation` for the report. It names a wrong or escaped message."""
         where = f"step {number:,}" + (f" (line {self._line:,})" if self._line else "")
         remark = ""
-        if step.sends and violation.guard in GUARDS_OF_SENDS:
+        if step.sends and guard_of(violation).name in GUARDS_OF_SENDS:
             remark = f", and sends {messages_text(step.sends)}"
         if step.event == "start" and (escaped := self._last_sends.get(step.server)):
             remark += f"; before the crash, it last sent {messages_text(escaped)}"
