@@ -38,7 +38,8 @@ def describe_failed_write(judgement: HistoryJudgement) -> str:
     model, history = judgement.model, judgement.history
     reads = judgement.anomaly.calls if judgement.anomaly else filter(None, [judgement.impossible])
     for read in reads:
-        seen = [] if read.completed is None else list(values_read(read, model))
+        is_answered = read.completed is not None and read.operation.function in model.functions  # not a watch event
+        seen = list(values_read(read, model)) if is_answered and history.failed else []
         for write in (call for call in reversed(history.failed) if seen and call.invoked < read.end):
             for written in values_written(write, model):
                 if any(map(written.occurs_in, seen)) and not has_other_source(written, read, judgement):

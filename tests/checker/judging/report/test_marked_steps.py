@@ -19,7 +19,7 @@ from raftproof.judging.report.json_and_junit import reproduction_document
 from raftproof.judging.report.text import report_text
 from raftproof.judging.trace.api import judge_trace
 from raftproof.testing import assert_follows_raft, script
-from tests.checker.judging.adapter.adapters import Changed, lying, mutant, replayed
+from tests.checker.judging.adapter.adapters import Changed, lying, mutant, replayed, schedule_of
 
 BASELINES = Path(__file__).parents[3] / "data" / "baselines"
 
@@ -110,6 +110,18 @@ def test_a_request_is_an_ingredient_only_if_it_has_an_effect(
     cluster.replicate("1", "123")
     cluster.ask(do, server, **fields)
     assert actual_ingredients(FinishedRun(cluster), len(cluster.executed)) == ingredients
+
+
+def test_a_restart_that_loses_a_change_names_the_members() -> None:
+    def lose_a_change(cluster: ScriptedCluster) -> None:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        cluster.ask("change", "1", member="3", to="removed")
+        cluster.ask("crash", "1")
+        cluster.ask("restart", "1")
+
+    adapter = mutant("members-from-file")
+    assert "restarts with the members {1, 2, 3}" in report_of(adapter, schedule_of(lose_a_change, adapter))
 
 
 @pytest.mark.parametrize(("name", "has_learner"), [("demotion", False), ("learner", True)])

@@ -97,8 +97,11 @@ class ScheduleNarrator:
             self._down.discard(server)
             told.state = shown_state(reported.state, log, is_complete=True)
             told.changes = list(filter(None, [describe_result(reported, self._latest[server][0])]))
+            old_members = self._latest[server][0].configuration
             self._latest[server] = reported.state, log
             add_sentence(told, before, reported, dict(enumerate(log, 1)))
+            if step.marks and reported.event == "start" and reported.state.configuration not in (old_members, None):
+                told.text += f" with the members {reported.state.configuration}"
             told.text += self._addressees(reported) + self._unrestored(reported, before) + client_results(reported)
         elif message := self._sent.get(step.message_id):
             told.text = f"gets {message_text(message)} from {server_phrase(message.sender)}"
