@@ -23,7 +23,7 @@ from raftproof.judging.adapter.reproductions.failure_patterns import (
 from raftproof.judging.adapter.reproductions.ingredients import actual_ingredients, without_ingredient
 from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep, number_steps
 from raftproof.judging.adapter.reproductions.root_causes import causes_of
-from raftproof.judging.adapter.reproductions.saved_schedules import Mark, SavedSchedule, saved_schedule
+from raftproof.judging.adapter.reproductions.saved_schedules import ALSO_DEVIATES, Mark, SavedSchedule, saved_schedule
 from raftproof.judging.adapter.reproductions.shrinking import FailingSchedule, ScheduleShrinker, complexity
 from raftproof.judging.findings.budget import LimitReachedError, SuiteProgress
 from raftproof.judging.findings.deduplication import Finding
@@ -451,6 +451,6 @@ def marks_in(steps: Sequence[NumberedStep], symptom: Symptom, causes: Sequence[D
                 others.append(deviation)
             marked.add(guard)
         if others:
-            title = f"This step also deviates ({', '.join(deviation.guard for deviation in others)})"
+            title = f"{ALSO_DEVIATES} ({', '.join(deviation.guard for deviation in others)})"
             marks[step.number].append(Mark(title, "; ".join(other.first.reason for other in others)))
     return marks

@@ -31,6 +31,9 @@ FAILURE_REQUIREMENTS = (NO_PANIC.name, VALID_RESPONSES, TIMELY_RESPONSES)
 
 STEPS_AT_EACH_END = 12
 
+ALSO_DEVIATES = "This step also deviates"
+"""The start of the mark for deviations that are no cause of the finding."""
+
 NEEDED_FIELDS = {"change": ("member", "to"), "transfer": ("member",), "unreachable": ("member",)}
 
 

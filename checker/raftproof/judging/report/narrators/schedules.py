@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from raftproof.common.wording import counted, listed, name_the_server, sentence, server_phrase
 from raftproof.judging.adapter.reproductions.numbered_steps import Log, logs_after
-from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule, SavedStep
+from raftproof.judging.adapter.reproductions.saved_schedules import ALSO_DEVIATES, SavedSchedule, SavedStep
 from raftproof.judging.adapter.schedule_labels import acknowledgements_of, describe_result, short_data
 from raftproof.judging.report.narrators.traces import MAX_ENTRIES, NEW_SERVER, MessageMatcher, add_violation
 from raftproof.judging.trace.guards import GUARDS, GUARDS_OF_SENDS
@@ -132,7 +132,8 @@ class ScheduleNarrator:
 
 def is_about_sends(step: SavedStep) -> bool:
     """Return whether a step is marked for a message that it sends, which its sentence would not mention otherwise."""
-    guards = (name for mark in step.marks for name in mark.title.partition("(")[2].removesuffix(")").split(", "))
+    marks = [mark for mark in step.marks if not mark.title.startswith(ALSO_DEVIATES)] or step.marks
+    guards = (name for mark in marks for name in mark.title.partition("(")[2].removesuffix(")").split(", "))
     return not GUARDS_OF_SENDS.isdisjoint(guards)
 
 
