@@ -117,11 +117,18 @@ class NarratedStep(Struct, omit_defaults=True):
     repeats: bool = False
 
 
-class Cause(Struct):
-    """The first step that the specification forbids, if that step is to blame for a violation, with an explanation."""
+class Cause(Struct, omit_defaults=True):
+    """The mistake that leads to a violation.
+
+    Attributes:
+        step: The first step in which a changed rule goes wrong, or else the first that the specification forbids.
+        text: Which step the specification forbids, and why. It is empty if the specification has nothing to add.
+        changed_rules: Indented lines that name the rules to blame, and compare them with the original rules.
+    """
 
     step: int
     text: str
+    changed_rules: list[str] = field(default_factory=list)
 
 
 class Narration(Struct):

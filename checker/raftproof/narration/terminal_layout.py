@@ -90,12 +90,12 @@ def _is_at_fault(number: int, narration: Narration) -> bool:
     """Return whether the exact input and the changed fields of a step help to find the bug.
 
     After a forbidden step, a property usually breaks in a step that is correct in itself. The fields of that later step
-    would only push the forbidden one off the screen.
+    would only push the forbidden one off the screen. A cause with a changed rule shows the input and the fields itself.
     """
     notes = narration.steps[number - 1].notes
     if narration.cause is None or any(note.property == RAISED for note in notes):
         return bool(notes)
-    return number == narration.cause.step
+    return number == narration.cause.step and not narration.cause.changed_rules
 
 
 def _input_and_changes(prefix: str, sentence: str, step: NarratedStep) -> list[str]:

@@ -41,11 +41,14 @@ def unwrapped(text: str) -> str:
 def test_every_form_names_the_lost_entry_and_the_cause() -> None:
     found = lost_entry()
     narration = narrated(found, BOUNDS, WRONG_VOTE)
-    assert unwrapped(counterexample_text(found, narration)).endswith(f"Step 8: {LOST} Cause: {CAUSE}")
+    rules = narration.cause.changed_rules
+    assert rules[0].startswith("Changed rule: VoteForWhoeverAsksFirst.is_log_up_to_date")
+    ending = f"Step 8: {LOST} Cause: {CAUSE} {' '.join(line.strip() for line in rules)}"
+    assert unwrapped(counterexample_text(found, narration)).endswith(ending)
     document = recorded(found, BOUNDS, WRONG_VOTE, "test")
     page = json.loads(to_json(Page(narration)))
     assert document["summary"] == page["explanation"] == LOST
-    assert document["cause"] == page["cause"] == {"step": 7, "text": CAUSE}
+    assert document["cause"] == page["cause"] == {"step": 7, "text": CAUSE, "changed_rules": rules}
     assert document["events"][6]["sentence"] == "s2 votes for s1 in term 2"
 
 
@@ -55,7 +58,8 @@ def test_details_are_shown_for_the_forbidden_step_and_on_request_for_all() -> No
     text = counterexample_text(found, narration)
     assert text.count("receives") == 1
     assert "Raft forbids this\n  8. s1 becomes leader of term 2 after a vote from s2\n\nAt the end" in text
-    assert counterexample_text(found, narration, details=True).count("receives") == 6
+    steps = counterexample_text(found, narration, details=True).partition("Cause:")[0]
+    assert steps.count("receives") == 6
 
 
 @pytest.mark.parametrize("bounds", [{}, BOUNDS.to_dict()], ids=["without bounds", "with bounds"])

@@ -116,9 +116,12 @@ class RaftLabels:
         return " and ".join(texts) or "change nothing"
 
     def _stands_for(self, snapshot: core.Snapshot) -> str:
-        """Format the entries that a snapshot replaces, adding its last index and term if they do not match."""
+        """Format the entries that a snapshot replaces, adding its last index, term or members if they do not match."""
         entries = entries_in(snapshot.content)
         text = " ".join(map(self.value, entries))
+        members = next((entry.configuration for entry in reversed(entries) if entry.configuration), None)
+        if snapshot.configuration != members:
+            text += f" with members {self.value(snapshot.configuration)}"
         last_term = entries[-1].term if entries else 0
         if (snapshot.last_included_index, snapshot.last_included_term) == (len(entries), last_term):
             return text

@@ -14,6 +14,7 @@ from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
 from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.checking.raft.stages.deviations import follow_deviation, has_deviation_to_follow
+from raftproof.checking.raft.stages.headline import with_best_headline
 from raftproof.checking.raft.system import raft_system
 from raftproof.checking.raft.walk_setup import RATES, WalkRecorder, statistics
 from raftproof.common.randomness import seed_of_walk
@@ -57,16 +58,16 @@ class RaftWalks:
     ) -> Simulation:
         """Walk. After a deviation, try its continuations, and then walk again without the refinement."""
         budget = Budget(SearchLimits(max_seconds=self.max_seconds), None)
-        first = self._run_walks(seed, walks, tasks, progress, recorder)
-        if not has_deviation_to_follow(first):
-            return first
+        result = self._run_walks(seed, walks, tasks, progress, recorder)
         names = [checked.name for checked in self.properties() if checked.kind is PropertyKind.ALWAYS]
 
         def walk_again(seconds: float | None) -> Simulation:
             others = replace(self, only=[name for name in names if name != REFINEMENT_NAME], max_seconds=seconds)
             return others._run_walks(seed, walks, tasks, progress, None)
 
-        return follow_deviation(first, variant_named(self.variant), names, budget, walk_again, SimulatedProperty)
+        if has_deviation_to_follow(result):
+            result = follow_deviation(result, variant_named(self.variant), names, budget, walk_again, SimulatedProperty)
+        return with_best_headline(result, names, SimulatedProperty)
 
     def _run_walks(
         self,

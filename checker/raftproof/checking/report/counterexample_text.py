@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from raftproof.checking.engine import Counterexample
 from raftproof.common.report.wrapping import MAX_COLUMNS, wrapped, wrapped_list
 from raftproof.common.wording import counted
-from raftproof.narration.records import Narration
+from raftproof.narration.records import COMMITTED_LANE, WHOLE_SERVER, Narration
 from raftproof.narration.terminal_layout import server_lines, step_lines
 
 
@@ -26,15 +26,25 @@ def counterexample_text(found: Counterexample, narration: Narration, details: bo
         fields = narration.start[0].fields or {}
         lines += wrapped_list([f"{name} = {value}" for name, value in fields.items()], ";", "  initially: ")
     lines += step_lines(narration, details)
-    if servers := list(server_lines(narration)):
+    changed_rules = narration.cause.changed_rules if narration.cause else []
+    if changed_rules and not (details or _is_about_entries(narration)):
+        lines.append("")  # the cause shows the state of the only server that matters
+    elif servers := list(server_lines(narration)):
         lines += ["", *servers]
     if narration.steps and found.loop_start is None and narration.explanation:
         lines += wrapped(narration.explanation, f"Step {length}: ")
     else:
         lines += wrapped(narration.explanation)
-    if narration.cause:
+    if narration.cause and narration.cause.text:
         lines += wrapped(narration.cause.text, "Cause:".ljust(len(f"Step {length}: ")))
+    lines += [row for line in changed_rules for row in wrapped(line)]
     return "\n".join(lines).rstrip()
+
+
+def _is_about_entries(narration: Narration) -> bool:
+    """Return whether the evidence of the violation refers to entries in the servers' logs."""
+    places = [place for step in narration.steps[-1:] for note in step.notes[:1] for place in note.places]
+    return any(place.lane != COMMITTED_LANE and place.log_index != WHOLE_SERVER for place in places)
 
 
 def _stuck_lines(narration: Narration, details: bool) -> Iterator[str]:

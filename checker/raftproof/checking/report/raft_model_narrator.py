@@ -1,7 +1,8 @@
 """Narrates the Raft model: steps as sentences, the evidence of a violation, and its cause.
 
 A property often breaks many steps after the mistake. The mistake is the first step that the specification does not
-allow, so the narrator judges every step against the specification, whichever property was checked.
+allow, so the narrator judges every step against the specification, whichever property was checked. For changed
+rules, `wrong_rules` then finds the override that is to blame.
 """
 
 from collections.abc import Sequence
@@ -9,11 +10,9 @@ from functools import lru_cache, partial
 from typing import Any, cast
 
 import msgspec
-from msgspec.structs import replace
 
 from raftimpl import trace_encoding
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
 from raftproof.checking.engine import Counterexample, GlobalState
 from raftproof.checking.engine.property_monitor import ARGUMENTS
 from raftproof.checking.raft import Bounds, RaftLabels, raft_properties
@@ -35,8 +34,8 @@ from raftproof.checking.report.behaviour import Behaviour, ExecutedEvent, SentEn
 from raftproof.checking.report.evidence import EVIDENCE, FaultContext
 from raftproof.checking.report.labels import labels_for
 from raftproof.checking.report.model_narrator import Narrator, note_if_false
-from raftproof.common.errors import ModelError
-from raftproof.common.wording import listed, name_the_server, requirement_text, sentence
+from raftproof.checking.report.wrong_rules import CANNOT_JUDGE, RuleExperiments, node_before, step_with
+from raftproof.common.wording import name_the_server, requirement_text, sentence
 from raftproof.model import Property, Step, System, always_step
 from raftproof.narration.english_sentences import add_sentence, escaped_text, message_text
 from raftproof.narration.records import (
@@ -82,29 +81,37 @@ class RaftNarrator(Narrator):
     ) -> Narration:
         try:
             narration = super().counterexample(found, source, first_steps)
-        except (ModelError, msgspec.ValidationError):
+        except CANNOT_JUDGE:
             # Custom rules can reach states that the other properties cannot judge. That must not hide the violation.
             narration = Narrator(labels=LABELS).counterexample(found, source, first_steps)
         if found.violated in CONTINUING_PROPERTIES and found.explanation:
             self._add_stuck_run(narration, found.violated, found.explanation, Behaviour.of(found).transitions)
-        elif found.violated == REFINEMENT_NAME and found.events:
-            self._name_changed_rules(narration, Behaviour.of(found).transitions)
+        elif self._variant:
+            self._add_wrong_rules(narration, found)
         return narration
 
-    def _name_changed_rules(self, narration: Narration, transitions: Sequence[ExecutedEvent]) -> None:
-        """Add to a forbidden step's explanation the changed rules that acted in that step, or last before it."""
-        changed = ChangedRules(self._bounds.raft(self._rules), self._bounds.raft())
-        for number, transition in reversed(list(enumerate(transitions, 1))):
-            effect = transition.step and changed.effect_on(partial(self._take_step, transition))
-            if effect and effect.names:
-                when = "" if number == len(transitions) else f", in step {number}"
-                narration.explanation += f" Changed rule: {listed(list(map(changed.locate, effect.names)))}{when}."
-                return
+    def _add_wrong_rules(self, narration: Narration, found: Counterexample) -> None:
+        """Make the wrong rules the cause, in place of any earlier forbidden step that the violation does not need."""
+        wrong_rules = RuleExperiments(found, self._bounds, self._rules, self.invariants).wrong_rules()
+        if not wrong_rules:
+            return
+        first = wrong_rules[0].step
+        narration.cause = Cause(first, "", [line for wrong in wrong_rules for line in wrong.lines])
+        if found.violated == REFINEMENT_NAME:  # the explanation already says why the step is forbidden
+            return
+        for number, transition in enumerate(Behaviour.of(found).transitions, 1):
+            note = forbidding_note(narration.steps[number - 1])
+            if note is None or number < first:
+                continue
+            if number == first and self._has_only_wrong_value(transition):
+                note.text = ""  # the comparison with the original rule shows that value, and the right one
+            else:
+                narration.cause.text = f"Raft forbids step {number}. {note.text}"
+            return
 
-    def _take_step(self, transition: ExecutedEvent, rules: Raft) -> core.Step:
-        node = replace(cast(ModelNode, transition.before.processes[transition.event.pid]), crash_after=None)
-        step: Any = RaftProcess(rules, self._bounds).step(node, cast(Any, transition.event.input))
-        return core.Step(step.state.server, step.outputs)
+    def _has_only_wrong_value(self, transition: ExecutedEvent) -> bool:
+        violation = self._refinement.violation(node_before(transition), transition.event.input, transition.step)
+        return violation is not None and not violation.precondition and violation.guard in USUAL_ACTION_OF
 
     def conclude(self, narration: Narration, behaviour: Behaviour) -> None:
         super().conclude(narration, behaviour)
@@ -132,7 +139,7 @@ class RaftNarrator(Narrator):
         changed = ChangedRules(self._bounds.raft(self._rules), self._bounds.raft())
         by_rule = {}
         for number, transition in enumerate(transitions, 1):
-            effect = transition.step and changed.effect_on(partial(self._take_step, transition))
+            effect = transition.step and changed.effect_on(partial(step_with, self._bounds, transition))
             if effect and not all(changed.locate(name) in explanation for name in effect.names):
                 occasion = f"Earlier, in step {number}, s{transition.event.pid} {LABELS.input(transition.event.input)}"
                 by_rule[effect.names] = changed.describe_effect(effect, occasion)
@@ -167,11 +174,11 @@ class RaftNarrator(Narrator):
         told.committed = tuple(shown_entry(committed.entry) for committed in history.committed)
         if transition.step is None:
             return
-        node = cast(ModelNode, transition.before.processes[told.lane])
+        node = node_before(transition)
         input: Any = transition.event.input
         step: Any = transition.step
         told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
-        forbidden = next((note for note in told.notes if note.property == REFINEMENT_NAME), None)
+        forbidden = forbidding_note(told)
         violation = self._refinement.violation(node, input, step) if forbidden else None
         if forbidden and violation:
             forbidden.text = deviation_text(violation)
@@ -226,7 +233,7 @@ class RaftNarrator(Narrator):
         super().add_verdict(narration, number)
         is_only_forbidden = narration.steps[number - 1].notes[0].property == REFINEMENT_NAME
         for first, step in enumerate(narration.steps, 1):
-            note = next((note for note in step.notes if note.property == REFINEMENT_NAME), None)
+            note = forbidding_note(step)
             if note is None:
                 continue
             if is_only_forbidden:
@@ -235,6 +242,10 @@ class RaftNarrator(Narrator):
             else:
                 narration.cause = Cause(first, f"Raft forbids step {first}. {note.text}")
             return
+
+
+def forbidding_note(step: NarratedStep) -> Note | None:
+    return next((note for note in step.notes if note.property == REFINEMENT_NAME), None)
 
 
 def deviation_text(violation: StepViolation) -> str:

@@ -19,7 +19,8 @@ const withLinks = (page, linkTo, text) => text.split(/(\bstep \d+)/i)
  * @param {Page} page @param {LinkTo} linkTo */
 export function showVerdict(page, linkTo) {
   const { title, explanation, cause, remarks } = page;
-  const paragraphs = [explanation, cause ? `Cause: ${cause.text}` : "", ...remarks].filter(Boolean);
+  const causes = [cause?.text ? `Cause: ${cause.text}` : "", ...(cause?.changed_rules ?? [])];
+  const paragraphs = [explanation, ...causes, ...remarks].filter(Boolean);
   document.title = `${title} · raftproof`;
   fill("verdict", el("h1", {}, withLinks(page, linkTo, title)),
     paragraphs.map((text) => el("p", {}, withLinks(page, linkTo, text))));

@@ -46,7 +46,7 @@ interface Page {
   steps: NarratedStep[];
   messages: ShownMessage[];
   explanation: string;
-  cause: { step: number; text: string } | null;
+  cause: { step: number; text: string; changed_rules?: string[] } | null;
   stuck_run: string[];
   remarks: string[];
   footer: string;

@@ -2,15 +2,17 @@
 
 The specification only forbids steps, so it cannot name the cause of a liveness violation, which is usually an omission.
 This module compares with `Raft` instead, and restores its methods to learn which overrides make the difference.
+`raftproof.checking.report.wrong_rules` does the same for safety violations.
 """
 
 import inspect
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from copy import copy
+from itertools import groupby
 from pathlib import Path
 from types import MethodType
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
@@ -62,16 +64,34 @@ class Overrides(Generic[RuleSet]):
 
     def without(self, names: Iterable[str]) -> RuleSet:
         """Return the rules with the standard definitions of some methods or attributes."""
-        restored = copy(self._rules)
-        for name in names:
-            value = getattr(self._standard, name)
-            vars(restored)[name] = MethodType(value.__func__, restored) if inspect.ismethod(value) else value
-        return restored
+        return redefined(self._rules, {name: getattr(self._standard, name) for name in names})
+
+    def needed_for(self, is_faulty: Callable[[RuleSet], bool]) -> "Overrides[RuleSet]":
+        """Return the overrides that remain after undoing every override without which the rules are still faulty."""
+        rules = self._rules
+        for name in self.names * 2:  # an override that adds a field can go only after those that use the field
+            for definition in self._inherited_definitions(name, rules):
+                simpler = redefined(rules, {name: definition})
+                if is_faulty(simpler):
+                    rules = simpler
+                    break
+        return Overrides(rules, self._standard)
+
+    def _inherited_definitions(self, name: str, rules: RuleSet) -> Iterator[Any]:
+        """Yield the definitions that the current one hides, the standard one first. Mixins may define a rule too."""
+        current = definition_of(rules, name)
+        methods = [vars(base).get(name) for base in reversed(type(rules).__mro__)]
+        bound = [MethodType(method, rules) for method in methods if inspect.isfunction(method)]
+        for value in (getattr(self._standard, name), *bound):
+            if getattr(value, "__code__", value) == current:
+                return
+            yield value
 
     def locate(self, name: str) -> str:
         """Return a changed rule with its source, such as "MyRaft.may_campaign (my_rules.py:12)"."""
         value = getattr(self._rules, name)
-        owner = next((base for base in type(self._rules).__mro__ if name in vars(base)), type(self._rules))
+        owners = [base for base in type(self._rules).__mro__ if name in vars(base)] or [type(self._rules)]
+        owner = next((base for base in owners if vars(base).get(name) is getattr(value, "__func__", value)), owners[0])
         title = f"{owner.__name__}.{name}"
         try:
             source = inspect.unwrap(value) if callable(value) else owner
@@ -81,6 +101,15 @@ class Overrides(Generic[RuleSet]):
             return title
         roots = [root for root in (Path(__file__).parents[4], Path.cwd()) if file.is_relative_to(root)]
         return f"{title} ({file.relative_to(roots[0]) if roots else file}:{line})"
+
+    def describe_effect(self, effect: RuleEffect, occasion: str) -> list[str]:
+        """Return lines that name the responsible rules and compare the two steps. `occasion` introduces the step."""
+        return [
+            f"Changed rule: {listed([self.locate(name) for name in effect.names])}",
+            f"  {occasion}:",
+            f"  - with this rule, it {effect.actual}",
+            f"  - with the original rule, it {effect.expected}",
+        ]
 
 
 class ChangedRules(Overrides[Raft]):
@@ -99,14 +128,26 @@ class ChangedRules(Overrides[Raft]):
                 responsible = others
         return RuleEffect(tuple(responsible), contrast(actual, expected), contrast(expected, actual))
 
-    def describe_effect(self, effect: RuleEffect, occasion: str) -> list[str]:
-        """Return lines that name the responsible rules and compare the two steps. `occasion` introduces the step."""
-        return [
-            f"Changed rule: {listed([self.locate(name) for name in effect.names])}",
-            f"  {occasion}:",
-            f"  - with this rule, it {effect.actual}",
-            f"  - with the original rule, it {effect.expected}",
-        ]
+    def effect_of(self, names: Collection[str], take_step: StepFunction) -> RuleEffect | None:
+        """Return the difference that some overrides make in a step, even in the order of its outputs, or None."""
+        actual = ordered_outcome_of(take_step, self._rules)
+        standard = ordered_outcome_of(take_step, self._standard)
+        expected = ordered_outcome_of(take_step, self.without(names))
+        # The remaining overrides may depend on the restored ones, or repeat their mistake.
+        if isinstance(expected, str) or expected == actual:
+            expected = standard
+        if actual == expected:
+            return None
+        return RuleEffect(tuple(names), contrast(actual, expected), contrast(expected, actual))
+
+
+def redefined(rules: RuleSet, definitions: Mapping[str, Any]) -> RuleSet:
+    """Return a copy of the rules with other methods or attributes. The methods are bound to the copy."""
+    result = copy(rules)
+    for name, value in {**vars(rules), **definitions}.items():
+        is_rule = inspect.ismethod(value) and (name in definitions or value.__self__ is rules)
+        vars(result)[name] = MethodType(value.__func__, result) if is_rule else value
+    return result
 
 
 def definition_of(rules: object, name: str) -> Any:
@@ -115,6 +156,14 @@ def definition_of(rules: object, name: str) -> Any:
 
 
 def outcome_of(take_step: StepFunction, rules: Raft) -> StepOrError:
+    """Return a step with its outputs sorted by type, because their order matters only in a crash."""
+    step = ordered_outcome_of(take_step, rules)
+    if isinstance(step, str):
+        return step
+    return core.Step(step.state, tuple(sorted(step.outputs, key=lambda output: type(output).__name__)))
+
+
+def ordered_outcome_of(take_step: StepFunction, rules: Raft) -> StepOrError:
     """Return a step without user-defined fields, which would make every step differ from Raft's."""
     try:
         state, outputs = take_step(rules)
@@ -122,7 +171,7 @@ def outcome_of(take_step: StepFunction, rules: Raft) -> StepOrError:
             core.Send(output.to, without_custom_fields(output.message)) if isinstance(output, core.Send) else output
             for output in outputs
         ]
-        return core.Step(without_custom_fields(state), tuple(sorted(plain, key=lambda output: type(output).__name__)))
+        return core.Step(without_custom_fields(state), tuple(plain))
     except Exception as error:
         return describe(error)
 
@@ -133,18 +182,58 @@ def contrast(step: StepOrError, other: StepOrError) -> str:
         return f"raises {step}"
     if isinstance(other, str):
         return "raises no exception"
-    implied: tuple[type, ...] = (core.Apply,) if step.state.commit_index != other.state.commit_index else ()
-    if step.state != other.state and sends_of(step.outputs) != sends_of(other.outputs):
-        implied += (core.ResetElectionTimer,)
-    extra = [output for output in step.outputs if output not in other.outputs and not isinstance(output, implied)]
-    missing = [output for output in other.outputs if output not in step.outputs and not isinstance(output, implied)]
+    implied = implied_outputs(step, other)
+    extra = [output for output in step.outputs if output not in other.outputs and kind_of(output) not in implied]
+    missing = [output for output in other.outputs if output not in step.outputs and kind_of(output) not in implied]
     parts = [*output_texts(extra), *omission_texts(missing, step.outputs)]
+    if core.durable(step.state) == core.durable(other.state) and writes_of(step) != writes_of(other):
+        parts.append(", then ".join(sequence_texts(step.outputs)) if writes_of(step) else "writes nothing to disk")
     names = [name for name in step.state.__struct_fields__ if getattr(step.state, name) != getattr(other.state, name)]
     if "role" in names or "log" in names:
         names = [name for name in names if name not in BOOKKEEPING]
     if names:
         parts.append("ends with " + ", ".join(f"{n}={LABELS.field(n, getattr(step.state, n))}" for n in names))
-    return "; ".join(parts) or f"outputs {LABELS.value(step.outputs)}"
+    return "; ".join(parts) or ", then ".join(sequence_texts(step.outputs)) or "does nothing"
+
+
+def implied_outputs(step: core.Step, other: core.Step) -> set[type]:
+    """Return the kinds of outputs and messages that differ only as a result of another difference between two steps."""
+    implied: set[type] = set()
+    if step.state.commit_index != other.state.commit_index:
+        implied |= {core.Apply, core.AppendEntries}
+    if (step.state.role is core.Role.LEADER) != (other.state.role is core.Role.LEADER):
+        implied.add(core.AppendEntries)
+    if step.state != other.state and sends_of(step.outputs) != sends_of(other.outputs):
+        implied.add(core.ResetElectionTimer)
+    return implied
+
+
+def kind_of(output: core.Output) -> type:
+    return type(output.message if isinstance(output, core.Send) else output)
+
+
+def writes_of(step: core.Step) -> list[core.Persist]:
+    return [output for output in step.outputs if isinstance(output, core.Persist)]
+
+
+def sequence_texts(outputs: Iterable[core.Output]) -> Iterator[str]:
+    """Yield outputs in their order, with the content of disk writes but not of messages."""
+    for kind, group in groupby((output for output in outputs if type(output) is not core.ResetElectionTimer), type):
+        if kind is core.Send:
+            yield f"sends {listed(sorted({kind_of(output).__name__ for output in group}))}"
+        elif kind is core.Persist:
+            yield from (write_text(cast(core.Persist, output)) for output in group)
+        else:
+            yield from output_texts(group)
+
+
+def write_text(write: core.Persist) -> str:
+    parts = [f"term {write.current_term}", "no vote" if write.voted_for is None else f"a vote for s{write.voted_for}"]
+    if write.snapshot:
+        parts.append(f"the snapshot {LABELS.value(write.snapshot)}")
+    if write.entries:
+        parts.append(f"{LABELS.value(write.entries)} from index {write.first_index}")
+    return f"writes {listed(parts)} to disk"
 
 
 def output_texts(outputs: Iterable[core.Output], lost: Collection[int] = ()) -> Iterator[str]:

@@ -15,7 +15,7 @@ difference is reported only if the running server also departs from the standard
 
 import dataclasses
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cache
 from itertools import combinations
@@ -56,8 +56,12 @@ SAMPLE_LOGS = (
 
 def derived_state_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
     """Return the invariant that restarting a server would not change the facts that the rules derive from its log."""
+    return derived_state_property_for(bounds, lambda: bounds.raft(variant))
+
+
+def derived_state_property_for(bounds: Bounds, create_rules: Callable[[], Raft]) -> Property:
     # The rules are created only on first use, because they may refuse the bounds.
-    comparison = cache(lambda: RestartComparison(bounds.raft(variant), bounds.raft()))
+    comparison = cache(lambda: RestartComparison(create_rules(), bounds.raft()))
 
     def explain(server: core.ServerState) -> str | None:
         try:

@@ -11,7 +11,8 @@ stage calls the next one, and the functions below are in the same order:
 2. **Cases** (`run_cases`). A large level is divided into independent parts, which run on workers. Each *case* fixes the
    terms in which some events occur. A case that runs out of memory is divided again.
 3. **Deviations** (`check_case`). If the search finds a step that the specification forbids, `follow_deviation` looks
-   for a violation after it.
+   for a violation after it. The finding then loses the features of a script that it does not need, and gets
+   its headline.
 4. **Symmetry** (`search_case`). If the rules treat the servers differently, the search is repeated without symmetry.
 5. **Searches**. The route leads either to `search_by_terms`, or directly to the usual searches of
    `raftproof.checking.engine.modes`.
@@ -59,6 +60,8 @@ from raftproof.checking.raft.stages.deviations import (
     tightened,
     tolerating,
 )
+from raftproof.checking.raft.stages.fewer_features import with_fewest_features
+from raftproof.checking.raft.stages.headline import with_best_headline
 from raftproof.checking.raft.stages.levels import smaller_levels
 from raftproof.checking.raft.system import BoundsConstraint, raft_system
 from raftproof.checking.raft.term_by_term import UNCOUNTED, by_terms, reduction_to, suits_terms, without_counts
@@ -427,11 +430,9 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
             result = in_remaining_time(search_others, budget)
         rest = tuple(checked for checked in result.properties if checked.name != REFINEMENT_NAME)
         result = replace(result, properties=rest, warning=None if result.counterexample else IGNORED_DEVIATIONS)
-    found = result.counterexample or result.deviation
-    if problem.tour and found:  # report the counts that the counterexample needs, not those of the whole tour
-        bounds = tightened(Bounds.from_dict(result.bounds), variant_named(problem.variant), found.events)
-        result = replace(result, bounds=bounds.to_dict())
-    return result
+    if problem.tour:
+        result = with_fewest_features(result, variant_named(problem.variant), budget)
+    return with_best_headline(result, problem.properties, PropertyResult)
 
 
 # 4. Symmetry

@@ -140,6 +140,7 @@ def deviation_notice(result: Result, variant: str | None) -> str:
     sentences = [
         *(f"Raft forbids step {len(narration.steps)}: s{step.lane} {step.text}." for step in narration.steps[-1:]),
         narration.explanation,
+        *(line for line in (narration.cause.changed_rules if narration.cause else ()) if not line.startswith(" ")),
         "The check goes on to look for a violation. Ctrl-C shows all steps.",
     ]
     return render([Paragraph(sentence, " " * 6) for sentence in sentences])
