@@ -13,13 +13,13 @@ behaviour, the core raises no exception, and the five properties in Figure 3 of 
 committed once any server's commit index covers it. A new leader appends a no-op, so there are entries without writes.
 Leader Append-Only means that no step of a leader removes entries in memory, unless it steps down into another term.
 
-THE BOUNDS. No server gets beyond term `--terms`. Clients submit each of the `--writes` commands to any server, again
-and again, until that has changed the entries of a log once. If a server passes a client's command on to another server,
-that message is lost. The only inputs are messages and those in `local_inputs`. So there are no reads, snapshots,
-membership changes or leadership transfers, and none of the extensions of elections in Ongaro's thesis (PreVote, leader
-stickiness). Without `--all-timers`, a leader's heartbeat timer never fires, and it does not step down when it hears
-from no majority. Every server keeps the order of its outputs, although the core would let a leader send entries while
-it still writes them.
+THE BOUNDS. No server gets beyond term `--terms`: a step that would get there is dropped as a whole, together with the
+crashes between its outputs. Clients submit each of the `--writes` commands to any server, again and again, until that
+has changed the entries of a log once. If a server passes a client's command on to another server, that message is lost.
+The only inputs are messages and those in `local_inputs`. So there are no reads, snapshots, membership changes or
+leadership transfers, and none of the extensions of elections in Ongaro's thesis (PreVote, leader stickiness). Without
+`--all-timers`, a leader's heartbeat timer never fires, and it does not step down when it hears from no majority. Every
+server keeps the order of its outputs, although the core would let a leader send entries while it still writes them.
 
 THE ASSUMPTIONS. The core returns equal results for equal arguments, and changes nothing else. A write to the disk
 happens completely or not at all. Python and msgspec, which compares the core's records, work as documented.

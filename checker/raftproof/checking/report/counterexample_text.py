@@ -9,7 +9,9 @@ from raftproof.narration.records import COMMITTED_LANE, WHOLE_SERVER, Narration
 from raftproof.narration.terminal_layout import server_lines, step_lines
 
 
-def counterexample_text(found: Counterexample, narration: Narration, details: bool = False) -> str:
+def counterexample_text(
+    found: Counterexample, narration: Narration, details: bool = False, is_deviation: bool = False
+) -> str:
     """Return a counterexample as text: its steps, the servers at the end, why the property is false, and the cause.
 
     Args:
@@ -17,11 +19,13 @@ def counterexample_text(found: Counterexample, narration: Narration, details: bo
         narration: Its narration.
         details: Show the exact input and the changed fields of every step. By default, steps that have a sentence
             show them only if they are at fault: eight sentences read faster than eight lists of fields.
+        is_deviation: The last step only deviates from the specification, so the text must not call it a violation.
     """
     length = len(narration.steps)
     if narration.stuck_run:
         return "\n".join(_stuck_lines(narration, details))
-    lines = wrapped(f"{found.violated} is violated after {counted(length, 'step')}:")
+    finding = "The rules deviate from the specification" if is_deviation else f"{found.violated} is violated"
+    lines = wrapped(f"{finding} after {counted(length, 'step')}:")
     if narration.has_variables:
         fields = narration.start[0].fields or {}
         lines += wrapped_list([f"{name} = {value}" for name, value in fields.items()], ";", "  initially: ")

@@ -11,6 +11,7 @@ from raftproof.common.verdict import EXPLANATIONS
 from raftproof.common.wording import counted, counted_states, depth_text
 from raftproof.model import PropertyKind
 from raftproof.model.actions import SharedVariables
+from raftspec.properties import LIVENESS, RECOVERY
 
 Checked = TypeVar("Checked", PropertyResult, SimulatedProperty)
 
@@ -96,6 +97,10 @@ def _exploration_explanation(result: Result) -> str:
 
 
 def violation_words(found: Counterexample) -> str:
+    # For Raft's liveness properties, the steps only lead to the start of the run that gets stuck.
+    if found.violated in (LIVENESS.name, RECOVERY.name) and found.loop_start is None:
+        start = f"after step {found.length}" if found.length else "in the initial state"
+        return f"{found.violated}, by a run that starts {start}"
     if found.length == 0:
         return f"{found.violated}, in the initial state"
     if found.loop_start is not None and found.loop_start < found.length:

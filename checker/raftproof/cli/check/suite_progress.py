@@ -53,7 +53,8 @@ class SuitePrinter:
         clusters = sum(not exploration.seeds for exploration in self._suite)
         runs = sum(len(exploration.seeds or ()) for exploration in self._suite)
         parts = [counted(clusters, "small cluster")] if clusters else []
-        parts += [counted(runs, "sampled run")] if runs else []
+        batches = counted(len(self._suite) - clusters, "batch", "batches")  # the progress counts these, not the runs
+        parts += [f"{batches} with {counted(runs, 'sampled run')}"] if runs else []
         self._write("\n".join(wrapped(f"Exploring {listed(parts)}{legend}:")) + "\n")
 
     def add(self, exploration: Exploration, result: Result | None) -> None:

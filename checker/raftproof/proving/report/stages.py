@@ -122,6 +122,8 @@ class Reporter:
             return lines if self.verbose else [*lines, *self._main_theorem_lines(stage)]
         proved = [outcome.name for outcome in stage.outcomes if outcome.verdict == "proved"]
         lines = [f"{title}: {len(proved)} of {count} proved"]
+        if stage.ends_the_run and (untried := len(stage.theorems) - len(stage.outcomes)):
+            lines = [f"{title}: stopped at a counterexample, with {untried} of {count} not tried"]
         if self.run.is_interrupted and not self.verbose:
             lines += wrapped_list(proved, ",", INDENT)
         return lines

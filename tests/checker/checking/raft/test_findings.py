@@ -64,7 +64,7 @@ def test_a_counterexample_from_a_script_loses_the_features_that_it_does_not_need
     result = run.problem_of(script, ()).check(())
     found, bounds = result.counterexample, Bounds.from_dict(result.bounds)
     assert found.length <= 22
-    assert not (bounds.pre_vote or bounds.compactions or bounds.transfers or bounds.forwarding)
+    assert not any([bounds.pre_vote, bounds.compactions, bounds.transfers, bounds.forwarding])
     semantics = Semantics(raft_system(bounds, CutsTooMuch))
     violated = [property_named(found.violated, bounds)]
     assert first_violation(semantics, violated, execute(semantics, found.events)) == (found.length, found.violated)

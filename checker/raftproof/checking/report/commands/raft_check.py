@@ -92,7 +92,9 @@ def result_report(
     report = Report(result.conclusion, document, [rows], ending=[verdict_paragraph(result)])
     if found and saved:
         narration = narrated(found, Bounds.from_dict(result.bounds), variant)
-        report.add_section(counterexample_text(found, narration, options.verbose))
+        report.add_section(
+            counterexample_text(found, narration, options.verbose, is_deviation=not result.counterexample)
+        )
         if result.deviation:
             report.document["deviation"] = saved.document
             report.add_section(Paragraph(NOT_PROVED))
@@ -108,7 +110,7 @@ def raft_result_text(result: RaftResult, ghost: bool) -> str:
     if found := result.counterexample or result.deviation:
         source = next((checked.source for checked in result.properties if checked.name == found.violated), "")
         narration = RaftNarrator(bounds, result.variant, ghost=ghost).counterexample(found, source)
-        sections.append([counterexample_text(found, narration)])
+        sections.append([counterexample_text(found, narration, is_deviation=not result.counterexample)])
     return render(*sections)
 
 

@@ -39,7 +39,7 @@ def replay_text(
         verdict = f"NO LONGER VIOLATED: {saved.property}, in this behaviour of {counted(len(saved.events), 'event')}."
         return render([*title, Paragraph(not_covered), check, Paragraph(verdict)])
     narration = counterexample_file.narrated(replayed.found, bounds, variant)
-    steps = counterexample_text(replayed.found, narration, details=True)
+    steps = counterexample_text(replayed.found, narration, details=True, is_deviation=conclusion.verdict == "deviates")
     if conclusion.verdict == "deviates":
         return render(title, [steps], ["DEVIATES: the specification still forbids a step."])
     return render(title, [steps], [Paragraph(f"VIOLATED: {violation_words(replayed.found)}.")])
