@@ -110,7 +110,8 @@ class RaftNarrator(Narrator):
             return
 
     def _has_only_wrong_value(self, transition: ExecutedEvent) -> bool:
-        violation = self._refinement.violation(node_before(transition), transition.event.input, transition.step)
+        input: Any = transition.event.input
+        violation = self._refinement.violation(node_before(transition), input, cast(Step, transition.step))
         return violation is not None and not violation.precondition and violation.guard in USUAL_ACTION_OF
 
     def conclude(self, narration: Narration, behaviour: Behaviour) -> None:

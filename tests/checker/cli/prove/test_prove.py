@@ -1,6 +1,7 @@
 """`raftproof prove` as a user meets it."""
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -201,6 +202,7 @@ def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
     found = json.loads(file.read_text(encoding="utf-8"))["refutation"]
     assert f"safety.py:{found['line']}: in ForgetSnapshot.start\n    return super().start(" in out
     assert f"Violates:  {found['condition']}" in out
+    assert re.search(r"stopped at a counterexample, with \d+ of \d+ theorems not tried", out)
     assert "may never reach its starting state" in " ".join(out.split())
     verdict = "REFUTED: the code violates the theorem about starting a server (see ForgetSnapshot.start)."
     assert out.splitlines()[-1] == verdict

@@ -54,7 +54,7 @@ def with_fewest_features(result: Result, rules: type[Raft], budget: Budget) -> R
     best = Consequence(found, Bounds.from_dict(result.bounds))
     with suppress(LimitError, KeyboardInterrupt):
         for name in () if result.limit else FEATURES:
-            best = simplest_within(switched_off(name, best.bounds), best, rules, budget)
+            best = same_finding_within(switched_off(name, best.bounds), best, found.length, rules, budget) or best
     bounds = tightened(best.bounds, rules, best.counterexample.events).to_dict()
     if result.counterexample:
         return replace(result, counterexample=best.counterexample, bounds=bounds, depth=best.counterexample.length)
@@ -68,29 +68,31 @@ def switched_off(feature: str, bounds: Bounds) -> Bounds:
     return replace(bounds, **off)
 
 
-def simplest_within(bounds: Bounds, known: Consequence, rules: type[Raft], budget: Budget) -> Consequence:
-    """Return the same finding within smaller bounds, or the `known` one if all attempts fail or take more steps."""
+def same_finding_within(
+    bounds: Bounds, known: Consequence, max_steps: int, rules: type[Raft], budget: Budget
+) -> Consequence | None:
+    """Search for the `known` finding within smaller bounds. None proves nothing. Raises LimitError."""
     found = known.counterexample
     if bounds == known.bounds:
-        return known
+        return None
     try:
         semantics = Semantics(raft_system(bounds, rules), MAX_CACHED)
     except UsageError:  # the rules insist on the feature
-        return known
+        return None
     properties = [] if found.error else [property_named(found.violated, bounds, rules)]
     for events in variations(found, semantics, bounds, properties, budget):
         if shortest := shrink_behaviour(semantics, properties, found.violated, events):
             other = Consequence(explained(counterexample(semantics, found.violated, shortest), properties), bounds)
-            if len(shortest) <= found.length and is_same_finding(other, known, rules):
+            if len(shortest) <= max_steps and is_same_finding(other, known, rules):
                 return other
-    return known
+    return None
 
 
 def variations(
     found: Counterexample, semantics: Semantics, bounds: Bounds, properties: Sequence[Property], budget: Budget
 ) -> Iterator[Sequence[Event]]:
     """Yield the events of a counterexample, and then those of its random variations that violate the same property."""
-    events = [event if bounds.transfers else without_transfer(event) for event in found.events]
+    events = [substitute(event, bounds) for event in found.events]
     yield events
     if found.violated == LIVENESS:  # checking it in every state of every variation would take minutes
         return
@@ -102,10 +104,14 @@ def variations(
             yield run.events
 
 
-def without_transfer(event: Event) -> Event:
-    """Replace the request to take over leadership by an election timeout, which starts the same election."""
+def substitute(event: Event, bounds: Bounds) -> Event:
+    """Replace an event that the bounds exclude by the timeout that makes its server send the same messages."""
     input: Any = event.input
-    return Event(event.pid, core.ElectionTimeout()) if is_delivery(input, core.TimeoutNow) else event
+    if not bounds.transfers and is_delivery(input, core.TimeoutNow):
+        return Event(event.pid, core.ElectionTimeout())
+    if not bounds.reads and (isinstance(input, core.ReadRequest) or is_delivery(input, core.ReadIndexRequest)):
+        return Event(event.pid, core.HeartbeatTimeout())
+    return event
 
 
 def is_same_finding(one: Consequence, other: Consequence, rules: type[Raft]) -> bool:

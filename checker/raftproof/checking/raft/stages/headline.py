@@ -42,7 +42,7 @@ def with_best_headline(result: R, names: Collection[str], property_result: Calla
     best = next(broken, found.violated)
     if best == found.violated:
         return result
-    others = (checked for checked in result.properties if checked.name != best)
+    others: list[Any] = [checked for checked in result.properties if checked.name != best]
     return replace(
         result,
         counterexample=replace(found, violated=best, explanation=None),
