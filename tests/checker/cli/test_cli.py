@@ -102,7 +102,8 @@ def test_violated(capsys: pytest.CaptureFixture[str]) -> None:
     assert code == 1
     assert "\n\nVIOLATED" in out
     assert "Election Safety is violated after 2 steps:\n  1. s" in out
-    assert "role: follower → leader" in out
+    assert "with this rule, it ends with log=[1:no-op], role=leader" in out
+    assert "with the original rule, it ends with log=[], role=candidate" in out
 
 
 def test_inconclusive(capsys: pytest.CaptureFixture[str]) -> None:
