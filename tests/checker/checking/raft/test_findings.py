@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftproof.checking.engine import PropertyResult
+from raftproof.checking.engine import Event, PropertyResult
 from raftproof.checking.engine.counterexamples import counterexample, execute, first_violation
 from raftproof.checking.engine.result import blank_result
 from raftproof.checking.engine.semantics import Semantics
@@ -80,3 +80,16 @@ def test_a_feature_that_the_violation_needs_is_kept() -> None:
     simpler = with_fewest_features(result, rules, Budget(SearchLimits(), None))
     assert (simpler.bounds["quorum_timeouts"], simpler.bounds["pre_vote"]) == (1, False)
     assert simpler.counterexample.length == 4
+
+
+def test_the_steps_of_a_spare_server_go_with_the_membership_changes() -> None:
+    bounds = Bounds(terms=1, changes=1, quorum_timeouts=1)
+    rules = MUTANTS["step-aside-clears-vote"].variant
+    run = MacroStepRun(Semantics(raft_system(bounds, rules)), bounds)
+    run.campaign(0, (0, 1))
+    run.give(0, core.CheckQuorum())
+    events = [Event(bounds.servers, core.ElectionTimeout()), *run.events]
+    found = counterexample(run.execution.semantics, "One Vote per Term", run.events)
+    found = replace_field(found, events=tuple(events))
+    result = replace_field(blank_result("tour", complete=False), counterexample=found, bounds=bounds.to_dict())
+    assert with_fewest_features(result, rules, Budget(SearchLimits(), None)).bounds["changes"] == 0

@@ -92,7 +92,8 @@ def variations(
     found: Counterexample, semantics: Semantics, bounds: Bounds, properties: Sequence[Property], budget: Budget
 ) -> Iterator[Sequence[Event]]:
     """Yield the events of a counterexample, and then those of its random variations that violate the same property."""
-    events = [substitute(event, bounds) for event in found.events]
+    servers = len(semantics.system.processes)  # without membership changes, there are no spare servers
+    events = [substitute(event, bounds) for event in found.events if event.pid < servers]
     yield events
     if found.violated == LIVENESS:  # checking it in every state of every variation would take minutes
         return
