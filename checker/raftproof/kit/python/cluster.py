@@ -16,8 +16,8 @@ from raftproof.kit.python.event_loop import EventLoopServer, LibraryTiming
 from raftproof.kit.python.failures import FAILURES, FIRST_MISUSE, describe_failure
 from raftproof.kit.python.figure_2 import require_known_keys
 from raftproof.kit.python.observed_server import REQUESTS, Messages, ObservedServer
-from raftproof.kit.python.patches import CLOCK_PATCHES, Patches
-from raftproof.kit.python.server import Host, Json, Server
+from raftproof.kit.python.patches import LOOP_PATCHES, Patches
+from raftproof.kit.python.server import Host, Json, Server, create_server
 from raftproof.kit.python.threaded_server import ThreadedServer
 from raftproof.kit.python.timers import ObservedLoopServer, measure_timing
 from raftproof.kit.python.unread_exceptions import UnreadExceptions
@@ -31,7 +31,7 @@ class Runtime(NamedTuple):
     supervising: Callable[[], AbstractContextManager[None]] = nullcontext
 
 
-EVENT_LOOP = Runtime(ObservedLoopServer, CLOCK_PATCHES)
+EVENT_LOOP = Runtime(ObservedLoopServer, LOOP_PATCHES)
 
 
 @cache
@@ -191,7 +191,7 @@ class Cluster:
             random.seed(self._begun.get("seed", 0))
 
     def _create(self, name: str) -> Server:
-        server = self.new_server(Host(name, self._begun))
+        server = create_server(self.new_server, Host(name, self._begun))
         if not isinstance(server, Server):
             raise UsageError(f"the server factory returned {server!r}: expected an instance of raftproof.kit.Server")
         if not hasattr(server, "host"):

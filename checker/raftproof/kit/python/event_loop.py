@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Mapping
 from copy import deepcopy
 from itertools import count
 from typing import Any, ClassVar, NamedTuple
+from weakref import WeakKeyDictionary
 
 import msgspec
 
@@ -99,6 +100,8 @@ class EventLoopServer(Server):
         self.loop = SteppedLoop(0.0)
         self.waiting_calls: list[RemoteCall] = []
         self.failed_calls: list[RemoteCall] = []
+        self.retried_calls = WeakKeyDictionary[asyncio.Task[Any], int]()
+        """For each task whose latest call has failed, the number of that call. The task may be waiting to retry."""
         self._call_numbers = count()
 
     @property
@@ -124,6 +127,8 @@ class EventLoopServer(Server):
         call = RemoteCall(next(self._call_numbers), peer, deepcopy(request), self.loop.create_future(), deadline, [])
         timer = self.loop.call_later(timeout, fail_call, call, CallTimeoutError(f"no reply from server {peer}"))
         self.waiting_calls.append(call)
+        if task := asyncio.current_task():  # a simulated thread has none
+            self.retried_calls.pop(task, None)
         self.host.send(peer, call)
         try:
             result = await call.reply
@@ -132,8 +137,11 @@ class EventLoopServer(Server):
             return result
         except (CallError, asyncio.CancelledError):  # the library may have a timeout of its own
             self.failed_calls.append(call)
+            if task:
+                self.retried_calls[task] = call.number
             raise
         finally:
+            del task  # a traceback keeps this frame, and must not keep the task with its unread exception
             timer.cancel()
             self.waiting_calls = [other for other in self.waiting_calls if other is not call]
 

@@ -1,8 +1,7 @@
 """Turn a request into calls to a `Server`, and report their effects as steps."""
 
-import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from copy import copy
 from inspect import iscoroutinefunction
 from typing import Any
@@ -105,9 +104,6 @@ class ObservedServer:
         self._state: Json = {}
         self._log: list[Json] = []
         self._applied: list[Json] = []
-        self._callers_directory = ""
-        self._directory: str | None = None
-        """The working directory of the server, if it differs from that of the caller."""
 
     @property
     def capabilities(self) -> list[str]:
@@ -155,7 +151,7 @@ class ObservedServer:
             sender, _, message = self._messages.sent[request["message"]]
             self._receive(sender, message)
         elif request["do"] == "restart":
-            os.chdir(self._first_directory())
+            self._enter_first_directory()
             self._call("start")
             self._require_methods()
             if self._is_new:
@@ -173,23 +169,8 @@ class ObservedServer:
             self._call(method, *(request[field] for field in ARGUMENTS[method]))
         self._complete_at_once()
 
-    def _first_directory(self) -> str | os.PathLike[str]:
-        """Return the working directory in which the server starts, also after a crash."""
-        return self._callers_directory
-
-    @contextmanager
-    def _own_directory(self) -> Iterator[None]:
-        """Give the server a working directory of its own during a block, as a process would have."""
-        self._callers_directory = os.getcwd()
-        if self._directory:
-            os.chdir(self._directory)
-        try:
-            yield
-        finally:
-            directory = os.getcwd()
-            self._directory = None if directory == self._callers_directory else directory
-            if self._directory:
-                os.chdir(self._callers_directory)
+    def _enter_first_directory(self) -> None:
+        self.server.host.directory.return_to_start()
 
     def _call(self, method: str, *arguments: Any) -> None:
         getattr(self.server, method)(*arguments)
@@ -251,7 +232,7 @@ class ObservedServer:
 
     def discard(self) -> None:
         """Let a server that is no longer needed close its files. It may have failed before."""
-        with self._own_directory():
+        with self.server.host.directory:
             if self._is_up:
                 with suppress(*FAILURES):
                     self.take({"do": "crash"})
@@ -327,7 +308,7 @@ class ObservedServer:
 
     def steps(self, request: Mapping[str, Any]) -> list[Json]:
         """Execute a request of the adapter protocol, and return the steps of its response."""
-        with self._own_directory():
+        with self.server.host.directory:
             return self._steps(request)
 
     def _steps(self, request: Mapping[str, Any]) -> list[Json]:

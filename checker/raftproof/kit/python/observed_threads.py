@@ -1,10 +1,10 @@
 """Give each input of a `ThreadedServer` a thread, and report a request as received when a thread really handles it."""
 
 import math
+import os
 from collections.abc import Callable, Mapping
 from copy import deepcopy
 from functools import partial
-from os import PathLike
 from typing import Any
 
 from raftproof.common.errors import UsageError
@@ -42,8 +42,11 @@ class ObservedThreadedServer(ObservedLoopServer):
         for threads in self._lives:
             threads.unwind()
 
-    def _first_directory(self) -> str | PathLike[str]:
-        return self.server.host.folder if self.server.runs_in_folder else super()._first_directory()
+    def _enter_first_directory(self) -> None:
+        if self.server.runs_in_folder and not self.server.host.directory.start:
+            os.chdir(self.server.host.folder)
+        else:
+            super()._enter_first_directory()
 
     def _start_input(self, method: str, *arguments: Any) -> None:
         if method == "start":

@@ -5,6 +5,7 @@ it. This module replaces the clocks that time-machine leaves alone, and `thread_
 """
 
 import asyncio
+import socket
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -15,7 +16,7 @@ from typing import Any, NamedTuple
 
 from raftproof.common.errors import UsageError
 from raftproof.kit.python.failures import KIT, is_runtime, user_line
-from raftproof.kit.python.stepped_loop import EPOCH_S, SteppedLoop
+from raftproof.kit.python.stepped_loop import EPOCH_S, SteppedLoop, refuse_socket
 
 UNTOUCHED_MODULES = ("_thread", "_queue", f"{KIT}.python")
 """The modules that are never patched, because the import system and the kit's replacements need the real functions."""
@@ -212,4 +213,5 @@ CLOCKS: dict[Any, Simulated] = {
     **{clock: Simulated(clock, nanoseconds) for clock in (time.monotonic_ns, time.perf_counter_ns)},
 }
 
-CLOCK_PATCHES = Patches(CLOCKS)
+LOOP_PATCHES = Patches({**CLOCKS, socket.getaddrinfo: Simulated(socket.getaddrinfo, refuse_socket)})
+"""The patches for a server on an event loop. Blocking clients, such as `requests`, first look an address up."""

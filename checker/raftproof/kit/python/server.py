@@ -14,6 +14,7 @@ from typing import Any, ClassVar, NamedTuple
 from raftproof.common.errors import UsageError
 from raftproof.kit.python.failures import misuse
 from raftproof.kit.python.figure_2 import LibraryServer, Message
+from raftproof.kit.python.working_directory import WorkingDirectory
 
 Json = dict[str, Any]
 
@@ -61,6 +62,7 @@ class Host:
         self.writes: list[Any] = []
         self.stored = 0
         self.request: Json | None = None
+        self.directory = WorkingDirectory()
         self._removal: Callable[[], object] | None = None
         self.prepare({})
 
@@ -341,3 +343,11 @@ class Server(ABC):
         """
         fields = Message(self, message, self.host.request)
         return fields.describe(fields.kind())
+
+
+def create_server(new_server: Callable[[Host], Server], host: Host) -> Server:
+    """Call a server factory. If the factory changes the working directory, that applies only to its server."""
+    with host.directory:
+        server = new_server(host)
+    host.directory.keep_as_start()
+    return server

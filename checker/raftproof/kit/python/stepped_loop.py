@@ -39,6 +39,11 @@ class Timer(NamedTuple):
         return f"{round(self.delay * 1000)} ms at {self.place}"
 
 
+def refuse_socket(*_: Any, **__: Any) -> NoReturn:
+    expected = "the adapter to replace the transport, with self.call or host.send"
+    raise misuse(f"{user_line(sys._getframe())} uses a socket, which is not simulated: expected {expected}")
+
+
 class SteppedLoop(asyncio.BaseEventLoop):
     """The event loop of one server, from its start to its crash.
 
@@ -245,9 +250,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
     def _write_to_self(self) -> None:
         """Do nothing: this loop never sleeps, so `call_soon_threadsafe` need not wake it."""
 
-    def _refuse_socket(self, *args: Any, **options: Any) -> NoReturn:
-        expected = "the adapter to replace the transport, with self.call or host.send"
-        raise misuse(f"{user_line(sys._getframe())} uses a socket, which is not simulated: expected {expected}")
-
-    create_server = create_connection = create_datagram_endpoint = getaddrinfo = _refuse_socket
-    create_unix_server = create_unix_connection = _refuse_socket
+    create_server = create_connection = create_datagram_endpoint = getaddrinfo = refuse_socket
+    create_unix_server = create_unix_connection = connect_accepted_socket = refuse_socket
+    add_reader = add_writer = refuse_socket  # type: ignore[assignment]
+    sock_connect = sock_accept = sock_sendall = sock_sendto = sock_recv = sock_recvfrom = refuse_socket

@@ -25,7 +25,7 @@ from raftproof.kit.python.event_loop import (
 from raftproof.kit.python.failures import FAILURES
 from raftproof.kit.python.observed_server import Messages, ObservedServer
 from raftproof.kit.python.patches import Patches
-from raftproof.kit.python.server import Host, Json, Server
+from raftproof.kit.python.server import Host, Json, Server, create_server
 from raftproof.kit.python.stepped_loop import BRIEF_PAUSE_S, SteppedLoop
 
 VOTE_REQUESTS = ("RequestVote", "PreVote")
@@ -69,7 +69,6 @@ class ObservedLoopServer(ObservedServer):
     ) -> None:
         super().__init__(server, messages, has_pending_writes)
         self._timing = timing
-        self._makes_calls = type(server).respond is not EventLoopServer.respond
         self._seeds = count()
         self._crashed_loops: list[SteppedLoop] = []
         self._may_idle_until = 0.0
@@ -77,8 +76,9 @@ class ObservedLoopServer(ObservedServer):
 
     @property
     def capabilities(self) -> list[str]:
+        makes_calls = type(self.server).respond is not EventLoopServer.respond
         timers = ["tick", "own_timers"] if self.clock else []
-        return [*super().capabilities, *timers, *(["unreachable"] if self._makes_calls else [])]
+        return [*super().capabilities, *timers, *(["unreachable"] if makes_calls else [])]
 
     @property
     def lacking(self) -> Mapping[str, str]:
@@ -100,7 +100,9 @@ class ObservedLoopServer(ObservedServer):
 
     @property
     def waiting(self) -> Json:
-        return {"open_calls": [call.number for call in self.server.waiting_calls]} if self._makes_calls else {}
+        calls = [call.number for call in self.server.waiting_calls]
+        calls += [number for task, number in self.server.retried_calls.items() if not task.done()]
+        return {"open_calls": calls} if calls else {}
 
     @property
     def callbacks(self) -> int:
@@ -135,7 +137,7 @@ class ObservedLoopServer(ObservedServer):
 
     def idle(self, seconds: float) -> list[Json]:
         """Let some time pass, and return the steps."""
-        with self._own_directory():
+        with self.server.host.directory:
             return self._report_each({}, self._fire_timers(self.server.loop.now + seconds))
 
     def _report_each(self, request: Mapping[str, Any], causes: Iterator[Json]) -> list[Json]:
@@ -174,6 +176,7 @@ class ObservedLoopServer(ObservedServer):
                 call.reply.cancel()
             self._crashed_loops.append(server.loop)
             server.loop = SteppedLoop(server.loop.now)
+            server.retried_calls.clear()
             server.waiting_calls, self._may_idle_until = [], 0.0
         else:
             self._run(lambda: self._start_input(method, *arguments))
@@ -329,7 +332,7 @@ class MeasuredCluster:
         self._waiting: deque[Json] = deque()
         self.members: dict[str, ObservedLoopServer] = {}
         for name in MEASURED_SERVERS:
-            server = new_server(Host(name, {"servers": list(MEASURED_SERVERS), "seed": seed}))
+            server = create_server(new_server, Host(name, {"servers": list(MEASURED_SERVERS), "seed": seed}))
             assert isinstance(server, EventLoopServer)
             self.members[name] = observe(server, self._messages, UNMEASURED)
 

@@ -6,6 +6,7 @@ tests/checker/kit/test_event_loops.py compares the kits of all languages.
 import asyncio
 import random
 import runpy
+import socket
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -394,6 +395,39 @@ def test_a_gathered_reply_may_be_read_late_but_must_not_be_ignored(cluster_of: C
         assert_follows_raft(cluster_of(IgnoresGatheredReplies, timing=timing), events)
 
 
+def test_a_reply_is_due_at_once_if_no_other_call_is_open(cluster_of: Callable[..., Cluster]) -> None:
+    events = script(REFUSAL.replace("RequestVote 2->3", "unreachable 2 member='1'; RequestVote 2->3"))
+    with pytest.raises(AssertionError, match="neglected duty: adopt-a-newer-term"):
+        assert_follows_raft(cluster_of(IgnoresGatheredReplies, timing=LibraryTiming(0.05, 0.15, 0.3)), events)
+
+
+def test_a_gathered_reply_may_wait_for_the_retry_of_another_call(cluster_of: Callable[..., Cluster]) -> None:
+    class Retries(Gathers):
+        async def ask_all(self):
+            call = self.call
+
+            async def call_twice(peer, request):
+                with suppress(OSError):
+                    return await call(peer, request)
+                await asyncio.sleep(0.03)
+                return await call(peer, request)
+
+            self.call = call_twice
+            await super().ask_all()
+
+    events = script(REFUSAL.replace("RequestVote 2->3", "unreachable 2 member='1'; RequestVote 2->3"))
+    assert_follows_raft(cluster_of(Retries, timing=LibraryTiming(0.05, 0.15, 0.3)), events)
+
+
+async def connects_a_socket(_):
+    with socket.socket() as connection:
+        await asyncio.get_running_loop().sock_connect(connection, ("127.0.0.1", 1))
+
+
+async def uses_a_blocking_client(_):
+    await asyncio.to_thread(lambda: socket.create_connection(("127.0.0.1", 1)))
+
+
 async def opens_a_socket(_):
     await asyncio.open_connection("localhost", 1)
 
@@ -414,6 +448,8 @@ async def blocks(_):
     ("mistake", "text"),
     [
         (opens_a_socket, r"test_event_loop\.py:\d+ uses a socket"),
+        (connects_a_socket, "uses a socket"),
+        (uses_a_blocking_client, "uses a socket"),
         (sends_to_a_stranger, "cannot send to 'client'"),
         (calls_a_stranger, "cannot send to 'localhost:2'"),
         (blocks, r"calls blocking_call on an event loop: expected `await self\.call"),

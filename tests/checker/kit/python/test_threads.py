@@ -240,6 +240,28 @@ def test_a_restart_begins_in_the_servers_folder_again() -> None:
     assert seen == [False, True]
 
 
+def test_a_server_may_enter_a_directory_in_its_constructor_and_may_delete_it() -> None:
+    seen = []
+
+    class Moves(Idle):
+        def __init__(self, host):
+            super().__init__(host)
+            os.chdir(host.folder)
+
+        def start(self):
+            seen.append(Path.cwd() == self.host.folder.resolve())
+
+        def propose(self, value):
+            self.host.folder.rmdir()
+
+    home = Path.cwd()
+    with closing(Cluster("files", Moves)) as cluster:
+        cluster.ask({"do": "begin", "servers": ["1", "2"]})
+        for do in ("crash", "restart", "propose", "timeout"):
+            assert "error" not in cluster.ask({"do": do, "server": "1", "value": "w1"})
+    assert (seen, Path.cwd()) == ([True] * 3, home)
+
+
 # Simulated time never stands still
 
 

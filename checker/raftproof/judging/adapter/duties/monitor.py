@@ -14,7 +14,7 @@ from raftproof.judging.adapter.duties.inferred_state import ServerMemory
 from raftproof.judging.adapter.duties.reported_state import ReportedServer
 from raftproof.judging.adapter.duties.run_history import TO_LEADER, VOTE_REQUESTS, RunHistory, RunTime
 from raftproof.judging.adapter.duties.turns import Input
-from raftproof.judging.adapter.protocol import AdapterResponse, ClusterEvent
+from raftproof.judging.adapter.protocol import ClusterEvent
 from raftproof.oracle import trace_format as msg
 
 GRACE_ROUNDS = 2
@@ -76,17 +76,15 @@ class UnreadInput:
 
     A thread may first collect other replies, wait for a lock, or leave the input to a thread that polls. So the
     deadline begins only when no thread waits for a call or has a write, and it lasts for the longest election timeout.
-    A task may collect replies too. Its deadline begins when the calls have ended that were open when the duty fell due.
-
-    Attributes:
-        awaited_calls: Those of these calls that are still open, or None until the adapter has reported them.
+    A task may collect replies too, but only if other calls are open when the duty falls due. Its deadline begins when
+    these `awaited_calls` have ended, so that later calls cannot postpone it forever.
     """
 
     duty: Duty
     due: Due
     began: Turn
+    awaited_calls: frozenset[int]
     last_tick: float = math.inf
-    awaited_calls: set[int] | None = None
 
 
 @cache
@@ -115,7 +113,7 @@ class DutyMonitor:
         self._open_turns: dict[str, Turn] = {}
         self._grace_periods: dict[str, GracePeriod] = {}
         self._unread: dict[str, list[UnreadInput]] = {}
-        self._has_tasks = False
+        self._open_calls = frozenset[int]()
         self._delivered: set[object] = set()
         self._removed: set[str] = set()
         """The servers that have seen their own removal. They have no duties, because some libraries then shut down."""
@@ -131,14 +129,14 @@ class DutyMonitor:
         has_reads = leadership is not None and bool(leadership.reads)
         return has_reads or leader in self._grace_periods or leader in self._open_turns
 
-    def note_waiting(self, server: str, response: AdapterResponse) -> None:
+    def note_open_calls(self, calls: Collection[int]) -> None:
+        """Note the calls for which a server's tasks wait after the event that is observed next."""
+        self._open_calls = frozenset(calls)
+
+    def note_threads(self, server: str, are_waiting: bool) -> None:
         """Start the deadlines for the duties that a server has yet to meet, unless its threads or tasks still wait."""
-        self._has_tasks = response.open_calls is not None
-        for unread in self._unread.get(server, ()):
-            if unread.awaited_calls is None:
-                unread.awaited_calls = set(response.open_calls or ())
-            unread.awaited_calls.intersection_update(response.open_calls or ())
-            if not (response.waits or unread.awaited_calls):
+        for unread in () if are_waiting else self._unread.get(server, ()):
+            if unread.awaited_calls.isdisjoint(self._open_calls):
                 unread.last_tick = min(unread.last_tick, self._ticks[server] + self.history.clock.max_election_ticks)
 
     def observe(
@@ -230,7 +228,7 @@ class DutyMonitor:
         for duty in duties_at(turn.input, turn.before.role == "leader", waits_for_disk):
             for due in duty.check(turn):
                 if not (due.is_met or turn.refused) and self._may_be_unread(due):
-                    self._unread.setdefault(turn.server, []).append(UnreadInput(duty, due, turn))
+                    self._unread.setdefault(turn.server, []).append(UnreadInput(duty, due, turn, self._open_calls))
                 elif due.is_met or due.is_met_later is None or turn.refused:
                     self._count(duty, due, turn)
                 else:
@@ -238,8 +236,8 @@ class DutyMonitor:
 
     def _may_be_unread(self, due: Due) -> bool:
         """Return whether the server may not have read the input yet: a thread's reply or write, or a task's reply."""
-        is_reply = due.is_met_later is None
-        return due.is_met_by_thread is not None and ("threads" in self.history.can or (self._has_tasks and is_reply))
+        may_be_collected = due.is_met_later is None and bool(self._open_calls)
+        return due.is_met_by_thread is not None and ("threads" in self.history.can or may_be_collected)
 
     def _continue_grace(self, grace: GracePeriod, turn: Turn) -> None:
         assert grace.due.is_met_later is not None
