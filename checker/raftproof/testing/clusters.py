@@ -124,8 +124,10 @@ def assert_follows_raft(
         ...
     """
     __tracebackhide__ = True
+    adapter = cluster_of(server)
     try:
-        check_schedule(cluster_of(server), schedule, allow)
+        with adapter._own_random_state():  # otherwise each request would swap that state, which is slow
+            check_schedule(adapter, schedule, allow)
     except BaseException as error:
         if is_interruption(error) and UNREPORTED_FAILURE:
             error.add_note(

@@ -10,7 +10,6 @@ import re
 import reprlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Sized
 from enum import Enum
-from functools import cached_property
 from typing import Any, Protocol
 
 from raftproof.common.errors import UsageError, unknown_name
@@ -96,15 +95,12 @@ class Record:
         self.value = decoded(value)
         self.subject = subject
         self.parts = [self.value]
+        self._spellings: list[tuple[Any, Mapping[str, list[Any]]]] = []  # filled when they are first needed
 
     def declared(self, key: str) -> Sequence[Any]:
         """Return the alternatives that `field_names` gives for a key."""
         entry = self.server.field_names.get(key, ())
         return entry if isinstance(entry, SEQUENCES) else (entry,)
-
-    @cached_property
-    def _spellings(self) -> list[tuple[Any, Mapping[str, list[Any]]]]:
-        return [(part, spellings_of(names_in(part))) for part in self.parts]
 
     def find(self, key: str) -> Any:
         """Return a field, or MISSING. Raises UsageError if two fields have its name."""
@@ -115,8 +111,12 @@ class Record:
         return self.find_by_paper_name(key)
 
     def find_by_paper_name(self, key: str) -> Any:
+        if not self._spellings:
+            self._spellings = [(part, spellings_of(names_in(part))) for part in self.parts]
         for part, spellings in self._spellings:
-            names = [name for paper_name in PAPER_NAMES[key] for name in spellings.get(paper_name, ())]
+            names: list[Any] = []
+            for paper_name in PAPER_NAMES[key]:  # this runs dozens of times in a step, and a comprehension is slower
+                names += spellings.get(paper_name, ())
             if len(names) > 1:
                 raise self.error(f"has both {listed(names)}, and either could be {key}", {key: names[0]})
             if names:
