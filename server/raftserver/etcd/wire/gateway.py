@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 from raftserver.etcd.api_methods import ApiMethod, CallKind, LeaderMonitor, no_authentication, one_by_one
 from raftserver.etcd.fairness import Pace, turn
 from raftserver.etcd.store.errors import Code, RequestError
-from raftserver.etcd.wire.http_server import HttpRequest, HttpResponse, plain
+from raftserver.etcd.wire.http_server import MAX_PIECE_BYTES, HttpRequest, HttpResponse, plain
 from raftserver.etcd.wire.json_codec import InvalidJsonError, all_from_json, from_json, pieces, written
 
 PREFIXES = ("/v3/", "/v3beta/")
@@ -125,6 +125,8 @@ class Gateway:
             return failure(refusal.code, refusal.text)
         if method.kind is CallKind.SERVER_STREAM:
             responses = method.handler(first or method.request())
+        elif request.pieces is not None:
+            responses = method.handler(parsed(method.request, flat_objects(request.pieces)))
         else:
             responses = method.handler(one_by_one(chain([first], messages) if first else ()))
         if request.headers.get(REQUIRE_LEADER_HEADER) == "true":
@@ -186,8 +188,21 @@ def text_of(body: bytes) -> str:
     return body.decode("utf-8", "replace")
 
 
+async def flat_objects(body: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Split a streamed body after each closing brace, because a renewal contains no further object."""
+    rest = b""
+    async for piece in body:
+        *complete, rest = (rest + piece).lstrip().split(b"}")
+        for text in complete:
+            yield text + b"}"
+        if len(rest) > MAX_PIECE_BYTES:
+            break
+    if rest.strip():
+        yield rest  # it is invalid, so parsing it ends the stream with an error
+
+
 async def parsed(kind: type[Message], texts: AsyncIterator[bytes]) -> AsyncIterator[Message]:
-    """Yield the requests of a WebSocket, one for each of its messages. Raises RequestError."""
+    """Yield a request for each text, such as a message of a WebSocket. Raises RequestError."""
     async for text in texts:
         await turn()
         try:

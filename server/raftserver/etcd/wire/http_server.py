@@ -26,6 +26,9 @@ PLAIN_TEXT = "text/plain; charset=utf-8"
 MAX_QUERY_LENGTH = 500
 """The length at which a URL's query string is cut off, because parsing a long one would delay other clients."""
 
+MAX_PIECE_BYTES = 16 << 10
+"""The most bytes of a streamed body that are processed at once, and the limit for each of its requests."""
+
 
 class HttpRequest(NamedTuple):
     """A request. Header names are in lower case, and the path has no query."""
@@ -37,6 +40,13 @@ class HttpRequest(NamedTuple):
     query: str = ""
     messages: AsyncIterator[bytes] | None = None
     """The client's WebSocket messages, if it asks for an upgrade. A streaming response with status 101 accepts it."""
+    pieces: AsyncIterator[bytes] | None = None
+    """The body as it arrives, in place of `body`, if the request `streams_renewals`."""
+
+
+def streams_renewals(method: str, path: str, has_length: bool) -> bool:
+    """Return whether a request must be answered before its body ends, because a lease would expire meanwhile."""
+    return not has_length and method == "POST" and path.endswith("/lease/keepalive")
 
 
 class HttpResponse(NamedTuple):
@@ -148,7 +158,7 @@ class HttpConnection(asyncio.Protocol):
 
         A streaming response accepts no further request, but keeps reading, because only reading detects a disconnect.
         """
-        if self._is_streaming and self._websocket is None:
+        if self._is_streaming and self._websocket is None and self._is_answering:
             if data.strip():
                 self._transport.close()
             return
@@ -206,28 +216,36 @@ class HttpConnection(asyncio.Protocol):
 
     async def _receive(self) -> HttpRequest:
         """Return the next request. Raises RemoteProtocolError for an invalid one, and TimeoutError."""
-        body = bytearray()
-        pace = Pace()
         async with asyncio.timeout(budgets.REQUEST_TIMEOUT_S):
-            while not isinstance(event := self._http.next_event(), h11.EndOfMessage):
-                if isinstance(event, h11.Request):
-                    head = event
-                elif isinstance(event, h11.Data):
-                    body += event.data
-                    if len(body) > self._shared.max_body_bytes:
-                        raise h11.RemoteProtocolError(f"more than {self._shared.max_body_bytes} bytes", 413)
-                    self._check_request_size(len(body))
-                    await pace.step()
-                else:
-                    if self._http.they_are_waiting_for_100_continue:
-                        self._send(h11.InformationalResponse(status_code=100, headers=[]))
-                    await self._wait_for_input()
-                    pace = Pace()
-        headers = {name.decode("ascii"): value.decode("latin-1") for name, value in head.headers}
-        path, _, query = head.target.decode("ascii").partition("?")
+            while not isinstance(head := self._http.next_event(), h11.Request):
+                await self._wait_for_input()
+            if self._http.they_are_waiting_for_100_continue and not self._http.trailing_data[0]:
+                self._send(h11.InformationalResponse(status_code=100, headers=[]))
+            headers = {name.decode("ascii"): value.decode("latin-1") for name, value in head.headers}
+            method = head.method.decode("ascii")
+            path, _, query = head.target.decode("ascii").partition("?")
+            if streams_renewals(method, path, "transfer-encoding" not in headers):
+                return HttpRequest(method, path, headers, b"", pieces=self._pieces())
+            body = bytearray()
+            async for piece in self._pieces():
+                body += piece
+                if len(body) > self._shared.max_body_bytes:
+                    raise h11.RemoteProtocolError(f"more than {self._shared.max_body_bytes} bytes", 413)
+                self._check_request_size(len(body))
         self._headers = head.headers
         messages = self._messages() if headers.get("upgrade", "").lower() == "websocket" else None
-        return HttpRequest(head.method.decode("ascii"), path, headers, bytes(body), query[:MAX_QUERY_LENGTH], messages)
+        return HttpRequest(method, path, headers, bytes(body), query[:MAX_QUERY_LENGTH], messages)
+
+    async def _pieces(self) -> AsyncIterator[bytes]:
+        """Yield the body of the current request as it arrives."""
+        pace = Pace()
+        while not isinstance(event := self._http.next_event(), h11.EndOfMessage):
+            if isinstance(event, h11.Data):
+                yield event.data
+                await pace.step()
+            else:
+                await self._wait_for_input()
+                pace = Pace()
 
     def _check_request_size(self, size: int) -> None:
         self._count_request(size)
@@ -320,7 +338,7 @@ class HttpConnection(asyncio.Protocol):
 
 
 class Http2PageHandler(StreamHandler):
-    """A request over HTTP/2, which most clients prefer with TLS. A task answers it once it is complete."""
+    """A request over HTTP/2, which most clients prefer with TLS. A task answers it, usually once it is complete."""
 
     def __init__(self, connection: Http2Connection, stream: Stream, headers: Headers, application: Application) -> None:
         super().__init__(connection, stream)
@@ -328,13 +346,20 @@ class Http2PageHandler(StreamHandler):
         self._application = application
         self._body = bytearray()
         self._is_streaming = False
+        self._has_input = asyncio.Event()
+        method, path = headers[b":method"].decode("latin-1"), headers[b":path"].decode("latin-1").partition("?")[0]
+        if streams_renewals(method, path, b"content-length" in headers):
+            stream.has_deadline = False
+            self.start(self._answer(self._pieces()))
 
     def receive(self, data: bytes) -> None:
         self._body += data
+        self._has_input.set()
         if len(self._body) > self.connection.shared.max_body_bytes and self.task is None:
             self.start(self._send(plain(HTTPStatus.REQUEST_ENTITY_TOO_LARGE)))
 
     def finish(self) -> None:
+        self._has_input.set()
         length = self._headers.get(b"content-length")
         if length is not None and length != b"%d" % len(self._body):
             self.stream.abort(ErrorCode.PROTOCOL_ERROR)
@@ -347,13 +372,25 @@ class Http2PageHandler(StreamHandler):
             self.reset()
             self.stream.abort(ErrorCode.CANCEL)
 
-    async def _answer(self) -> None:
+    async def _pieces(self) -> AsyncIterator[bytes]:
+        while self._body or not self.stream.is_client_done:
+            if piece := bytes(self._body[:MAX_PIECE_BYTES]):
+                del self._body[:MAX_PIECE_BYTES]
+                self.stream.acknowledge(len(piece))
+                yield piece
+            else:
+                self._has_input.clear()
+                await self._has_input.wait()
+
+    async def _answer(self, pieces: AsyncIterator[bytes] | None = None) -> None:
         CONNECTION.set(self.connection)
         await wait_for_capacity()
         headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in self._headers.items()}
         path, _, query = headers[":path"].partition("?")
-        request = HttpRequest(headers[":method"], path, headers, bytes(self._body), query[:MAX_QUERY_LENGTH])
-        self._body.clear()
+        request = HttpRequest(headers[":method"], path, headers, b"", query[:MAX_QUERY_LENGTH], pieces=pieces)
+        if pieces is None:
+            request = request._replace(body=bytes(self._body))
+            self._body.clear()
         response = answer(self._application, request, self.connection.shared)
         del request  # free a large body before the response is sent
         await self._send(await response)
