@@ -1,4 +1,4 @@
-"""Limit the number of TLS handshakes at a port, because each needs a buffer of about 300 KiB.
+"""Limit the number of TLS handshakes at the client port. Each needs 90 KiB, and a costly one up to 350 KiB.
 
 Dropping a handshake for every new connection would be simpler. But when thousands of honest clients reconnect at once,
 they would then displace each other, and most would fail. So new connections wait, which takes almost no memory, and a
@@ -61,14 +61,16 @@ class HandshakeQueue:
         dropped: The number of connections that have lost their place.
     """
 
-    def __init__(self, max_running: int, max_waiting: int) -> None:
+    def __init__(self, max_running: int, max_costly: int, max_waiting: int) -> None:
         self.waiting: dict[socket.socket, PendingHandshake] = {}
         self.dropped = 0
         self._max_running = max_running
+        self._max_costly = max_costly
         self._max_waiting = max_waiting
         self._waiting_by_host = ByHost()
         self._ready_by_host = ByHost()  # the waiting connections that have sent something
         self._running: dict[socket.socket, PendingHandshake] = {}  # the oldest first
+        self._costly: dict[socket.socket, str] = {}  # the hosts of the running handshakes that are costly
         self._next_turn: asyncio.Handle | None = None
         self._warn = RateLimitedWarning("a connection was dropped: there are too many unfinished TLS handshakes")
 
@@ -83,8 +85,16 @@ class HandshakeQueue:
         self._waiting_by_host.add(host, connected)
         loop.add_reader(connected.fileno(), self._on_first_bytes, connected)
 
+    def note_costly(self, connected: socket.socket) -> None:
+        """Count a handshake that may need much memory. Beyond `max_costly`, drop the oldest of the busiest host."""
+        if connected in self._running:
+            self._costly[connected] = self._running[connected].host
+        if len(self._costly) > self._max_costly:
+            self._drop(oldest_of_busiest_host(self._costly))
+
     def finish(self, connected: socket.socket) -> None:
         """Free a connection's handshake slot, because the connection has ended or is past its handshake."""
+        self._costly.pop(connected, None)
         if self._running.pop(connected, None):
             self._give_turn_soon()
 
@@ -97,7 +107,6 @@ class HandshakeQueue:
             return False
         running = (connected for connected, handshake in self._running.items() if handshake.host == busiest)
         self._drop(next(iter(self._waiting_by_host.get(busiest) or running)))
-        self._give_turn_soon()
         return True
 
     def close(self) -> None:
@@ -152,7 +161,7 @@ class HandshakeQueue:
         if connected in self.waiting:
             self._close_waiting(connected)
         else:
-            del self._running[connected]
+            self.finish(connected)
             with suppress(OSError):  # the client has closed the connection first
                 connected.shutdown(socket.SHUT_RDWR)  # the event loop owns the socket, and closes it
         self.dropped += 1

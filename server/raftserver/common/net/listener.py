@@ -1,6 +1,7 @@
 """Listening sockets that, unlike asyncio's servers, keep file descriptors in reserve for storage and peers."""
 
 import asyncio
+import resource
 import socket
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -19,6 +20,20 @@ ACCEPTS_PER_ITERATION = 32
 
 ACCEPT_PAUSE_S = 1.0
 """Time to pause accepting after the system has run out of descriptors or memory."""
+
+MAX_UNIDENTIFIED = 128
+"""The most connections at the peer port whose sender or certificate is not yet verified. A further one displaces the
+oldest from the host that has the most, so a real server gets through unless this many arrive during its handshake."""
+
+
+def descriptor_limit() -> int:
+    limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return 2**31 if limit == resource.RLIM_INFINITY else limit
+
+
+def max_unidentified() -> int:
+    """Return MAX_UNIDENTIFIED, or half of it if file descriptors are scarce."""
+    return MAX_UNIDENTIFIED if descriptor_limit() > 1024 else MAX_UNIDENTIFIED // 2
 
 
 class Listener:

@@ -249,7 +249,7 @@ def close_without_waiting(writer: asyncio.StreamWriter) -> None:
 def drop_tracebacks(error: BaseException | None) -> None:
     """Let a failed connection be freed as soon as its error has been handled.
 
-    The frames in the traceback refer both to the error and to asyncio's TLS buffer of 256 KiB. Such a cycle lasts until
+    The frames in the traceback refer both to the error and to the buffers of the connection. Such a cycle lasts until
     the garbage collector runs, which counts objects instead of bytes, and so lets hundreds of MiB accumulate.
     """
     while error is not None:

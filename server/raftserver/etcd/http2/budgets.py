@@ -40,10 +40,13 @@ class BudgetExceededError(ConnectionFailure):
 
 # Memory
 
-MAX_RUNNING_HANDSHAKES = 128
-"""The most TLS connections that may be in their handshake or awaiting their first request. Each takes 300 KiB."""
+MAX_RUNNING_HANDSHAKES = 1024
+"""The most TLS handshakes that may run at once."""
 
-MAX_WAITING_HANDSHAKES = 2048
+MAX_COSTLY_HANDSHAKES = 128
+"""How many of those may have stopped in the middle of a message, which may be oversized."""
+
+MAX_WAITING_HANDSHAKES = 8192
 """The most connections that may wait for a TLS handshake. A further one evicts the oldest of the busiest host."""
 
 MAX_STREAMS = 10_000

@@ -5,16 +5,16 @@ It speaks HTTP/1.1 and HTTP/2. HTTP/2 carries gRPC as well as the plain pages an
 
 import asyncio
 import re
-import resource
 import socket
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import partial
 from typing import Any, cast
 
+from raftserver.common.net.accepted_connections import attach
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
 from raftserver.common.net.handshakes import HandshakeQueue
-from raftserver.common.net.listener import Address, Listener
+from raftserver.common.net.listener import Address, Listener, descriptor_limit, max_unidentified
 from raftserver.common.net.tls import HandshakeLog, RenewingContext, drop_tracebacks
 from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2.budgets import SharedBudgets
@@ -27,8 +27,8 @@ HTTP1_LINE = re.compile(rb"[^ ]+ [^ ]+ HTTP/1\.[01]\r?\n")
 MAX_LINE_BYTES = 4096
 """The most bytes of a connection's first line to read when detecting its protocol. HTTP/1.1 refuses longer lines."""
 
-RESERVED_DESCRIPTORS = 150
-"""File descriptors reserved for the disk, the other servers and the process itself."""
+RESERVED_DESCRIPTORS = 86
+"""File descriptors reserved for the disk, the identified servers and the process itself."""
 
 KEEPALIVE_IDLE_S = 30
 """The idle time before the kernel sends a TCP keepalive, which detects lost clients even if they only watch."""
@@ -41,8 +41,7 @@ class Connections:
     """
 
     def __init__(self, application: Application, accept: Accept) -> None:
-        limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-        self.max_connections = 2**31 if limit == resource.RLIM_INFINITY else max(limit - RESERVED_DESCRIPTORS, 1)
+        self.max_connections = max(descriptor_limit() - RESERVED_DESCRIPTORS - max_unidentified(), 1)
         self.application = application
         self.accept = accept
         self._refused = 0
@@ -54,7 +53,9 @@ class Connections:
         self._tls: RenewingContext | None = None
         self._handshakes: set[asyncio.Task[Any]] = set()
         self._warn_refused = RateLimitedWarning("a connection was refused: there are too many")
-        self._queue = HandshakeQueue(budgets.MAX_RUNNING_HANDSHAKES, budgets.MAX_WAITING_HANDSHAKES)
+        self._queue = HandshakeQueue(
+            budgets.MAX_RUNNING_HANDSHAKES, budgets.MAX_COSTLY_HANDSHAKES, budgets.MAX_WAITING_HANDSHAKES
+        )
         self._handshake_log = HandshakeLog("client")
 
     def __len__(self) -> int:
@@ -101,18 +102,18 @@ class Connections:
 
     def _connect(self, connected: socket.socket, remote: Address) -> None:
         """Hand a connection to the event loop, which performs the TLS handshake if there is one."""
-        sniffer = ProtocolSniffer(self, partial(self._queue.finish, connected))
-        loop = asyncio.get_running_loop()
-        context = self._tls.for_socket(connected) if self._tls else None
-        task = loop.create_task(loop.connect_accepted_socket(lambda: sniffer, connected, ssl=context))
+        sniffer = ProtocolSniffer(self)
+        on_costly = partial(self._queue.note_costly, connected)
+        task = asyncio.create_task(attach(sniffer, connected, self._tls, on_costly=on_costly))
         self._handshakes.add(task)
         task.add_done_callback(partial(self._on_handshake, connected, remote, sniffer))
 
     def _on_handshake(
         self, connected: socket.socket, remote: Address, sniffer: "ProtocolSniffer", task: asyncio.Task[Any]
     ) -> None:
-        """Clean up a connection if its TLS handshake has failed or was cancelled."""
+        """Free the place of a TLS handshake, and clean up if it has failed or was cancelled."""
         self._handshakes.discard(task)
+        self._queue.finish(connected)
         error = None if task.cancelled() else task.exception()
         if isinstance(error, OSError):
             sniffer.forget()
@@ -128,12 +129,10 @@ class ProtocolSniffer(asyncio.Protocol):
     """Detects a new connection's protocol from its first bytes, or earlier through ALPN if TLS is used.
 
     If the first line belongs to neither protocol, the connection is closed without a response, as in etcd.
-    `on_done` is called when the protocol is known, or the connection has ended.
     """
 
-    def __init__(self, connections: Connections, on_done: Callable[[], None]) -> None:
+    def __init__(self, connections: Connections) -> None:
         self._connections = connections
-        self._on_done = on_done
         self._received = b""
         self._transport: asyncio.Transport | None = None
         self._timeout: asyncio.TimerHandle | None = None
@@ -149,7 +148,6 @@ class ProtocolSniffer(asyncio.Protocol):
 
     def forget(self) -> None:
         self._connections.undetected.discard(self)
-        self._on_done()
         if self._timeout is not None:
             self._timeout.cancel()
 
@@ -179,5 +177,5 @@ class ProtocolSniffer(asyncio.Protocol):
         if HTTP1_LINE.match(received) or len(received) > MAX_LINE_BYTES:
             return HttpConnection(connections.application, connections.http1, connections.budgets)
         if b"\n" in received:
-            transport.close()
+            transport.abort()  # with TLS, `close` would wait for the other side
         return None

@@ -112,8 +112,8 @@ class Dialer:
         self.resolver = Resolver()
         self._random = random or SystemRandom()
         self._dialing: dict[int, int] = {}  # token -> the server to connect to
-        self.accepts_reports: dict[int, bool] = {}
-        """For each peer, whether its latest handshake answer said that it accepts `ReplicaReport` messages."""
+        self.answers: dict[int, protocol.HandshakeAnswer] = {}
+        """For each peer, its answer to the latest handshake, which says what kinds of messages it accepts."""
         self.expires_at: dict[int, float] = {}
         """For each peer, the Unix time at which a certificate of its latest connection expires, or infinity."""
         self.distrusted_by: dict[int, str] = {}
@@ -164,6 +164,9 @@ class Dialer:
             protocol.VERSION, own.cluster_id, own.number, to, incarnation_ids, generation=own.generation, **fields
         )
 
+    def new_token(self) -> int:
+        return self._random.getrandbits(63)
+
     async def dial(self, to: int, **purpose: Any) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Connect to a server. `purpose` sets the `Handshake` fields that say what the connection is for.
 
@@ -177,7 +180,7 @@ class Dialer:
         except DiskError as error:
             self.fail(error)
             raise
-        token = self._random.getrandbits(63)
+        token = self.new_token()
         incarnation_id = self._directory.incarnation_id_of(to)
         proof = None if incarnation_id is None else protocol.IncarnationProof(incarnation_id, token)
         handshake = self._handshake(
@@ -204,7 +207,7 @@ class Dialer:
             raise
         finally:
             del self._dialing[token]
-        self.accepts_reports[to] = answer.accepts_reports
+        self.answers[to] = answer
         self.expires_at[to] = time() + min(seconds_until_expiry(writer), answer.expires_in_s)
         return reader, writer
 
@@ -336,7 +339,7 @@ class Link:
     def has_capacity(self) -> bool:
         return self._writer is not None and self._writer.transport.get_write_buffer_size() < MAX_BUFFERED_BYTES
 
-    def send(self, clock: int, message: Message | ReplicaReport) -> None:
+    def send(self, clock: int, message: Message | ReplicaReport | protocol.Question | protocol.Reply) -> None:
         """Send a message, or drop it if there is no connection or the buffer is full."""
         if self._writer is not None and self.has_capacity:
             protocol.write_frame(self._writer, ENCODER.encode(protocol.ClockedMessage(clock, message)))

@@ -56,7 +56,7 @@ class Handshake(
     The purpose is to send messages, unless one of these fields is set:
 
     - `snapshot`: to send the snapshot with this name
-    - `question`: to ask this question on behalf of `Node.ask_leader`
+    - `question`: to ask this question on behalf of `Node.ask_leader`, if it cannot be sent as a `Question`
     - `measures_read`: to ask how many seconds a linearizable read takes
     - `token_to_confirm`: to ask whether `to` is opening the connection with this token
     - `joins_at`: to ask for the identity of the new member with these peer URLs
@@ -111,7 +111,7 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
 
     `is_distrusted` means that the connecting server was refused because of its data directory or identity. `is_removed`
     means that its removal is committed. A joining server receives the member list and its own number. `proof` answers
-    the handshake's `challenge`. Earlier versions do not set `accepts_reports`, and are sent no `ReplicaReport`.
+    the handshake's `challenge`. Earlier versions are sent no `ReplicaReport` or `Question`, unless they accept them.
     After `expires_in_s`, the receiver ends the connection, because a certificate of the connecting server has expired.
     """
 
@@ -122,6 +122,7 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
     proof: bytes | None = None
     accepts_reports: bool = False
     expires_in_s: float = inf
+    accepts_questions: bool = False
 
 
 class IncarnationProof(NamedTuple):
@@ -143,11 +144,25 @@ class IncarnationProof(NamedTuple):
         return hashlib.sha256(b"response %d %d" % self).digest()
 
 
+class Question(msgspec.Struct, frozen=True, tag=True):
+    """A question of `Node.ask_leader`. The `token` is random, so that a restarted server takes no old answer for it."""
+
+    token: int
+    question: int
+
+
+class Reply(msgspec.Struct, frozen=True, tag=True):
+    """The answer to the `Question` with this token, or None if the server has none."""
+
+    token: int
+    seconds: float | None
+
+
 class ClockedMessage(msgspec.Struct, frozen=True, array_like=True):
     """A message and its sender's logical clock."""
 
     clock: int
-    message: Message | ReplicaReport
+    message: Message | ReplicaReport | Question | Reply
 
 
 class PeerError(RaftError):

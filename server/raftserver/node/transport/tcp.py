@@ -10,7 +10,7 @@ address. `raftserver.node.transport.admission` defines the conditions, including
 leader.
 
 After the handshake, each frame carries one message and the sender's logical clock, in MessagePack. Each snapshot uses a
-separate connection (see `raftserver.node.transport.snapshot_transfer`), as does each query that is not part of Raft.
+separate connection (see `raftserver.node.transport.snapshot_transfer`), as do a few rare queries.
 """
 
 import asyncio
@@ -18,7 +18,6 @@ import socket
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
-from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -26,10 +25,10 @@ from msgspec.structs import replace
 from raftimpl.core.types import InstallSnapshot, MalformedInputError, Message
 from raftserver.common.codec import ENCODER
 from raftserver.common.json_logging import logger
+from raftserver.common.net.accepted_connections import attach
 from raftserver.common.net.certificate_expiry import ExpiryMonitor
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
-from raftserver.common.net.handshakes import HandshakeQueue
-from raftserver.common.net.listener import Address, Listener, oldest_of_busiest_host
+from raftserver.common.net.listener import Address, Listener, max_unidentified, oldest_of_busiest_host
 from raftserver.common.net.threads import to_thread
 from raftserver.common.net.tls import (
     HandshakeLog,
@@ -56,13 +55,6 @@ from raftserver.node.transport.dialer import (
 )
 from raftserver.node.transport.snapshot_transfer import SnapshotReceiver, send_snapshot
 from raftserver.node.transport.tls import require_certificate_for
-
-MAX_UNIDENTIFIED = 64
-"""The most incoming connections whose sender is not yet verified, including those in a TLS handshake. A further one
-displaces the oldest from the host that has the most. A real server is identified within a few round trips."""
-
-MAX_TLS_HANDSHAKES = 24
-"""The most unidentified connections that may run their TLS handshake at once. The others wait for their turn."""
 
 MIN_CAPACITY_WAIT_S = 0.001
 """The first delay before a connection checks again whether a full inbox has room. It is short, because a small inbox
@@ -100,7 +92,7 @@ class IncomingStream(asyncio.StreamReaderProtocol):
 class Acceptor:
     """Listens, calls `serve` for each connection, then closes it. With `tls`, all connections must use it.
 
-    A connection is unidentified until this server has verified which server it belongs to. Unidentified connections
+    A connection is unidentified until this server has verified its certificate or its sender. Unidentified connections
     must not take the file descriptors and memory that the disk and the other servers need, nor block a server that
     reconnects.
     """
@@ -114,10 +106,9 @@ class Acceptor:
         self._serve = serve
         self._tls = tls
         self._handshake_log = HandshakeLog("peer")
-        self._queue = HandshakeQueue(MAX_TLS_HANDSHAKES, MAX_UNIDENTIFIED - MAX_TLS_HANDSHAKES)
         self._listener = listener(self._accept, "cannot accept connections from other servers")
         self.start = self._listener.start
-        self._open: dict[asyncio.Task[None], socket.socket] = {}  # ordered, so that simulations repeat
+        self._open: dict[asyncio.Task[None], None] = {}  # ordered, so that simulations repeat
         self._unidentified: dict[asyncio.Task[None], str] = {}  # the remote host of each, the oldest first
 
     async def listen(self, addresses: Iterable[Address]) -> list[Address]:
@@ -129,14 +120,11 @@ class Acceptor:
             await self._listener.bind(*address)
         return self._listener.addresses
 
-    def identify(self, task: asyncio.Task[None]) -> None:
+    def identify(self, task: Any) -> None:
         self._unidentified.pop(task, None)
-        if task in self._open:
-            self._queue.finish(self._open[task])
 
     async def close(self) -> None:
         self._listener.close()
-        self._queue.close()
         await asyncio.sleep(0)  # a task that is cancelled before it starts does not close its connection
         tasks = list(self._open)
         for task in tasks:
@@ -144,30 +132,24 @@ class Acceptor:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     def _accept(self, connected: socket.socket, remote: Address) -> None:
-        if self._tls:
-            self._queue.add(connected, remote[0], partial(self._start, connected, remote))
-        else:
-            self._start(connected, remote)
-
-    def _start(self, connected: socket.socket, remote: Address) -> None:
-        if len(self._unidentified) >= MAX_UNIDENTIFIED:
+        if len(self._unidentified) >= max_unidentified():
             oldest = oldest_of_busiest_host(self._unidentified)
             del self._unidentified[oldest]
             asyncio.get_running_loop().call_soon(oldest.cancel)  # it closes its connection only once it has started
         task = asyncio.get_running_loop().create_task(self._handle(connected, remote))
-        self._open[task] = connected
+        self._open[task] = None
         self._unidentified[task] = remote[0]
         for done in (report_failure, self.identify, self._open.pop):
             task.add_done_callback(done)
 
     async def _handle(self, connected: socket.socket, remote: Address) -> None:
-        loop = asyncio.get_running_loop()
         stream = IncomingStream()
         timeout = protocol.HANDSHAKE_TIMEOUT_S if self._tls else None
         try:
-            context = self._tls.for_socket(connected) if self._tls else None
-            await loop.connect_accepted_socket(lambda: stream, connected, ssl=context, ssl_handshake_timeout=timeout)
+            await attach(stream, connected, self._tls, timeout)
             assert stream.writer is not None
+            if stream.writer.get_extra_info("peercert"):
+                self.identify(asyncio.current_task())
             with suppress(OSError):
                 await self._serve(stream.reader, stream.writer)
         except OSError as error:
@@ -206,6 +188,7 @@ class TcpTransport:
         # At most one for each peer; the core repeats no snapshot while it runs.
         self._snapshot_tasks: dict[int, asyncio.Task[None]] = {}
         self._snapshot_receiver = SnapshotReceiver(directory)
+        self._asked: dict[int, asyncio.Future[float | None]] = {}  # the open questions, by their tokens
         self._incoming: dict[tuple[int, str], asyncio.Task[None]] = {}
         """The task that reads each incoming connection, by sender and purpose ("messages" or "snapshot")."""
         # One for each known server, and one for all unknown ones: a flood must not hide another server's warnings.
@@ -291,7 +274,7 @@ class TcpTransport:
             task.add_done_callback(lambda _: self._snapshot_tasks.pop(to))
 
     def accepts_report(self, to: int) -> bool:
-        return to in self._links and self._links[to].has_capacity and self._dialer.accepts_reports[to]
+        return to in self._links and self._links[to].has_capacity and self._dialer.answers[to].accepts_reports
 
     def send_report(self, to: int, report: ReplicaReport) -> None:
         self._links[to].send(0, report)
@@ -328,7 +311,17 @@ class TcpTransport:
 
     async def ask(self, to: int, question: int) -> float | None:
         """Return a server's `answer` to a question; None if it has none, or does not respond."""
-        return await self._ask_seconds(to, protocol.HANDSHAKE_TIMEOUT_S, question=question)
+        link = self._links.get(to)
+        if not (link and link.has_capacity and self._dialer.answers[to].accepts_questions):
+            return await self._ask_seconds(to, protocol.HANDSHAKE_TIMEOUT_S, question=question)
+        token = self._dialer.new_token()
+        self._asked[token] = asyncio.get_running_loop().create_future()
+        try:
+            link.send(0, protocol.Question(token, question))
+            await asyncio.wait([self._asked[token]], timeout=self.driver.timing.election_timeout)  # it may be lost
+            return self._asked[token].result() if self._asked[token].done() else None
+        finally:
+            del self._asked[token]
 
     async def measure_read(self, to: int) -> float | None:
         """Ask a peer how many seconds a linearizable read takes there. Return None if it does not answer in time."""
@@ -450,7 +443,7 @@ class TcpTransport:
         sender = with_certified_urls(self._expected_sender(handshake, has_met), certificate)
         if handshake.question is None:  # the answers to questions are not secret
             await self._admit(sender, handshake)
-        return protocol.HandshakeAnswer(accepts_reports=True)
+        return protocol.HandshakeAnswer(accepts_reports=True, accepts_questions=True)
 
     def _require_possible_peer(self, handshake: protocol.Handshake) -> None:
         """Raise PeerError if a sender that knows none of our incarnation ids evidently belongs to another cluster."""
@@ -518,13 +511,7 @@ class TcpTransport:
         try:
             while sender not in self._dialer.distrusted_by:
                 encoded = await protocol.read_frame(reader, lambda: self.driver.heard_from(sender))
-                received = protocol.decode_message(encoded)
-                if isinstance(received.message, InstallSnapshot):
-                    raise MalformedInputError("InstallSnapshot came without its snapshot")
-                if isinstance(received.message, ReplicaReport):
-                    self.driver.receive_report(sender, received.message)
-                else:
-                    self.driver.receive(sender, received.message, received.clock)
+                self._dispatch(sender, protocol.decode_message(encoded))
                 if not self.driver.has_capacity:
                     await self._wait_for_capacity(sender)
         except MalformedInputError as error:
@@ -532,6 +519,21 @@ class TcpTransport:
         finally:
             if self._incoming.get((sender, "messages")) is asyncio.current_task():
                 self.driver.disconnected(sender)
+
+    def _dispatch(self, sender: int, received: protocol.ClockedMessage) -> None:
+        match message := received.message:
+            case InstallSnapshot():
+                raise MalformedInputError("InstallSnapshot came without its snapshot")
+            case ReplicaReport():
+                self.driver.receive_report(sender, message)
+            case protocol.Question():
+                if link := self._links.get(sender):
+                    link.send(0, protocol.Reply(message.token, self.driver.answer(message.question)))
+            case protocol.Reply():
+                if message.token in self._asked and not self._asked[message.token].done():
+                    self._asked[message.token].set_result(message.seconds)
+            case _:
+                self.driver.receive(sender, message, received.clock)
 
     async def _wait_for_capacity(self, sender: int) -> None:
         """Stop reading a connection while the driver is busy. TCP fills up, and then the sender drops messages."""

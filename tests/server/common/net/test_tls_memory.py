@@ -18,6 +18,7 @@ from typing import Any
 import pytest
 
 from raftserver.common.net import handshakes, tls
+from raftserver.common.net.accepted_connections import FIRST_BUFFER_BYTES, FrugalTlsProtocol
 from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2.frames import PREFACE
 from raftserver.etcd.proto import rpc_pb2 as rpc
@@ -71,7 +72,7 @@ def in_memory(monkeypatch: pytest.MonkeyPatch) -> Iterator[InMemory]:
     monkeypatch.setattr(protocol, "HANDSHAKE_TIMEOUT_S", 1000.0)
     monkeypatch.setattr(budgets, "MAX_RUNNING_HANDSHAKES", BUDGET)
     monkeypatch.setattr(handshakes, "TURN_S", 0.01)
-    monkeypatch.setattr(tcp, "MAX_TLS_HANDSHAKES", BUDGET)
+    monkeypatch.setattr(tcp, "max_unidentified", lambda: BUDGET)
     gc.disable()
     yield record
     gc.enable()
@@ -234,19 +235,116 @@ def test_a_flood_of_handshakes_is_bounded_and_displaces_no_other_host(
 
 
 @each_port
-@pytest.mark.parametrize("data", [b"", b"junk\n"], ids=["silence", "junk"])
-def test_strangers_that_finish_tls_and_then_ignore_the_connection_are_freed(
-    listening: Port, data: bytes, certificates: Certificates, in_memory: InMemory, run: Run
+def test_strangers_that_finish_tls_and_then_send_junk_are_freed(
+    listening: Port, certificates: Certificates, in_memory: InMemory, run: Run
 ) -> None:
     async def scenario() -> None:
-        async with listening(certificates["valid"]) as port:
+        async with listening(certificates["valid"]._replace(trusted_ca=None)) as port:
             with ExitStack() as stack:
                 for _ in range(3 * BUDGET):
                     stranger = await asyncio.to_thread(secure, connect(port), certificates["valid"])
-                    stack.enter_context(stranger).sendall(data)
+                    stack.enter_context(stranger).sendall(b"junk\n")
                 await in_memory.wait_until(created=3 * BUDGET, most=BUDGET)
 
     run(scenario())
+
+
+def is_open(connection: ssl.SSLSocket) -> bool:
+    connection.setblocking(False)
+    try:
+        return bool(connection.recv(1))
+    except ssl.SSLWantReadError:
+        return True
+    except OSError:
+        return False
+
+
+@pytest.mark.parametrize(
+    ("listening", "is_verified", "kept"),
+    [
+        (client_port, True, 3 * BUDGET),
+        (client_port, False, 3 * BUDGET),
+        (peer_port, True, 3 * BUDGET),
+        (peer_port, False, BUDGET),
+    ],
+)
+def test_an_idle_pool_stays_open_unless_it_is_unverified_at_the_peer_port(
+    listening: Port, is_verified: bool, kept: int, certificates: Certificates, in_memory: InMemory, run: Run
+) -> None:
+    files = certificates["valid"]
+
+    async def scenario() -> None:
+        async with listening(files if is_verified else files._replace(trusted_ca=None)) as port:
+            with ExitStack() as stack:
+                pool = [
+                    stack.enter_context(await asyncio.to_thread(secure, connect(port), files))
+                    for _ in range(3 * BUDGET)
+                ]
+                await in_memory.wait_until(created=len(pool), most=kept)
+                await eventually(lambda: sum(map(is_open, pool)) == kept)
+
+    run(scenario())
+
+
+def test_a_stalled_flood_from_the_same_host_does_not_delay_a_peer(
+    certificates: Certificates, in_memory: InMemory, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(handshakes, "TURN_S", 1000.0)
+
+    async def scenario() -> None:
+        async with peer_port(certificates["valid"]) as port:
+            with ExitStack() as stack:
+                for _ in range(5 * BUDGET):
+                    stack.enter_context(connect(port)).sendall(b"\x16")
+                stack.enter_context(await asyncio.to_thread(secure, connect(port), certificates["valid"]))
+
+    run(scenario())
+
+
+def ordinary_hello(files: tls.TlsFiles) -> bytes:
+    outgoing = ssl.MemoryBIO()
+    context = files.load(ssl.PROTOCOL_TLS_CLIENT)
+    context.maximum_version = ssl.TLSVersion.TLSv1_2  # in which the client's certificate is not encrypted
+    with suppress(ssl.SSLWantReadError):
+        context.wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname=LOCALHOST).do_handshake()
+    return outgoing.read()
+
+
+@pytest.mark.parametrize("message", ["hello", "certificate"])
+def test_oversized_handshakes_displace_only_each_other(
+    message: str, certificates: Certificates, in_memory: InMemory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(budgets, "MAX_RUNNING_HANDSHAKES", 100)
+    monkeypatch.setattr(budgets, "MAX_COSTLY_HANDSHAKES", BUDGET)
+    files = certificates["valid"]
+    before, message_type = (b"", b"\x01") if message == "hello" else (ordinary_hello(files), b"\x0b")
+    data = before + b"\x16\x03\x03\x00\x04" + message_type + (100_000).to_bytes(3)
+
+    async def scenario() -> None:
+        async with client_port(files) as port:
+            with ExitStack() as stack:
+                slow_client = SlowClient(stack.enter_context(connect(port)), files)
+                for _ in range(5 * BUDGET):
+                    stack.enter_context(connect(port)).sendall(data)
+                await in_memory.wait_until(created=1 + 5 * BUDGET, most=1 + BUDGET)
+                assert len(in_memory.connections) == 1 + BUDGET
+                await asyncio.to_thread(slow_client.finish)
+
+    asyncio.run(scenario())
+
+
+def test_a_read_buffer_is_small_until_much_data_arrives(certificates: Certificates) -> None:
+    async def scenario() -> None:
+        async with client_port(certificates["valid"]) as port:
+            with await asyncio.to_thread(secure, connect(port), certificates["valid"]) as client:
+                [server] = [one for one in gc.get_objects() if type(one) is FrugalTlsProtocol and one._transport]
+                assert len(server.get_buffer(-1)) == FIRST_BUFFER_BYTES
+                head = b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2000000\r\n\r\n"
+                client.sendall(head + bytes(2 * FIRST_BUFFER_BYTES))  # at once, because it blocks the event loop
+                await eventually(lambda: len(server.get_buffer(-1)) > FIRST_BUFFER_BYTES)
+
+    asyncio.run(scenario())
+    assert asyncio.sslproto.SSLProtocol.max_size == 256 << 10, "other connections of the process are not affected"
 
 
 def test_honest_clients_beyond_the_budget_wait_for_their_turn(

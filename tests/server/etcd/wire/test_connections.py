@@ -71,7 +71,9 @@ def test_there_are_at_most_so_many_connections(monkeypatch: pytest.MonkeyPatch) 
 
 def test_a_server_is_left_descriptors_of_its_own() -> None:
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    assert limit == resource.RLIM_INFINITY or ApiServer(LocalBackend(), [])._connections.max_connections == limit - 150
+    assert limit == resource.RLIM_INFINITY or ApiServer(LocalBackend(), [])._connections.max_connections == limit - (
+        214 if limit > 1024 else 150
+    )
 
 
 def test_when_the_system_has_no_descriptor_the_server_waits_for_one(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -5,12 +5,14 @@ import hashlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import TypeVar
+from unittest.mock import patch
 
 import pytest
 from structlog.testing import capture_logs
 
 from raftimpl.core.types import AppendEntries, Entry, InstallSnapshot, Message, RequestVote, Snapshot
 from raftserver.common.codec import ENCODER
+from raftserver.common.net.listener import max_unidentified
 from raftserver.common.net.tls import TlsFiles
 from raftserver.etcd.store.machine import StoreMachine
 from raftserver.etcd.store.requests import Put
@@ -33,7 +35,7 @@ from raftserver.node.transport.protocol import (
     read_frame,
     write_frame,
 )
-from raftserver.node.transport.tcp import MAX_UNIDENTIFIED, TcpTransport
+from raftserver.node.transport.tcp import TcpTransport
 from raftserver.torture.processes.ports import free_ports
 from tests.server.node.replicas import encode_batch, new_replica
 from tests.server.node.storage.directories import membership_view_of
@@ -316,6 +318,23 @@ async def test_the_remaining_time_of_a_lease_is_sent() -> None:
         assert await first.transport.ask(1, 7) is None
 
 
+@pytest.mark.parametrize("is_old", [False, True], ids=["current", "0.2.0"])
+def test_questions_need_new_connections_only_for_an_earlier_version(is_old: bool) -> None:
+    async def scenario() -> None:
+        async with pair() as (first, second):
+            await sent_until_received(first, second, RequestVote(1, 0, 0))
+            await sent_until_received(second, first, RequestVote(1, 0, 0))
+            first.timing = Timing(election_timeout=1000)
+            if is_old:
+                first.dialer.answers[1] = HandshakeAnswer(accepts_reports=True)
+            with patch.object(first.dialer, "dial", wraps=first.dialer.dial) as dial:
+                answers = await asyncio.gather(*(first.transport.ask(1, lease) for lease in [7, 8] * 10))
+            assert answers == [2.5, None] * 10
+            assert (dial.call_count, first.transport._asked) == (20 * is_old, {})
+
+    asyncio.run(scenario())
+
+
 REFUSED: list[tuple[Handshake, str]] = [
     (
         Handshake(VERSION + 1, CLUSTER, 0, 1, (1,)),
@@ -365,9 +384,9 @@ async def test_unidentified_connections_cannot_block_a_server() -> None:
     async with pair() as (first, second):
         await sent_until_received(first, second, RequestVote(1, 0, 0))
         address = second.address
-        idle = [await asyncio.open_connection(*address) for _ in range(MAX_UNIDENTIFIED + 1)]
+        idle = [await asyncio.open_connection(*address) for _ in range(max_unidentified() + 1)]
         assert await idle[0][0].read() == b"", "the oldest is dropped"
-        assert len(second.transport._acceptor._unidentified) == MAX_UNIDENTIFIED
+        assert len(second.transport._acceptor._unidentified) == max_unidentified()
         assert (await sent_until_received(first, second, RequestVote(2, 0, 0)))[1] == RequestVote(2, 0, 0)
         second.transport.refuse(0, "a test")
         while not second.missed:

@@ -11,14 +11,17 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from itertools import count, cycle
 from pathlib import Path
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 from urllib.request import urlopen
 
 import pytest
 
+from raftserver import launcher as local_cluster
 from raftserver.cli.main import main
+from raftserver.common.net.tls import TlsFiles
 from raftserver.node.storage.data_dir import DISPUTED, DIVERGED
 from tests.conftest import ROOT
+from tests.server.certificates import Authority
 from tests.server.system.cluster.processes import MAX_WAIT_S, GatewayError, Running, running
 from tests.server.system.library.programs import PATIENT, answer, starting
 from tests.support.sizes import sized
@@ -34,6 +37,9 @@ COMPARING = "b4eff641"
 FIRST_RELEASE = "704abdf8"
 """Version 0.1.0, the last one in which the server was a part of raftimpl and raftproof."""
 
+SECOND_RELEASE = "b9be5b17"
+"""Version 0.2.0, the last one in which each question to the leader needed a connection of its own."""
+
 COMPARISON_S = 3
 """How long each mix of versions takes writes. Nodes compare their checksums about once per second."""
 
@@ -45,7 +51,8 @@ def metrics_of(cluster: Running, server: int) -> str:
 
 def extract_commit(commit: str, directory: Path) -> str:
     """Write the code of a commit to a directory, and return the PYTHONPATH that selects it."""
-    packages = ("spec", "impl", "checker")
+    has_server = commit == SECOND_RELEASE
+    packages = ("spec", "impl", "checker", *["server"] * has_server)
     archive = directory / "code.tar"
     command = ["git", "-C", ROOT, "archive", "--output", archive, commit, *packages]
     if not shutil.which("git") or subprocess.run(command, capture_output=True, check=False).returncode:
@@ -53,7 +60,8 @@ def extract_commit(commit: str, directory: Path) -> str:
     subprocess.run(["tar", "-xf", archive], cwd=directory, check=True)
     with (directory / "impl/raftimpl/__init__.py").open("a") as package_file:  # for `runs_old_code`
         package_file.write("import os; open(f'{__path__[0]}/imported-by-{os.getpid()}', 'w').close()\n")
-    (directory / "checker/raftserver.py").write_text("import raftproof.__main__\n")  # the old name of the command
+    if not has_server:
+        (directory / "checker/raftserver.py").write_text("import raftproof.__main__\n")  # the old name of the command
     return os.pathsep.join(str(directory / package) for package in packages)
 
 
@@ -61,12 +69,30 @@ def runs_old_code(pid: int, directory: Path) -> bool:
     return (directory / f"impl/raftimpl/imported-by-{pid}").exists()
 
 
+def with_peer_tls(files: TlsFiles) -> Callable[..., dict[str, str]]:
+    """Return a replacement for `server_options`, whose servers require certificates from each other."""
+    plain_options = local_cluster.server_options
+
+    def server_options(*arguments: Any) -> dict[str, str]:
+        options = dict(plain_options(*arguments))
+        for name in options:
+            if "peer" in name or name == "initial-cluster":
+                options[name] = options[name].replace("http://", "https://")
+        names = ("peer-cert-file", "peer-key-file", "peer-trusted-ca-file")
+        return options | dict(zip(names, map(str, files), strict=True))
+
+    return server_options
+
+
 @contextmanager
-def running_commit(commit: str, directory: Path) -> Iterator[Running]:
+def running_commit(commit: str, directory: Path, peer_tls: TlsFiles | None = None) -> Iterator[Running]:
     """Run three servers of a commit. A server that is restarted has the current code."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PYTHONPATH", extract_commit(commit, directory))
-        with running(directory, options=["--snapshot-count", "20"]) as cluster:
+        options = ["--snapshot-count", "20"]
+        if peer_tls:
+            patch.setattr(local_cluster, "server_options", with_peer_tls(peer_tls))
+        with running(directory, options=options) as cluster:
             patch.undo()
             cluster.wait_for_log(0, '"serving"')
             assert runs_old_code(cluster.servers[0].process.pid, directory)
@@ -119,7 +145,7 @@ def alarms_in(directory: Path) -> list[Path]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("leader_first", sized([True], plus=[False]))
-@pytest.mark.parametrize("commit", sized([FIRST_RELEASE], plus=[BASELINE, COMPARING]))
+@pytest.mark.parametrize("commit", sized([SECOND_RELEASE], plus=[BASELINE, COMPARING, FIRST_RELEASE]))
 def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, commit: str, leader_first: bool) -> None:
     def put(server: int, number: int) -> bool:
         try:
@@ -129,8 +155,10 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, commit: str, leader_fir
         return True
 
     writer = Writer(put)
-    with running_commit(commit, tmp_path) as cluster:
+    peer_tls = Authority(tmp_path).issue("peer") if commit == SECOND_RELEASE else None
+    with running_commit(commit, tmp_path, peer_tls) as cluster:
         writer.write_until_compared(range(3))
+        lease = {"ID": cluster.client(0).call("lease/grant", {"TTL": 10_000})["ID"]}
         cluster_id = cluster.client(0).status()["header"]["cluster_id"]
         cluster.client(0).call("cluster/member/add", {"peerURLs": ["http://127.0.0.1:1"]})
         backed_up = cluster.client(0).all_keys()
@@ -151,6 +179,7 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, commit: str, leader_fir
             assert not alarms_in(tmp_path)
             for reader in range(3):
                 assert put(reader, -1)
+                assert int(cluster.client(reader).call("lease/timetolive", lease)["TTL"]) > 0
                 assert set(map(int, cluster.client(reader).all_keys())) >= writer.acknowledged
         assert {cluster.client(server).status()["header"]["cluster_id"] for server in range(3)} == {cluster_id}
         for server in range(3):
