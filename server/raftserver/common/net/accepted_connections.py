@@ -14,18 +14,26 @@ FIRST_BUFFER_BYTES = 8 << 10
 HEADER_BYTES = 9
 """The length of the headers of a TLS record and of its first handshake message. Each announces a length."""
 
+# What a connection may take, as measured with OpenSSL 3.0.
+IDLE_BYTES = 56 << 10
+HANDSHAKE_BYTES = 100 << 10
+ANNOUNCED_BYTES = 128 << 10
+"""OpenSSL allocates the length that a message's header announces, up to this limit, before the message arrives."""
+BYTES_PER_RECEIVED_BYTE = 40
+"""OpenSSL parses a hello that lists thousands of empty names into so much more memory."""
+
 
 class FrugalTlsProtocol(SSLProtocol):
     """asyncio's TLS protocol, with a read buffer that grows only once the handshake has finished and much data arrives.
 
     Attributes:
         handshake: The future that receives the result of the handshake.
-        on_costly: Called if an unfinished handshake may take much more memory than usual.
+        charge: Called with the most bytes that the unfinished handshake may take, whenever that number grows.
     """
 
     max_size = FIRST_BUFFER_BYTES
     handshake: asyncio.Future[None]
-    on_costly: Callable[[], None]
+    charge: Callable[[int], None]
     _header = b""
     _received = 0
 
@@ -38,14 +46,12 @@ class FrugalTlsProtocol(SSLProtocol):
         self._header = (self._header + self.get_buffer(nbytes)[:nbytes])[:HEADER_BYTES]
         self._received += nbytes
         super().buffer_updated(nbytes)
-        if not self.handshake.done() and self._may_have_announced_more():
-            self.on_costly()
+        if not self.handshake.done():
+            announced = ANNOUNCED_BYTES if self._may_have_announced_more() else 0
+            self.charge(HANDSHAKE_BYTES + announced + BYTES_PER_RECEIVED_BYTE * self._received)
 
     def _may_have_announced_more(self) -> bool:
-        """Return whether the client has sent more than one ordinary hello, or only a part of it.
-
-        As soon as OpenSSL has read the header of a message, it allocates the announced length, up to 128 KiB.
-        """
+        """Return whether the client has sent a part of a hello, or more than one whole hello."""
         end_of_record = 5 + int.from_bytes(self._header[3:5])
         end_of_message = HEADER_BYTES + int.from_bytes(self._header[6:9])
         return self._received >= HEADER_BYTES and not self._received == end_of_record == end_of_message
@@ -55,8 +61,8 @@ async def attach(
     protocol: asyncio.Protocol,
     connected: socket.socket,
     tls: RenewingContext | None,
+    charge: Callable[[int], None],
     timeout_s: Any = None,
-    on_costly: Callable[[], None] = lambda: None,
 ) -> None:
     """Connect a protocol to an accepted socket, after a TLS handshake if `tls` is given. Raises OSError."""
     loop = asyncio.get_running_loop()
@@ -67,7 +73,7 @@ async def attach(
         return
     handshake = loop.create_future()
     secure = FrugalTlsProtocol(loop, protocol, context, handshake, server_side=True, ssl_handshake_timeout=timeout_s)
-    secure.handshake, secure.on_costly = handshake, on_costly
+    secure.handshake, secure.charge = handshake, charge
     try:
         transport, _ = await loop.connect_accepted_socket(lambda: secure, connected)
     except BaseException:

@@ -1,4 +1,4 @@
-"""Limit the number of TLS handshakes at the client port. Each needs 90 KiB, and a costly one up to 350 KiB.
+"""Limit the memory that strangers take at a port, and the number of TLS handshakes at the client port.
 
 Dropping a handshake for every new connection would be simpler. But when thousands of honest clients reconnect at once,
 they would then displace each other, and most would fail. So new connections wait, which takes almost no memory, and a
@@ -49,6 +49,51 @@ class ByHost(dict[str, OrderedDict[socket.socket, None]]):
                 del self[host]
 
 
+def disconnect(connected: socket.socket) -> None:
+    with suppress(OSError):  # the client has closed the connection first
+        connected.shutdown(socket.SHUT_RDWR)  # the event loop owns the socket, and closes it
+
+
+class StrangerMemory:
+    """The memory that unverified connections take. Beyond `max_bytes`, the host with the most loses its oldest.
+
+    Attributes:
+        sizes: The bytes of each connection.
+        dropped: The number of connections that were dropped.
+    """
+
+    def __init__(self, max_bytes: int) -> None:
+        self.sizes: dict[socket.socket, int] = {}
+        self.dropped = 0
+        self._free_bytes = max_bytes
+        self._connections = ByHost()
+        self._bytes_by_host = Counter[str]()
+        self._warn = RateLimitedWarning("a connection was dropped: unverified TLS connections take too much memory")
+
+    def charge(self, connected: socket.socket, host: str, size: int) -> None:
+        """Note how many bytes a connection may take now. The caller must later release them, with a size of 0."""
+        self._resize(connected, host, size)
+        while self._free_bytes < 0:
+            [(busiest, _)] = self._bytes_by_host.most_common(1)
+            oldest = next(iter(self._connections[busiest]))
+            self._resize(oldest, busiest, 0)
+            disconnect(oldest)
+            self.dropped += 1
+            self._warn()
+
+    def _resize(self, connected: socket.socket, host: str, size: int) -> None:
+        growth = size - self.sizes.pop(connected, 0)
+        self._free_bytes -= growth
+        self._bytes_by_host[host] += growth
+        if size:
+            self.sizes[connected] = size
+            self._connections.add(host, connected)
+        else:
+            self._connections.discard(host, connected)
+        if host not in self._connections:
+            del self._bytes_by_host[host]
+
+
 class HandshakeQueue:
     """Decides when the TLS handshake of each connection begins, such that a flooding host delays mainly itself.
 
@@ -61,16 +106,16 @@ class HandshakeQueue:
         dropped: The number of connections that have lost their place.
     """
 
-    def __init__(self, max_running: int, max_costly: int, max_waiting: int) -> None:
+    def __init__(self, max_running: int, max_waiting: int, memory: StrangerMemory, max_running_bytes: int) -> None:
         self.waiting: dict[socket.socket, PendingHandshake] = {}
         self.dropped = 0
         self._max_running = max_running
-        self._max_costly = max_costly
+        self._memory = memory
+        self._max_running_bytes = max_running_bytes
         self._max_waiting = max_waiting
         self._waiting_by_host = ByHost()
         self._ready_by_host = ByHost()  # the waiting connections that have sent something
         self._running: dict[socket.socket, PendingHandshake] = {}  # the oldest first
-        self._costly: dict[socket.socket, str] = {}  # the hosts of the running handshakes that are costly
         self._next_turn: asyncio.Handle | None = None
         self._warn = RateLimitedWarning("a connection was dropped: there are too many unfinished TLS handshakes")
 
@@ -85,16 +130,8 @@ class HandshakeQueue:
         self._waiting_by_host.add(host, connected)
         loop.add_reader(connected.fileno(), self._on_first_bytes, connected)
 
-    def note_costly(self, connected: socket.socket) -> None:
-        """Count a handshake that may need much memory. Beyond `max_costly`, drop the oldest of the busiest host."""
-        if connected in self._running:
-            self._costly[connected] = self._running[connected].host
-        if len(self._costly) > self._max_costly:
-            self._drop(oldest_of_busiest_host(self._costly))
-
     def finish(self, connected: socket.socket) -> None:
         """Free a connection's handshake slot, because the connection has ended or is past its handshake."""
-        self._costly.pop(connected, None)
         if self._running.pop(connected, None):
             self._give_turn_soon()
 
@@ -132,9 +169,10 @@ class HandshakeQueue:
         hosts = {connected: handshake.host for connected, handshake in self._running.items()}
         turns = Counter(hosts.values())
         host = min(reversed(self._ready_by_host), key=turns.__getitem__)
-        if len(self._running) >= self._max_running:
+        running_bytes = sum(self._memory.sizes.get(connected, 0) for connected in hosts)
+        if len(hosts) >= self._max_running or running_bytes >= self._max_running_bytes:
             oldest = oldest_of_busiest_host(hosts)
-            is_unfair = turns[hosts[oldest]] > self._max_running / 2 and turns[host] < self._max_running / 4
+            is_unfair = turns[hosts[oldest]] > len(hosts) / 2 and turns[host] < len(hosts) / 4
             if not is_unfair and loop.time() < self._running[oldest].turn_ends_at:
                 self._next_turn = loop.call_at(self._running[oldest].turn_ends_at, self._give_turn)
                 return
@@ -162,7 +200,6 @@ class HandshakeQueue:
             self._close_waiting(connected)
         else:
             self.finish(connected)
-            with suppress(OSError):  # the client has closed the connection first
-                connected.shutdown(socket.SHUT_RDWR)  # the event loop owns the socket, and closes it
+            disconnect(connected)
         self.dropped += 1
         self._warn()

@@ -43,8 +43,11 @@ class BudgetExceededError(ConnectionFailure):
 MAX_RUNNING_HANDSHAKES = 1024
 """The most TLS handshakes that may run at once."""
 
-MAX_COSTLY_HANDSHAKES = 128
-"""How many of those may have stopped in the middle of a message, which may be oversized."""
+MAX_RUNNING_HANDSHAKE_BYTES = 96 * MIB
+"""Once the running handshakes may take this much memory, further ones wait."""
+
+MAX_STRANGER_BYTES = 120 * MIB
+"""The memory limit for running handshakes, and for connections without a certificate that have sent no request yet."""
 
 MAX_WAITING_HANDSHAKES = 8192
 """The most connections that may wait for a TLS handshake. A further one evicts the oldest of the busiest host."""

@@ -7,13 +7,13 @@ import asyncio
 import re
 import socket
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, cast
 
-from raftserver.common.net.accepted_connections import attach
+from raftserver.common.net.accepted_connections import IDLE_BYTES, attach
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
-from raftserver.common.net.handshakes import HandshakeQueue
+from raftserver.common.net.handshakes import HandshakeQueue, StrangerMemory
 from raftserver.common.net.listener import Address, Listener, descriptor_limit, max_unidentified
 from raftserver.common.net.tls import HandshakeLog, RenewingContext, drop_tracebacks
 from raftserver.etcd.http2 import budgets
@@ -53,8 +53,12 @@ class Connections:
         self._tls: RenewingContext | None = None
         self._handshakes: set[asyncio.Task[Any]] = set()
         self._warn_refused = RateLimitedWarning("a connection was refused: there are too many")
+        self._strangers = StrangerMemory(budgets.MAX_STRANGER_BYTES)
         self._queue = HandshakeQueue(
-            budgets.MAX_RUNNING_HANDSHAKES, budgets.MAX_COSTLY_HANDSHAKES, budgets.MAX_WAITING_HANDSHAKES
+            budgets.MAX_RUNNING_HANDSHAKES,
+            budgets.MAX_WAITING_HANDSHAKES,
+            self._strangers,
+            budgets.MAX_RUNNING_HANDSHAKE_BYTES,
         )
         self._handshake_log = HandshakeLog("client")
 
@@ -64,7 +68,7 @@ class Connections:
     @property
     def refused(self) -> int:
         """The number of connections that were closed because there were too many, or too many TLS handshakes."""
-        return self._refused + self._queue.dropped
+        return self._refused + self._queue.dropped + self._strangers.dropped
 
     def known(self) -> list[HttpConnection | Http2Connection]:
         """Return the connections whose protocol is known."""
@@ -102,9 +106,9 @@ class Connections:
 
     def _connect(self, connected: socket.socket, remote: Address) -> None:
         """Hand a connection to the event loop, which performs the TLS handshake if there is one."""
-        sniffer = ProtocolSniffer(self)
-        on_costly = partial(self._queue.note_costly, connected)
-        task = asyncio.create_task(attach(sniffer, connected, self._tls, on_costly=on_costly))
+        charge = partial(self._strangers.charge, connected, remote[0])
+        sniffer = ProtocolSniffer(self, charge)
+        task = asyncio.create_task(attach(sniffer, connected, self._tls, charge))
         self._handshakes.add(task)
         task.add_done_callback(partial(self._on_handshake, connected, remote, sniffer))
 
@@ -129,10 +133,12 @@ class ProtocolSniffer(asyncio.Protocol):
     """Detects a new connection's protocol from its first bytes, or earlier through ALPN if TLS is used.
 
     If the first line belongs to neither protocol, the connection is closed without a response, as in etcd.
+    `charge` is called with the bytes that the connection takes while it is a stranger, and then with 0.
     """
 
-    def __init__(self, connections: Connections) -> None:
+    def __init__(self, connections: Connections, charge: Callable[[int], None]) -> None:
         self._connections = connections
+        self._charge = charge
         self._received = b""
         self._transport: asyncio.Transport | None = None
         self._timeout: asyncio.TimerHandle | None = None
@@ -142,12 +148,15 @@ class ProtocolSniffer(asyncio.Protocol):
         self._transport = cast("asyncio.Transport", transport)
         loop = asyncio.get_running_loop()
         self._timeout = loop.call_later(budgets.REQUEST_TIMEOUT_S, self._transport.abort)
+        is_stranger = transport.get_extra_info("ssl_object") and not transport.get_extra_info("peercert")
+        self._charge(IDLE_BYTES if is_stranger else 0)
 
     def connection_lost(self, _: Exception | None) -> None:
         self.forget()
 
     def forget(self) -> None:
         self._connections.undetected.discard(self)
+        self._charge(0)
         if self._timeout is not None:
             self._timeout.cancel()
 

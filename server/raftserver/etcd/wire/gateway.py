@@ -1,7 +1,8 @@
 """The API as JSON over HTTP, like etcd's gateway: POST /v3/kv/put and so on."""
 
+import re
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from http import HTTPStatus
 from itertools import chain
 
@@ -11,7 +12,7 @@ from raftserver.etcd.api_methods import ApiMethod, CallKind, LeaderMonitor, no_a
 from raftserver.etcd.fairness import Pace, turn
 from raftserver.etcd.store.errors import Code, RequestError
 from raftserver.etcd.wire.http_server import MAX_PIECE_BYTES, HttpRequest, HttpResponse, plain
-from raftserver.etcd.wire.json_codec import InvalidJsonError, all_from_json, from_json, pieces, written
+from raftserver.etcd.wire.json_codec import InvalidJsonError, all_from_json, from_json, parse, pieces, written
 
 PREFIXES = ("/v3/", "/v3beta/")
 
@@ -117,7 +118,7 @@ class Gateway:
 
     async def _stream(self, method: ApiMethod, request: HttpRequest) -> HttpResponse:
         try:
-            messages = all_from_json(method.request, text_of(request.body))
+            messages = all_from_json(method.request, "" if request.pieces else text_of(request.body))
             first = next(messages, None)
         except InvalidJsonError as error:
             return failure(Code.UNKNOWN, str(error))
@@ -126,7 +127,7 @@ class Gateway:
         if method.kind is CallKind.SERVER_STREAM:
             responses = method.handler(first or method.request())
         elif request.pieces is not None:
-            responses = method.handler(parsed(method.request, flat_objects(request.pieces)))
+            responses = method.handler(parsed(method.request, json_values(request.body, request.pieces)))
         else:
             responses = method.handler(one_by_one(chain([first], messages) if first else ()))
         if request.headers.get(REQUIRE_LEADER_HEADER) == "true":
@@ -169,6 +170,9 @@ COUNTED_BYTES = 64 * 1024
 LARGE_TEXT_CHARACTERS = 1_000
 """The length above which a JSON request waits for its own time slice before it is parsed."""
 
+CANNOT_BECOME_VALID = re.compile(r"\A[^{n]|\}\s*\{")
+"""Matches the unparsed part of a stream if it begins no object or null, or if the next object follows already."""
+
 MAX_VALUES = 10_000
 """The most JSON values that a request may contain, because even a tiny value can be slow to convert."""
 
@@ -188,17 +192,22 @@ def text_of(body: bytes) -> str:
     return body.decode("utf-8", "replace")
 
 
-async def flat_objects(body: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """Split a streamed body after each closing brace, because a renewal contains no further object."""
-    rest = b""
-    async for piece in body:
-        *complete, rest = (rest + piece).lstrip().split(b"}")
-        for text in complete:
-            yield text + b"}"
-        if len(rest) > MAX_PIECE_BYTES:
+async def json_values(beginning: bytes, rest: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Yield each value of a streamed body as soon as it is complete. The last one is invalid if the body is."""
+    text = ""
+    piece: bytes | None = beginning
+    while piece is not None:
+        text += piece.decode("latin-1")  # a piece may end within a character
+        with suppress(InvalidJsonError):
+            while text := text.lstrip():
+                _, end = parse(text, 0)
+                yield text[:end].encode("latin-1")
+                text = text[end:]
+        if len(text) > MAX_PIECE_BYTES or CANNOT_BECOME_VALID.search(text):
             break
-    if rest.strip():
-        yield rest  # it is invalid, so parsing it ends the stream with an error
+        piece = await anext(rest, None)
+    if text:
+        yield text.encode("latin-1")
 
 
 async def parsed(kind: type[Message], texts: AsyncIterator[bytes]) -> AsyncIterator[Message]:

@@ -41,7 +41,7 @@ class HttpRequest(NamedTuple):
     messages: AsyncIterator[bytes] | None = None
     """The client's WebSocket messages, if it asks for an upgrade. A streaming response with status 101 accepts it."""
     pieces: AsyncIterator[bytes] | None = None
-    """The body as it arrives, in place of `body`, if the request `streams_renewals`."""
+    """The rest of the body as it arrives, if the request `streams_renewals` and `body` is incomplete."""
 
 
 def streams_renewals(method: str, path: str, has_length: bool) -> bool:
@@ -224,14 +224,15 @@ class HttpConnection(asyncio.Protocol):
             headers = {name.decode("ascii"): value.decode("latin-1") for name, value in head.headers}
             method = head.method.decode("ascii")
             path, _, query = head.target.decode("ascii").partition("?")
-            if streams_renewals(method, path, "transfer-encoding" not in headers):
-                return HttpRequest(method, path, headers, b"", pieces=self._pieces())
+            is_streamed = streams_renewals(method, path, "transfer-encoding" not in headers)
             body = bytearray()
-            async for piece in self._pieces():
+            async for piece in (pieces := self._pieces()):
                 body += piece
                 if len(body) > self._shared.max_body_bytes:
                     raise h11.RemoteProtocolError(f"more than {self._shared.max_body_bytes} bytes", 413)
                 self._check_request_size(len(body))
+                if is_streamed and not self._http.trailing_data[0].strip():  # the end has not arrived yet
+                    return HttpRequest(method, path, headers, bytes(body), pieces=pieces)
         self._headers = head.headers
         messages = self._messages() if headers.get("upgrade", "").lower() == "websocket" else None
         return HttpRequest(method, path, headers, bytes(body), query[:MAX_QUERY_LENGTH], messages)
@@ -348,15 +349,16 @@ class Http2PageHandler(StreamHandler):
         self._is_streaming = False
         self._has_input = asyncio.Event()
         method, path = headers[b":method"].decode("latin-1"), headers[b":path"].decode("latin-1").partition("?")[0]
-        if streams_renewals(method, path, b"content-length" in headers):
-            stream.has_deadline = False
-            self.start(self._answer(self._pieces()))
+        self._streams_renewals = streams_renewals(method, path, b"content-length" in headers)
 
     def receive(self, data: bytes) -> None:
         self._body += data
         self._has_input.set()
         if len(self._body) > self.connection.shared.max_body_bytes and self.task is None:
             self.start(self._send(plain(HTTPStatus.REQUEST_ENTITY_TOO_LARGE)))
+        elif self._streams_renewals and data and self.task is None and not self.stream.is_client_done:
+            self.stream.has_deadline = False
+            self.start(self._answer(self._pieces()))
 
     def finish(self) -> None:
         self._has_input.set()

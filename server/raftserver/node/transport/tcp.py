@@ -18,6 +18,7 @@ import socket
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -28,6 +29,7 @@ from raftserver.common.json_logging import logger
 from raftserver.common.net.accepted_connections import attach
 from raftserver.common.net.certificate_expiry import ExpiryMonitor
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
+from raftserver.common.net.handshakes import StrangerMemory
 from raftserver.common.net.listener import Address, Listener, max_unidentified, oldest_of_busiest_host
 from raftserver.common.net.threads import to_thread
 from raftserver.common.net.tls import (
@@ -55,6 +57,9 @@ from raftserver.node.transport.dialer import (
 )
 from raftserver.node.transport.snapshot_transfer import SnapshotReceiver, send_snapshot
 from raftserver.node.transport.tls import require_certificate_for
+
+MAX_HANDSHAKE_MEMORY_BYTES = 24 << 20
+"""The memory limit for all unfinished TLS handshakes at the peer port."""
 
 MIN_CAPACITY_WAIT_S = 0.001
 """The first delay before a connection checks again whether a full inbox has room. It is short, because a small inbox
@@ -106,6 +111,7 @@ class Acceptor:
         self._serve = serve
         self._tls = tls
         self._handshake_log = HandshakeLog("peer")
+        self._strangers = StrangerMemory(MAX_HANDSHAKE_MEMORY_BYTES)
         self._listener = listener(self._accept, "cannot accept connections from other servers")
         self.start = self._listener.start
         self._open: dict[asyncio.Task[None], None] = {}  # ordered, so that simulations repeat
@@ -145,8 +151,10 @@ class Acceptor:
     async def _handle(self, connected: socket.socket, remote: Address) -> None:
         stream = IncomingStream()
         timeout = protocol.HANDSHAKE_TIMEOUT_S if self._tls else None
+        charge = partial(self._strangers.charge, connected, remote[0])
         try:
-            await attach(stream, connected, self._tls, timeout)
+            await attach(stream, connected, self._tls, charge, timeout)
+            charge(0)
             assert stream.writer is not None
             if stream.writer.get_extra_info("peercert"):
                 self.identify(asyncio.current_task())
@@ -156,6 +164,7 @@ class Acceptor:
             self._handshake_log.log_failure(remote, error)
             drop_tracebacks(error)
         finally:
+            charge(0)
             if stream.writer is None:  # otherwise the event loop still watches the socket, and closes it
                 connected.close()
             stream.close()

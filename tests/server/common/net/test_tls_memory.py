@@ -17,8 +17,13 @@ from typing import Any
 
 import pytest
 
-from raftserver.common.net import handshakes, tls
-from raftserver.common.net.accepted_connections import FIRST_BUFFER_BYTES, FrugalTlsProtocol
+from raftserver.common.net import accepted_connections, handshakes, tls
+from raftserver.common.net.accepted_connections import (
+    FIRST_BUFFER_BYTES,
+    HANDSHAKE_BYTES,
+    IDLE_BYTES,
+    FrugalTlsProtocol,
+)
 from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2.frames import PREFACE
 from raftserver.etcd.proto import rpc_pb2 as rpc
@@ -310,25 +315,77 @@ def ordinary_hello(files: tls.TlsFiles) -> bytes:
     return outgoing.read()
 
 
-@pytest.mark.parametrize("message", ["hello", "certificate"])
-def test_oversized_handshakes_displace_only_each_other(
-    message: str, certificates: Certificates, in_memory: InMemory, monkeypatch: pytest.MonkeyPatch
+def hello_with_many_names(files: tls.TlsFiles) -> bytes:
+    """Return a hello of 8 KiB. Only its size matters for the charge, so protocols stand in for names of authorities."""
+    outgoing = ssl.MemoryBIO()
+    context = files.load(ssl.PROTOCOL_TLS_CLIENT)
+    context.set_alpn_protocols(["h2"] * 2_500)
+    with suppress(ssl.SSLWantReadError):
+        context.wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname=LOCALHOST).do_handshake()
+    return outgoing.read()
+
+
+@needs_many_hosts
+@each_port
+@pytest.mark.parametrize("kind", ["announced hello", "announced certificate", "large hello"])
+def test_oversized_handshakes_are_limited_by_their_memory(
+    listening: Port, kind: str, certificates: Certificates, in_memory: InMemory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(budgets, "MAX_RUNNING_HANDSHAKES", 100)
-    monkeypatch.setattr(budgets, "MAX_COSTLY_HANDSHAKES", BUDGET)
+    monkeypatch.setattr(tcp, "max_unidentified", lambda: 100)
+    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 10 * HANDSHAKE_BYTES)
+    monkeypatch.setattr(tcp, "MAX_HANDSHAKE_MEMORY_BYTES", 10 * HANDSHAKE_BYTES)
     files = certificates["valid"]
-    before, message_type = (b"", b"\x01") if message == "hello" else (ordinary_hello(files), b"\x0b")
-    data = before + b"\x16\x03\x03\x00\x04" + message_type + (100_000).to_bytes(3)
+    record, length = b"\x16\x03\x03\x00\x04", (100_000).to_bytes(3)
+    data = {
+        "announced hello": record + b"\x01" + length,
+        "announced certificate": ordinary_hello(files) + record + b"\x0b" + length,
+        "large hello": hello_with_many_names(files),
+    }[kind]
 
     async def scenario() -> None:
-        async with client_port(files) as port:
+        async with listening(files) as port:
             with ExitStack() as stack:
                 slow_client = SlowClient(stack.enter_context(connect(port)), files)
-                for _ in range(5 * BUDGET):
-                    stack.enter_context(connect(port)).sendall(data)
-                await in_memory.wait_until(created=1 + 5 * BUDGET, most=1 + BUDGET)
-                assert len(in_memory.connections) == 1 + BUDGET
+                for _ in range(20):
+                    stack.enter_context(connect(port, FLOODING_HOST)).sendall(data)
+                await in_memory.wait_until(created=21, most=4)
                 await asyncio.to_thread(slow_client.finish)
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize(("is_verified", "kept"), [(True, 10), (False, 6)])
+def test_only_idle_clients_without_a_certificate_count_as_strangers(
+    is_verified: bool, kept: int, certificates: Certificates, in_memory: InMemory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(accepted_connections, "HANDSHAKE_BYTES", 0)  # so that a running handshake displaces nobody
+    monkeypatch.setattr(accepted_connections, "ANNOUNCED_BYTES", 0)
+    monkeypatch.setattr(accepted_connections, "BYTES_PER_RECEIVED_BYTE", 0)
+    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 6 * IDLE_BYTES)
+    files = certificates["valid"]
+
+    async def scenario() -> None:
+        async with client_port(files if is_verified else files._replace(trusted_ca=None)) as port:
+            with ExitStack() as stack:
+                pool = [stack.enter_context(await asyncio.to_thread(secure, connect(port), files)) for _ in range(10)]
+                await eventually(lambda: list(map(is_open, pool)) == [False] * (10 - kept) + [True] * kept)
+
+    asyncio.run(scenario())
+
+
+def test_many_hellos_may_arrive_in_parts(certificates: Certificates) -> None:
+    hello = ordinary_hello(certificates["valid"])
+
+    async def scenario() -> None:
+        async with served(certificates["valid"]) as one:
+            connections = one.server._connections
+            with ExitStack() as stack:
+                for _ in range(200):
+                    stack.enter_context(connect(one.port)).sendall(hello[:100])
+                    await asyncio.sleep(0)
+                await eventually(lambda: len(connections._strangers.sizes) + connections.refused == 200)
+                assert connections.refused == 0
 
     asyncio.run(scenario())
 

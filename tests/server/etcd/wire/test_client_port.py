@@ -360,7 +360,7 @@ def test_no_bytes_end_the_server() -> None:
     def survives(data: list[bytes]) -> None:
         async def scenario() -> None:
             asyncio.get_running_loop().set_exception_handler(lambda _, context: failures.append(context))
-            connection = ProtocolSniffer(server._connections)
+            connection = ProtocolSniffer(server._connections, charge=lambda _: None)
             transport = FakeTransport()
             connection.connection_made(transport)
             for piece in (PREFACE, *data):

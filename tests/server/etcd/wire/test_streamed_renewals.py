@@ -1,12 +1,12 @@
 """Lease renewals that a client streams in the body of one HTTP request are answered as they arrive."""
 
 import asyncio
-import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 
 import pytest
 
+from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2 import frames as h2
 from raftserver.etcd.proto import rpc_pb2 as rpc
 from tests.server.etcd.api_server import Served, run
@@ -64,7 +64,7 @@ def test_each_renewal_is_answered_before_the_body_ends(version: int) -> None:
         async with open_stream(one, version) as stream:
             stream.send(RENEWAL + b"\n" + RENEWAL[:5])
             await stream.wait_for(RENEWED)
-            stream.send(RENEWAL[5:] + RENEWAL)
+            stream.send(RENEWAL[5:] + b' null {"unknown": {"a": "}"}, "ID": 7}')
             await stream.wait_for(RENEWED, times=3)
             stream.send(b"")
             await stream.wait_for(b"\r\n0\r\n\r\n" if version == 1 else h2.frame(h2.DATA, h2.END_STREAM, 1, b""))
@@ -74,14 +74,17 @@ def test_each_renewal_is_answered_before_the_body_ends(version: int) -> None:
 
 
 @each_version
-@pytest.mark.parametrize("pieces", [[b"junk" + RENEWAL], [RENEWAL[:5], b""], [b"x" * 10_000] * 2])
+@pytest.mark.parametrize(
+    "pieces", [[b"junk" + RENEWAL], [b'{"ID": x}', RENEWAL], [RENEWAL[:5], b""], [b'{"', *[b"x" * 10_000] * 2]]
+)
 def test_an_invalid_renewal_ends_the_stream_with_an_error(version: int, pieces: list[bytes]) -> None:
     async def scenario(one: Served) -> None:
         async with open_stream(one, version) as stream:
-            for piece in (RENEWAL, *pieces):
+            stream.send(RENEWAL)
+            await stream.wait_for(RENEWED)
+            for piece in pieces:
                 stream.send(piece)
             await stream.wait_for(b"invalid JSON")
-            assert re.search(RENEWED + b".*invalid JSON", stream.received, re.DOTALL)
 
     run(scenario)
 
@@ -94,5 +97,15 @@ def test_a_client_that_leaves_ends_its_stream(version: int) -> None:
         async with open_stream(one, version) as stream:
             stream.send(RENEWAL)
             await stream.wait_for(RENEWED)
+
+    run(scenario)
+
+
+def test_a_stream_without_a_renewal_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scenario(one: Served) -> None:
+        async with open_stream(one, 1) as stream:
+            monkeypatch.setattr(budgets, "REQUEST_TIMEOUT_S", 0.05)
+            with pytest.raises((AssertionError, ConnectionError)):
+                await stream.wait_for(b"HTTP")
 
     run(scenario)
