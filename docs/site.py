@@ -37,7 +37,7 @@ TWO_COLUMNS = r"""<div class="use" markdown>
 </div>
 </div>
 """
-FOLDER_LINK = re.compile(r"\[(`\w+/`)\]\(\w+/README.md\)")
+HOME_SOURCE_FILE = re.compile(r"\]\(([\w/]+\.py)\)")
 SAVING_COMMAND = re.compile(r"```sh\nraftproof (check [^`]*--save) found\n```")
 HOME_COUNTEREXAMPLE = "counterexample.html"
 WORKER_SHIM = "search/worker_from_disk.js"
@@ -55,14 +55,14 @@ def on_config(config: Any) -> None:
 def on_files(files: Any, config: Any) -> None:
     """Add the linked source files, as text files that a browser shows."""
     pages = "".join(page.read_text(encoding="utf-8") for page in Path(config.docs_dir).rglob("*.md"))
-    for path in sorted(set(SOURCE_FILE.findall(pages))):
+    for path in sorted({*SOURCE_FILE.findall(pages), *HOME_SOURCE_FILE.findall(read_readme(config))}):
         files.append(File.generated(config, f"{path}.txt", abs_src_path=str(Path(config.docs_dir).parent / path)))
 
 
 def on_post_build(config: Any) -> None:
     """Run the commands that write the embedded pages, and prepare the search."""
     write_offline_search(Path(config.site_dir))
-    write_home_counterexample(read_readme(config), Path(config.site_dir))
+    write_home_counterexample(Path(config.docs_dir, "tutorials/check.md").read_text(encoding="utf-8"), Path(config.site_dir))
     for command, name in BEHAVIOUR.findall(Path(config.docs_dir, "design/behaviours.md").read_text(encoding="utf-8")):
         if main([*split_command(command), str(Path(config.site_dir, "design", name))]):
             raise RuntimeError(f"cannot write {name}")
@@ -76,9 +76,9 @@ def read_readme(config: Any) -> str:
     return Path(config.docs_dir).with_name("README.md").read_text(encoding="utf-8")
 
 
-def write_home_counterexample(readme: str, site: Path) -> None:
-    """Run the README's failing check, so that the home page embeds what this version really finds."""
-    [command] = SAVING_COMMAND.findall(readme)
+def write_home_counterexample(tutorial: str, site: Path) -> None:
+    """Run the tutorial's failing check, so that the home page embeds what this version really finds."""
+    [command] = SAVING_COMMAND.findall(tutorial)
     with TemporaryDirectory() as directory, redirect_stdout(io.StringIO()):
         if main([*split_command(command), directory]) != VIOLATED:
             raise RuntimeError(f"raftproof {command} has found no counterexample")
@@ -89,7 +89,7 @@ def write_home_counterexample(readme: str, site: Path) -> None:
 def home_page(readme: str) -> str:
     """Turn the project's README into the home page, with a counterexample that visitors can step through."""
     text, _, _ = readme.rpartition("[All documents]")  # the site has its own navigation
-    text = USE.sub(TWO_COLUMNS, FOLDER_LINK.sub(r"\1", text).replace("](docs/", "]("))
+    text = USE.sub(TWO_COLUMNS, HOME_SOURCE_FILE.sub(r"](\1.txt)", text).replace("](docs/", "]("))
     return PICTURE.sub(FRAME.format(f"{HOME_COUNTEREXAMPLE}#0", "A counterexample that you can step through"), text)
 
 
