@@ -4,6 +4,7 @@ import html
 import re
 import shlex
 import shutil
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
@@ -22,7 +23,6 @@ from tests.checker.judging.threads.test_reports import SCHEDULE, recorded_events
 from tests.conftest import ROOT
 from tests.server.cli.test_data import report as directory_report
 from tests.server.cli.test_torture import LOSES_A_WRITE, fake_runs
-from tests.structure.trust.commands import FAULTY
 from tests.support.programs import COMMANDS, program_of, run_in_its_program
 
 Capture = pytest.CaptureFixture[str]
@@ -70,6 +70,7 @@ PROPERTIES = [always("Small", lambda state: state < LIMIT, "process"), no_deadlo
 FOLDER = "a folder whose name does not fit on the rest of the line"
 ALONE, FIXED, TIMED = (shlex.join(["--rules", f"{FOLDER}/suggested.py:{name}"]) for name in ("Alone", "Fixed", "Timed"))
 MUTANT = "--mutant half-rounded-down"
+FAULTY = shlex.quote(f"{shlex.quote(sys.executable)} -m raftproof.judging.adapter.reference {MUTANT}")
 SAFETY = "--property election-safety"
 TINY = "--servers 2 --terms 1 --writes 0 --crashes 0"
 COUNTER = shlex.join([f"{FOLDER}/counter.py", "--set", "LIMIT=2"])
