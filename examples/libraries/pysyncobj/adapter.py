@@ -1,4 +1,4 @@
-"""An adapter for PySyncObj: see docs/findings/README.md.
+"""An adapter for PySyncObj: see docs/findings/smaller-libraries.md.
 
 The servers run without sockets, threads and real time. Each has its own clock, which only `timeout` and `heartbeat`
 advance, and a transport that hands its messages to the adapter.

@@ -1,4 +1,4 @@
-"""The bugs of etcd's raft in docs/findings/README.md, each with its workaround."""
+"""The bugs of etcd's raft in docs/findings/etcd-raft.md, each with its workaround."""
 
 import subprocess
 from contextlib import closing

@@ -30,7 +30,7 @@ FIGURE_8 = {
     "raftos": ("reject", "One Vote per Term"),
     "sofa_jraft": ("inconclusive", "does not overwrite the old entries of server 1"),
 }
-"""The verdict and a part of its reason, as in docs/findings/README.md. The other libraries are accepted."""
+"""The verdict and a part of its reason. The other libraries are accepted."""
 
 FAILED_QUESTIONS = {
     # An idle leader sends nothing, and a joining server campaigns. The adapter may be at fault.

@@ -1,4 +1,4 @@
-"""Without CheckQuorum, a new member can stop etcd's raft and raft-rs: see docs/findings/README.md."""
+"""Without CheckQuorum, a new member can stop etcd's raft and raft-rs: see docs/findings/etcd-raft.md."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""etcd's raft with AsyncStorageWrites, and raft-rs with its asynchronous Ready: see docs/findings/README.md."""
+"""etcd's raft with AsyncStorageWrites, and raft-rs with its asynchronous Ready: see docs/findings/etcd-raft.md."""
 
 from contextlib import nullcontext
 
