@@ -112,6 +112,8 @@ nav:
       - openraft: findings/openraft.md
       - raft-rs: findings/raft-rs.md
       - Kafka: findings/kafka.md
+      - NuRaft: findings/nuraft.md
+      - Ra: findings/ra.md
       - MicroRaft: findings/microraft.md
       - jgroups-raft: findings/jgroups-raft.md
       - SOFAJRaft: findings/sofa-jraft.md
