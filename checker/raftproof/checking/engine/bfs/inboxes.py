@@ -66,7 +66,7 @@ class Inboxes:
         network = np.zeros(len(self._tables.semantics.system.processes), np.int32)
         for message in messages:
             receiver = self._tables.receivers.array[message]
-            with interpreting():  # a call from Python would compile the inlined kernels on their own
+            with interpreting():  # so few calls are not worth a compilation
                 key = inbox_kernels.operation_key(network[receiver], ADD, message)
                 self._resolve_operations(np.array([key]))
                 network[receiver] = self._operations[key]

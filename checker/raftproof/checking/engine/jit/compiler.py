@@ -24,7 +24,8 @@ Function = Callable[..., Any]
 
 CACHE = cache_directory()
 
-OPTIONS: dict[str, object] = {"error_model": "numpy"}
+# No kernel is passed as a function pointer, so compiling a C wrapper for it would only take time.
+OPTIONS: dict[str, object] = {"error_model": "numpy", "no_cfunc_wrapper": True}
 if hasattr(cpu_target.options, "_nrt"):  # a private option: without it, the kernels count references and are slower
     OPTIONS["_nrt"] = False
 
@@ -81,7 +82,8 @@ def one_at_a_time(compile_or_load: Function, lock: str) -> Function:
 
 
 def inlined(function: Function) -> Function:
-    compiled: Function = numba.njit(function, inline="always", **OPTIONS)
+    """Return a function that only kernels may call. LLVM inlines it, whereas numba would compile it for each call."""
+    compiled: Function = numba.njit(function, forceinline=True, no_cpython_wrapper=True, **OPTIONS)
     return compiled
 
 

@@ -49,6 +49,14 @@ class Kernel:
         return getattr(self._compiled, name)
 
 
+class InlinedKernel(Kernel):
+    """A kernel whose machine code only other kernels can call. Python would crash on it, so it runs the source."""
+
+    def __call__(self, *arguments: Any) -> Any:
+        with interpreting():
+            return self._function(*arguments)
+
+
 # Importing numba is slow, and abstraction mode never needs it. So `compiler` is imported only to compile.
 
 
@@ -84,8 +92,8 @@ def inline(function: Function) -> Function:
 
     A real call passes all arrays of its arguments one by one, which takes longer than the function itself.
     """
-    return Kernel(function, _compile_inlined)
+    return InlinedKernel(function, _compile_inlined)
 
 
-read_ahead = Kernel(lambda array, position: None, _compile_prefetch)
+read_ahead = InlinedKernel(lambda array, position: None, _compile_prefetch)
 """Prefetch `array[position]` (the position in the flattened array) without waiting for it."""
