@@ -25,6 +25,9 @@ HELP_OPTIONS = ["-h", "--help"]
 MAX_ERROR_LENGTH = 1000
 """The maximum number of characters in an error message. A message may quote a whole file or argument."""
 
+START_UP_OBJECTS = 100_000
+"""The number of new objects before the first garbage collection. Imports create many objects, but little garbage."""
+
 INTERRUPTED_IN_TYPER = 130
 """The exit code that Typer returns when it catches Ctrl-C in a command."""
 
@@ -222,7 +225,22 @@ def prepare_own_process(arguments: Sequence[str]) -> None:
     if arguments and arguments[0] == "check":
         # The process ends with its search. Collecting gigabytes of small objects first would take a minute.
         gc.disable()
-        atexit.register(gc.freeze)
+    else:
+        postpone_first_collection()
+    atexit.register(gc.freeze)  # spares the collection at exit
+
+
+def postpone_first_collection() -> None:
+    """Raise the collector's threshold for one collection only, so that a long command keeps no more garbage."""
+    usual = gc.get_threshold()
+
+    def restore_threshold(_phase: str, _statistics: object) -> None:
+        # This callback stays registered, because removing it during a collection would skip the next callback.
+        if gc.get_threshold()[0] == START_UP_OBJECTS:
+            gc.set_threshold(*usual)
+
+    gc.set_threshold(START_UP_OBJECTS)
+    gc.callbacks.append(restore_threshold)
 
 
 def print_error(program: Program, message: str) -> None:

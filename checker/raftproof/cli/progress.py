@@ -5,15 +5,15 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout, suppress
-from typing import Any, TextIO
-
-from rich.console import Console
-from rich.live import Live
-from rich.text import Text
+from typing import TYPE_CHECKING, Any, TextIO
 
 from raftproof.cli.control_characters import unescaped
 from raftproof.common.resource_limits import SearchProgress
 from raftproof.common.wording import counted_states, depth_text, printable
+
+if TYPE_CHECKING:  # Rich is slow to import, and only a terminal needs it
+    from rich.live import Live
+    from rich.text import Text
 
 PLAIN_INTERVAL_SECONDS = 10.0
 """The time between two progress lines if stderr is not a terminal, as in the log of a CI job."""
@@ -24,10 +24,17 @@ PULSE_SECONDS = 2.0
 ERASE_LINE = "\r\x1b[2K"
 
 
+def plain_text(line: str, **layout: Any) -> "Text":
+    """Return a line in which Rich interprets no markup."""
+    from rich.text import Text
+
+    return Text(line, **layout)
+
+
 class StatusLine:
     """A line on stderr that shows a command's progress."""
 
-    def __init__(self, title: str, live: Live | None) -> None:
+    def __init__(self, title: str, live: "Live | None") -> None:
         self._title = title
         self._live = live
         self._printed_at = time.monotonic()
@@ -40,7 +47,7 @@ class StatusLine:
         """Update the line. Without a terminal, print a new line only at intervals, or if `at_once` is set."""
         line = printable(f"{self._title}: {text}")
         if self._live:
-            self._live.update(Text(line, no_wrap=True, overflow="ellipsis"), refresh=True)
+            self._live.update(plain_text(line, no_wrap=True, overflow="ellipsis"), refresh=True)
         elif at_once or time.monotonic() - self._printed_at >= PLAIN_INTERVAL_SECONDS:
             self._printed_at = time.monotonic()
             print(line, file=sys.stderr, flush=True)
@@ -49,7 +56,7 @@ class StatusLine:
         """Print a permanent line, which later updates do not overwrite."""
         line = printable(f"{self._title}: {text}")
         if self._live:
-            self._live.console.print(Text(line))
+            self._live.console.print(plain_text(line))
         else:
             print(line, file=sys.stderr, flush=True)
 
@@ -60,7 +67,7 @@ class StreamAboveStatusLine:
     Rich's own redirection is not enough: `typer.echo` bypasses it, and it wraps long commands that users want to copy.
     """
 
-    def __init__(self, stream: TextIO, live: Live) -> None:
+    def __init__(self, stream: TextIO, live: "Live") -> None:
         self._stream = stream
         self._live = live
         self._unfinished_line = ""
@@ -82,14 +89,24 @@ class StreamAboveStatusLine:
             self.write("\n")
 
 
+def live_display() -> "Live | None":
+    """Return a display that redraws a line on stderr, or None if the user's environment turns that off."""
+    from rich.console import Console
+    from rich.live import Live
+
+    console = Console(file=unescaped(sys.stderr))
+    if not console.is_terminal:
+        return None
+    return Live(console=console, transient=True, auto_refresh=False, redirect_stdout=False, redirect_stderr=False)
+
+
 @contextmanager
 def status_on_stderr(title: str, may_redraw: bool = True) -> Iterator[StatusLine]:
     """Show a status line while the block runs. Turn off `may_redraw` if several processes share the terminal."""
-    console = Console(file=unescaped(sys.stderr))
-    if not (may_redraw and console.is_terminal):
+    live = live_display() if may_redraw and sys.stderr.isatty() else None
+    if live is None:
         yield StatusLine(title, None)
         return
-    live = Live(console=console, transient=True, auto_refresh=False, redirect_stdout=False, redirect_stderr=False)
     with live, ExitStack() as undo:
         for stream, redirect in ((sys.stdout, redirect_stdout), (sys.stderr, redirect_stderr)):
             if stream.isatty():  # output for a file or a pipe must not contain control characters
