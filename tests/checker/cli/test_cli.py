@@ -680,6 +680,7 @@ def test_every_number_is_the_bound_of_its_name(command: list[str], capsys: pytes
 def test_the_report_names_the_optional_bounds(capsys: pytest.CaptureFixture[str]) -> None:
     more = ["--compactions", "1", "--transfers", "2", "--quorum-timeouts", "1"]
     _, out, _ = run([*SMALL, *more, "--servers", "1"], capsys)
-    assert "any number of compactions, any number of leadership transfers, any number of" in " ".join(out.split())
+    assert "1 compaction, 2 leadership transfers, 1 quorum timeout, at most" in " ".join(out.split())
+    assert "covers any number of compactions, leadership transfers and quorum timeouts" in " ".join(out.split())
     _, out, _ = run([*SMALL, *more, "--servers", "1", "--reads", "1"], capsys)
     assert "0 heartbeats, 1 compaction, 2 leadership transfers, 1 quorum timeout, at most" in " ".join(out.split())

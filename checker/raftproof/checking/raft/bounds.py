@@ -15,9 +15,9 @@ Until you declare otherwise, a check with the new bound does not go term by term
 import re
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import MISSING, dataclass, field, fields
+from dataclasses import MISSING, dataclass, field, fields, replace
 from inspect import getdoc
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
 
 import msgspec
 
@@ -31,6 +31,14 @@ from raftproof.proving.custom_quorums import names_servers, require_rules, with_
 T = TypeVar("T")
 
 MAX_COUNT = 9_999
+
+ANY = "any"
+"""The value of a bound that asks for any number of events. A check replaces it with a number before it searches."""
+
+if TYPE_CHECKING:
+    Count = int | Any  # accepts "any" from the user, and lets the searches calculate with their numbers
+else:
+    Count = int | Literal["any"]
 
 NONE_FEW_OR_MANY = (0, 1, 2, 30, 30, 30)
 OFTEN = (False, True)
@@ -76,6 +84,9 @@ def bound(default: T, *arguments: Any, **keywords: Any) -> T:
 @dataclass(frozen=True)
 class Bounds:
     """The bounds of a cluster model. The model checker explores every behaviour within these bounds.
+
+    The bounds `crashes`, `heartbeats`, `compactions`, `transfers` and `quorum_timeouts` may be "any" instead of a
+    number. Only `check_raft` accepts such bounds, and it refuses them if no search can cover any number of events.
 
     Args:
         servers: Number of servers.
@@ -143,11 +154,11 @@ class Bounds:
     writes: int = bound(
         1, "events", ("write", "writes"), feature="writes", sampled=(0, 1, 3, 30, 30, 30), cost=5.5, by_terms="keeps"
     )
-    crashes: int = bound(
+    crashes: Count = bound(
         0, "events", ("crash", "crashes"), feature="crashes", sampled=NONE_FEW_OR_MANY, cost=2, by_terms="unlimited"
     )
     reads: int = bound(0, "events", ("read", "reads"), feature="reads", sampled=NONE_FEW_OR_MANY, cost=4.5)
-    heartbeats: int = bound(
+    heartbeats: Count = bound(
         0,
         "events",
         ("heartbeat", "heartbeats"),
@@ -156,7 +167,7 @@ class Bounds:
         cost=4,
         by_terms="unlimited",
     )
-    compactions: int = bound(
+    compactions: Count = bound(
         0,
         "events",
         ("compaction", "compactions"),
@@ -165,7 +176,7 @@ class Bounds:
         cost=5.5,
         by_terms="unlimited",
     )
-    transfers: int = bound(
+    transfers: Count = bound(
         0,
         "events",
         ("leadership transfer", "leadership transfers"),
@@ -174,7 +185,7 @@ class Bounds:
         cost=4.5,
         by_terms="unlimited",
     )
-    quorum_timeouts: int = bound(
+    quorum_timeouts: Count = bound(
         0,
         "events",
         ("quorum timeout", "quorum timeouts"),
@@ -295,6 +306,16 @@ class Bounds:
         return [name for name, default in DEFAULTS.items() if getattr(self, name) != default]
 
     @property
+    def unlimited(self) -> tuple[str, ...]:
+        """The names of the bounds that are "any"."""
+        return tuple(name for name in UNCOUNTED if getattr(self, name) == ANY)
+
+    def with_numbers(self) -> "Bounds":
+        """Return these bounds with 1 in place of each "any"."""
+        numbers: dict[str, Any] = dict.fromkeys(self.unlimited, 1)
+        return replace(self, **numbers)
+
+    @property
     def has_custom_quorums(self) -> bool:
         """Whether a custom quorum rule replaces majorities."""
         return self.election_rule is not None or self.commit_rule is not None
@@ -324,14 +345,10 @@ class Bounds:
         except Exception as error:
             raise UsageError(f"cannot create {variant.__name__} for {self.as_options()}: {error!r}") from error
 
-    def in_words(
-        self, by_terms: bool = False, name: Callable[[int], str] = "s{}".format, with_batch: bool = True
-    ) -> str:
+    def in_words(self, name: Callable[[int], str] = "s{}".format, with_batch: bool = True) -> str:
         """Describe the bounds in words, for the report of a check.
 
         Args:
-            by_terms: Whether the check explores one Raft term at a time. Such a check does not count crashes and
-                similar events, so the text says "any number of crashes" if crashes are allowed at all.
             name: A function that returns the name of the server with a given index.
             with_batch: Whether to mention the maximum number of entries per message.
         """
@@ -341,7 +358,7 @@ class Bounds:
             if isinstance(declared.words, str):
                 return declared.words.format(value)
             # Only the explorer has counts above the maximum, which mean that there is no bound.
-            is_unlimited = value > MAX_COUNT or (by_terms and value and declared.by_terms == "unlimited")
+            is_unlimited = value == ANY or value > MAX_COUNT
             return f"any number of {declared.words[1]}" if is_unlimited else counted(value, *declared.words)
 
         losses = "messages lost" if self.lossy else "no message lost"
@@ -375,7 +392,7 @@ class Bounds:
         ]
         star = " *" if self.candidates or self.cut else ""
         parts = [
-            f"unlimited {many}" if many in unlimited else counted(number, one, many)
+            f"unlimited {many}" if many in unlimited or number == ANY else counted(number, one, many)
             for number, one, many in numbers
             if number
         ]
@@ -412,6 +429,9 @@ DEFAULTS: Mapping[str, Any] = {
     bound.name: {} if bound.default is MISSING else bound.default for bound in fields(Bounds)
 }
 
+UNCOUNTED = {name: declared.words for name, declared in DECLARATIONS.items() if declared.by_terms == "unlimited"}
+"""The bounds that may be "any", because the term-by-term search does not count their events, with their nouns."""
+
 MAIN_BOUNDS = ("servers", "terms", "writes", "crashes")
 """The bounds that every report and every command line shows, even if they have their defaults."""
 
@@ -439,8 +459,10 @@ def option_words(name: str, value: Any) -> list[str]:
 def number_faults(bounds: Bounds) -> Iterator[str]:
     for name, declared in DECLARATIONS.items():
         value, (least, most) = getattr(bounds, name), declared.limits
-        if type(DEFAULTS[name]) is int and not (type(value) is int and least <= value <= most):
-            yield f"invalid {name} {value!r}: expected an integer from {least} to {most}"
+        is_valid = (type(value) is int and least <= value <= most) or (name in UNCOUNTED and value == ANY)
+        if type(DEFAULTS[name]) is int and not is_valid:
+            alternative = f", or {ANY!r}" if name in UNCOUNTED else ""
+            yield f"invalid {name} {value!r}: expected an integer from {least} to {most}{alternative}"
 
 
 def combination_faults(bounds: Bounds) -> Iterator[str]:

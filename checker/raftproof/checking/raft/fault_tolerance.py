@@ -370,7 +370,7 @@ class RowBuilder:
         names = tuple(checked.name for checked in STATE_INVARIANTS)
         variant = self._changed_rules
         problem = RaftCheck(bounds, variant, names, mode=None, symmetry=True, code=code_of(variant), traces_code=False)
-        result = problem.check(WHOLE, max_seconds=self._seconds_left, progress=self._progress)
+        result = problem.with_any_numbers().check(WHOLE, max_seconds=self._seconds_left, progress=self._progress)
         if result.verdict == "inconclusive":
             require_time(self.budget)
             raise UnfinishedError(str(result.limit))

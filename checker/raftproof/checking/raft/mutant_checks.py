@@ -132,7 +132,7 @@ def explore_mutant(mutant: Mutant, only: str | None, workers: int | None = None)
     names = (only,) if only else tuple(checked.name for checked in raft_properties(mutant.bounds, mutant.variant))
     code = code_of(mutant.variant)
     problem = RaftCheck(mutant.bounds, mutant.variant, names, mode=None, symmetry=True, code=code, traces_code=False)
-    return problem.check(WHOLE, workers=workers)
+    return problem.with_any_numbers().check(WHOLE, workers=workers)
 
 
 def is_as_expected(mutant: Mutant, result: Result) -> bool:

@@ -30,6 +30,7 @@ from raftproof.checking.raft.symmetry import (
     permute_outputs,
 )
 from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.errors import UsageError
 from raftproof.model import FORBID, Deliver, LabelledConstraint, Network, Prohibition, Step, System
 
 
@@ -47,7 +48,7 @@ def raft_system(bounds: Bounds, rules: type[Raft] = Raft, process: type[RaftProc
         The system. Each of its states consists of one `ModelNode` per server, the network and the `HistoryVariables`.
 
     Raises:
-        UsageError: The constructor of `rules` refuses the bounds.
+        UsageError: The constructor of `rules` refuses the bounds, or a bound is "any".
 
     Examples:
         >>> from raftproof.checking.engine import check
@@ -56,6 +57,8 @@ def raft_system(bounds: Bounds, rules: type[Raft] = Raft, process: type[RaftProc
         >>> check(raft_system(bounds), raft_properties(bounds), mode="reference").verdict
         'holds'
     """
+    for name in bounds.unlimited:
+        raise UsageError(f"invalid {name} 'any': expected a number, because only check_raft can cover any number")
     raft = bounds.raft(rules)
     voter = process(raft, bounds, bounds.cut)
     spare = process(raft, bounds, bounds.cut)  # another object, so that symmetry never swaps the two

@@ -5,8 +5,8 @@ would change, so `TermHistory` records the same facts as sets. No violation is l
 is still allowed, and if it violates a property, then its sorted version violates the same property.
 
 The adapted model also allows some additional behaviours. It does not count crashes, heartbeats, compactions, transfers
-or quorum timeouts, because counting them would need more states. Any bound above 0 therefore allows an unlimited number
-of these events. `TermConstraint._may_write` explains how writes are limited.
+or quorum timeouts, because counting them would need more states. Unless their bound is 0, it therefore covers any
+number of these events. `TermConstraint._may_write` explains how writes are limited.
 """
 
 from collections import Counter
@@ -19,7 +19,7 @@ from msgspec import structs
 from raftimpl.core import types as core
 from raftproof.checking.engine.result import GiveUpReason, ReducedBounds
 from raftproof.checking.engine.symmetry import Permutation
-from raftproof.checking.raft.bounds import DECLARATIONS, MAX_COUNT, Bounds
+from raftproof.checking.raft.bounds import DECLARATIONS, MAX_COUNT, UNCOUNTED, Bounds
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.checking.raft.process import ModelNode, command
 from raftproof.checking.raft.properties import safety
@@ -45,7 +45,12 @@ UNDERSTAND_TERM_HISTORY = {
 
 
 def suits_terms(bounds: Bounds, property_names: Collection[str] = ()) -> bool:
-    """Return whether the named properties can be checked term by term within these bounds.
+    """Return whether the named properties can be checked term by term within these bounds."""
+    return not obstacles_to_terms(bounds, property_names)
+
+
+def obstacles_to_terms(bounds: Bounds, property_names: Collection[str]) -> list[str]:
+    """Return the bounds and the properties that rule out the term-by-term search, in words for an error message.
 
     Bounds with reads are unsuitable, because Linearizable Reads depends on real time. So are bounds with forwarding,
     because a forwarded request can cross from one term to another. Bounds with fixed candidates or cut links are
@@ -55,13 +60,9 @@ def suits_terms(bounds: Bounds, property_names: Collection[str] = ()) -> bool:
     of_cluster.update(CONTINUING_PROPERTIES)
     if not bounds.reads:
         of_cluster.remove(properties.LINEARIZABLE_READS.name)  # without reads, it has nothing to check
-    if of_cluster.intersection(property_names) - UNDERSTAND_TERM_HISTORY:
-        return False
-    return all(DECLARATIONS[name].by_terms for name in bounds.changed)
-
-
-UNCOUNTED = {name: declared.words for name, declared in DECLARATIONS.items() if declared.by_terms == "unlimited"}
-"""The bounds that this search treats as on/off switches, with the singular and the plural of their events."""
+    unsuitable = of_cluster.intersection(property_names) - UNDERSTAND_TERM_HISTORY
+    options = [name for name in bounds.changed if not DECLARATIONS[name].by_terms]
+    return [*(f"the option {name!r}" for name in options), *(f"the property {name!r}" for name in sorted(unsuitable))]
 
 
 def without_counts(bounds: Bounds) -> Bounds:
@@ -70,12 +71,12 @@ def without_counts(bounds: Bounds) -> Bounds:
     return replace(bounds, **unlimited)
 
 
-def reduction_to(fallback: Bounds, reason: GiveUpReason) -> ReducedBounds:
-    """Describe how a search within the `fallback` bounds covers less than the term-by-term search would have."""
+def reduction_to(fallback: Bounds, unlimited: Collection[str], reason: GiveUpReason) -> ReducedBounds:
+    """Describe how the `fallback` bounds cover less than a check that asks for any number of the `unlimited` events."""
     requested = []
     checked = []
     for name, nouns in UNCOUNTED.items():
-        if count := getattr(fallback, name):
+        if name in unlimited and (count := getattr(fallback, name)):
             requested.append(f"any number of {nouns[1]}")
             checked.append(f"at most {counted(count, *nouns)}")
     if fallback.candidates:

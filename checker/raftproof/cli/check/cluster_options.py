@@ -2,10 +2,11 @@
 
 import re
 from collections.abc import Collection, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, fields, make_dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from raftproof.checking.raft.bounds import DECLARATIONS, Bounds, description_of
+from raftproof.checking.raft.bounds import DECLARATIONS, UNCOUNTED, Bounds, description_of
 from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.options import (
     CLUSTER,
@@ -37,9 +38,17 @@ def options_of_bounds() -> Iterator[tuple[str, Any, Any]]:
             text = re.sub(r"`(\w+)`", lambda name: "--" + name[1].replace("_", "-"), description_of(bound.name))
             if bound.type is bool:
                 yield bound.name, bool, GROUPS[group].flag(text)
+            elif bound.name in UNCOUNTED:
+                yield bound.name, int, GROUPS[group].option("N", text)
             else:
                 metavar = "N" if bound.type is int else "NAME" if bound.type is Network else "RULE"
                 yield bound.name, str if bound.type is Network else bound.type, GROUPS[group].option(metavar, text)
+
+
+def options_that_take_any() -> Iterator[tuple[str, Any, Any]]:
+    """Yield the options that `check` declares again, because it also accepts `any` for them."""
+    for name in UNCOUNTED:
+        yield name, str, EVENTS.option("N|any", description_of(name))
 
 
 if TYPE_CHECKING:
@@ -61,6 +70,9 @@ class BoundOptions(BoundFields):
         """Return the bounds. An option that is None takes its value from `fallbacks`. Raises UsageError."""
         values = fallbacks | {name: value for name, value in self.to_dict().items() if name in BOUND_NAMES}
         values["network"] = parse_network(values["network"])
+        for name in UNCOUNTED:
+            with suppress(ValueError):  # `Bounds` accepts "any", and refuses other text
+                values[name] = int(values[name])
         return Bounds(**values)
 
     def refuse_for_model(self, allowed: Collection[str]) -> None:
@@ -71,6 +83,13 @@ class BoundOptions(BoundFields):
 
 
 BOUND_NAMES = tuple(BoundOptions.declarations())
+
+if TYPE_CHECKING:
+    BoundOptionsWithAny = BoundOptions
+else:
+    BoundOptionsWithAny = make_dataclass(
+        "BoundOptionsWithAny", options_that_take_any(), bases=(BoundOptions,), frozen=True
+    )
 
 
 def bound_defaults(**changes: int | None) -> dict[str, Any]:

@@ -94,10 +94,10 @@ def check(options: CheckOptions) -> int:
     starts with smaller bounds, and grows in levels. --max-seconds and --max-states limit the total over all levels. If
     the check stops early, the report names the largest bounds that were fully checked.
 
-    By default, the bounds on crashes, heartbeats, compactions, leadership transfers and quorum timeouts are on/off
-    switches: 0 allows none, and 1 or more allows any number. They become exact limits if you add an option that needs a
-    different search algorithm, such as --reads, --forwarding, --candidates, --cut or --mode. If the check
-    announces any number of events but can decide only the exact limits, the verdict is inconclusive.
+    --crashes, --heartbeats, --compactions, --transfers and --quorum-timeouts take a number or `any`. The command
+    refuses `any` with options that need a search that counts events, such as --reads, --forwarding, --candidates, --cut
+    or --mode. A number asks only for that many events, but the quickest search may cover more. The report then says so,
+    and a counterexample that exceeds your number is still a violation.
 
     If a server takes a step that the specification forbids, the search continues, to find out whether that step can
     lead to a property violation. This part of the search may exceed the bounds that you set.
@@ -123,6 +123,7 @@ def check(options: CheckOptions) -> int:
       raftproof check my_model.py --set N=4
       raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness
       raftproof check --servers 5 --writes 2 --max-seconds 60
+      raftproof check --writes 1 --crashes any
       raftproof check --servers 2 --network fifo
       raftproof check --writes 0 --crashes 0 --changes 1 --spares 1
       raftproof check --servers 2 --terms 1 --graph states.dot
@@ -240,8 +241,9 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) 
         require_few_permutations(bounds, options)
     if not options.graph:
         largest = new_check(bounds, options.variant, options.only, mode, options.symmetry)
-        bounds = choose_quick_bounds(largest, named, options.only)
+        bounds = largest.as_requested(choose_quick_bounds(largest, named, options.only))
     problem = CheckWithProgress(**vars(new_check(bounds, options.variant, options.only, mode, options.symmetry)))
+    bounds = problem.bounds
     rules = variant_named(options.variant)
     system = raft_system(bounds, rules)
     if mode == "abstraction":  # the engine would refuse only after the bounds are printed
@@ -267,7 +269,7 @@ def require_few_permutations(bounds: Bounds, options: CheckOptions) -> None:
     """Raise UsageError if the cluster has too many servers for symmetry reduction, and suggest other options."""
     if factorial(bounds.servers) * factorial(bounds.spares) > MAX_PERMUTATIONS:
         remedies = ["give fewer --servers", "add --no-symmetry for a very long check"]
-        if command := simulate_command(bounds, options):
+        if command := simulate_command(bounds.with_numbers(), options):
             remedies.append(f"take random walks with `{command}`")
         raise UsageError(
             f"{bounds.all_servers} servers are too many for symmetry reduction: {', '.join(remedies[:-1])}, or "

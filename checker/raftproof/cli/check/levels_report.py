@@ -10,10 +10,9 @@ import typer
 
 from raftproof.checking.engine import Mode, Result
 from raftproof.checking.engine.case_split import Case
-from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
+from raftproof.checking.raft.bounds import MAX_COUNT, UNCOUNTED, Bounds
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.checking.raft.stages.pipeline import CheckObserver, LevelResult, RaftCheck, ShowProgress, plan_levels
-from raftproof.checking.raft.term_by_term import UNCOUNTED
 from raftproof.checking.report.commands.levels import (
     level_line,
     level_words,
@@ -69,14 +68,15 @@ def levels_report(
     """Return the report of the last level that was checked. If it holds, suggest the `larger` bounds to try next."""
     last = levels[-1]
     shown = ReportOptions(options.variant, options.save, options.verbose, requested_words(problem))
-    report = result_report(last.result, last.bounds, shown)
+    requested = problem.as_requested
+    report = result_report(last.result, last.bounds if last.result.narrowings else requested(last.bounds), shown)
     largest = next((level for level in reversed(levels) if level.result.conclusion.is_positive), None)
     report.document |= {
-        "requested_bounds": problem.bounds.to_dict(),
-        "largest_bounds_that_hold": largest.bounds.to_dict() if largest else None,
+        "requested_bounds": requested(problem.bounds).to_dict(),
+        "largest_bounds_that_hold": requested(largest.bounds).to_dict() if largest else None,
         "levels": [
             {
-                "bounds": bounds.to_dict(),
+                "bounds": requested(bounds).to_dict(),
                 "verdict": result.verdict,
                 "abstract": result.is_abstract,
                 "states": result.states,
@@ -93,7 +93,7 @@ def levels_report(
     elif larger and last.result.conclusion.is_positive:
         report.ending += [
             "The next larger check takes several times as long:",
-            f"  {check_command(larger, options)}",
+            f"  {check_command(requested(larger), options)}",
         ]
     return report
 
@@ -102,21 +102,22 @@ def advice_lines(problem: RaftCheck, levels: Sequence[LevelResult], options: Che
     """Return the commands to suggest after the last level stopped early, unwrapped so that users can copy them."""
     bounds, result = levels[-1]
     stopped = replace(problem, bounds=bounds)
+    repeated = check_command(problem.as_requested(bounds), options)
     lines = []
     if len(levels) == 1 and (smaller := smaller_bounds(stopped, options.only)):
-        lines += ["To check smaller bounds:", f"  {check_command(smaller, options)}"]
+        lines += ["To check smaller bounds:", f"  {check_command(problem.as_requested(smaller), options)}"]
     if result.has_reached(LimitKind.MEMORY):
         if options.limits.max_memory is None and result.cases == 1 and stopped.parts(()):
             lines += [
                 "To split the search until it fits in memory:",
-                f"  {check_command(bounds, options)} --cases 2",
+                f"  {repeated} --cases 2",
             ]
     elif options.checkpoint:
         lines.append(f"To continue from {options.checkpoint}, repeat the command with a higher limit or none.")
     else:
         lines += [
             "To repeat the unfinished check without a limit:",
-            f"  {check_command(bounds, options)}",
+            f"  {repeated}",
         ]
     if command := simulate_command(problem.bounds, options):
         lines += ["To look for violations in random walks:", f"  {command}"]
@@ -134,14 +135,15 @@ def simulate_command(bounds: Bounds, options: CheckOptions) -> str | None:
 
 
 def undecided_bounds_advice(bounds: Bounds, options: CheckOptions) -> list[str]:
-    """Return the commands to suggest when a term-by-term search could decide only smaller bounds than it announced."""
+    """Return the commands to suggest when a term-by-term search could decide only smaller bounds than requested."""
     exact = replace(options, mode_name=EXACT_MODE)
     counts = {name: getattr(bounds, name) for name in UNCOUNTED}
     more_events: dict[str, Any] = {name: min(count + 1, MAX_COUNT) for name, count in counts.items() if count}
+    remedy = "give a number in place of `any`" if options.named_bounds else f"add --mode {EXACT_MODE} to your command"
     return [
         "To look for a violation beyond the bounds that were checked:",
         f"  {check_command(replace(bounds, **more_events), exact)}",
-        f"To check only the smaller bounds, add --mode {EXACT_MODE} to your command.",
+        f"To check only the smaller bounds, {remedy}.",
     ]
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from raftproof.checking.engine import MODES, Mode
 from raftproof.checking.raft.rules_loader import variant_name, variant_named
 from raftproof.cli import options as o
-from raftproof.cli.check.cluster_options import BoundOptions, bound_defaults
+from raftproof.cli.check.cluster_options import BoundOptionsWithAny, bound_defaults
 from raftproof.common.errors import known_name
 from raftproof.common.files import require_directory, require_writable
 from raftproof.common.resource_limits import SearchLimits
@@ -19,7 +19,7 @@ SEARCH = o.OptionGroup("Search")
 
 
 @dataclass(frozen=True)
-class CheckOptions(BoundOptions):
+class CheckOptions(BoundOptionsWithAny):
     """The options of `check`."""
 
     DEFAULTS = bound_defaults(writes=2, crashes=2)

@@ -31,7 +31,7 @@ NO_WRITE = Bounds(writes=0)
 
 def problem_of(bounds: Bounds, variant: str | None = None, *names: str) -> RaftCheck:
     names = names or tuple(checked.name for checked in raft_properties(bounds, variant_named(variant)))
-    return RaftCheck(bounds, variant, names, None, True, code_of(variant), traces_code=False)
+    return RaftCheck(bounds, variant, names, None, True, code_of(variant), traces_code=False).with_any_numbers()
 
 
 def assert_replays(result: Result, variant: str) -> None:

@@ -1,4 +1,4 @@
-"""A search that gives up never leaves a positive verdict about smaller bounds than the check has announced."""
+"""A search that gives up never leaves a positive verdict about smaller bounds than the check asks for."""
 
 import json
 import shlex
@@ -22,6 +22,7 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Snapshot, Step
+from raftproof.checking.raft.mutants import MUTANTS
 
 class SecondCompactionForgetsMembers(Raft):  # the bug of async-raft#134
     def compacted_log(self, log, index, content):
@@ -34,6 +35,9 @@ class ActsInTheOldTerm(Raft):  # this is safe, but its steps cannot be sorted by
         if input.message.term > state.current_term and state.leader_id not in (None, state.id):
             return Step(replace(state, leader_id=None))
         return super().handle_message(state, input)
+
+class AlsoForgetsItsVote(ActsInTheOldTerm, MUTANTS["never-persist-vote"].variant):
+    pass
 """
 
 UNSORTABLE = "--rules undecided:ActsInTheOldTerm"
@@ -58,13 +62,37 @@ def test_an_alarm_is_confirmed_with_as_many_events_as_it_needs(tmp_path: Path, c
     bounds = "--servers 2 --terms 2 --writes 0 --crashes 0 --changes 1 --compactions 1"
     code, text, document = checked(f"{rules} {bounds} --save {tmp_path / 'found'}", tmp_path, capsys)
     assert (code, document["bounds"]["compactions"]) == (1, 2)
-    assert "any number of compactions" in text
+    assert "exceeds your bounds: it has 2 compactions instead of at most 1" in text
+    assert document["exceeds"] == ["2 compactions instead of at most 1"]
     assert run(shlex.split(text.split("To repeat it: raftproof ")[1].split(" VIOLATED")[0]), capsys)[0] == 1
 
 
 @pytest.mark.slow
-def test_smaller_counts_are_inconclusive_and_the_advice_works(tmp_path: Path, capsys: Capture) -> None:
+def test_a_counterexample_cannot_exceed_any_number(tmp_path: Path, capsys: Capture) -> None:
+    rules = "--rules undecided:SecondCompactionForgetsMembers"
+    bounds = "--servers 2 --terms 2 --writes 0 --crashes 0 --changes 1 --compactions any"
+    code, text, document = checked(f"{rules} {bounds} --save {tmp_path / 'found'}", tmp_path, capsys)
+    assert (code, document["bounds"]["compactions"], "exceeds" in text) == (1, 2, False)
+    assert run(shlex.split(text.split("To repeat it: raftproof ")[1].split(" VIOLATED")[0]), capsys)[0] == 1
+
+
+@pytest.mark.slow
+def test_a_number_holds_if_only_that_number_can_be_decided(tmp_path: Path, capsys: Capture) -> None:
     options = f"{UNSORTABLE} --servers 2 --terms 2 --writes 0 --crashes 1 --property election-safety"
+    code, text, document = checked(options, tmp_path, capsys)
+    assert (code, document["bounds"]["crashes"], document["by_epochs"], "any number" in text) == (0, 1, False, False)
+
+
+@pytest.mark.slow
+def test_the_same_rules_with_a_bug_within_the_number_are_violated(tmp_path: Path, capsys: Capture) -> None:
+    options = "--rules undecided:AlsoForgetsItsVote --servers 3 --terms 2 --writes 0 --crashes 1"
+    code, text, document = checked(f"{options} --property election-safety", tmp_path, capsys)
+    assert (code, document["bounds"]["crashes"], "exceeds" in text) == (1, 1, False)
+
+
+@pytest.mark.slow
+def test_smaller_counts_are_inconclusive_and_the_advice_works(tmp_path: Path, capsys: Capture) -> None:
+    options = f"{UNSORTABLE} --servers 2 --terms 2 --writes 0 --crashes any --property election-safety"
     code, text, document = checked(options, tmp_path, capsys)
     assert (code, document["verdict"]) == (3, "inconclusive")
     assert document["established"] == "all properties are true with at most 1 crash"
@@ -72,7 +100,9 @@ def test_smaller_counts_are_inconclusive_and_the_advice_works(tmp_path: Path, ca
     assert "only behaviours with at most 1 crash were checked" in text
     assert "raftproof check --servers 2 --terms 2 --writes 0 --crashes 2" in text
 
-    code, text, _ = checked(f"{options} --mode reference", tmp_path, capsys)
+    assert "give a number in place of `any`" in text
+
+    code, text, _ = checked(f"{options} --crashes 1 --mode reference", tmp_path, capsys)
     assert (code, "any number" in text) == (0, False)
 
 

@@ -40,6 +40,10 @@ class RaftResult(Result):
     unchecked_rules: tuple[str, ...] = ()
     """The names of the overridden rules that no explored step has called. They make the verdict "vacuous"."""
 
+    exceeds: tuple[str, ...] = ()
+    """The events of which the counterexample or deviation needs more than you asked for, such as "2 crashes instead of
+    at most 1". A counterexample is a violation all the same."""
+
     @property
     def _vacuity(self) -> str:
         if self.unchecked_rules:

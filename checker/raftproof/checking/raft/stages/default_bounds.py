@@ -11,13 +11,12 @@ from itertools import product
 from typing import Any
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
+from raftproof.checking.raft.bounds import DECLARATIONS, UNCOUNTED, Bounds
 from raftproof.checking.raft.liveness.recovery import RECOVERY
 from raftproof.checking.raft.liveness.synchrony import LIVENESS
 from raftproof.checking.raft.properties.reachability import may_install_snapshots
 from raftproof.checking.raft.stages.levels import has_properties, reduce_bounds
 from raftproof.checking.raft.stages.pipeline import RaftCheck
-from raftproof.checking.raft.term_by_term import UNCOUNTED
 from raftproof.model import Network
 
 CHOSEN = ("terms", "writes", "crashes")

@@ -3,7 +3,7 @@
 `raftproof check`, the suite, `raftproof mutants` and `check_raft` all use this pipeline. So does the safety check of
 each row of `raftproof fault-tolerance`, although its cells list their states with the engine directly.
 
-A check first gets its `Route`, which says whether it goes term by term, and which bounds its verdict covers. Then each
+A check first gets its `Route`, which says whether it goes term by term, and which bounds its search covers. Then each
 stage calls the next one, and the functions below are in the same order:
 
 1. **Levels** (`run_levels`). If the user has left some bounds unset, smaller bounds are explored first. Each set of
@@ -39,7 +39,7 @@ from raftproof.checking.engine.modes import SearchAttempt
 from raftproof.checking.engine.result import blank_result
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.symmetry import AsymmetryError
-from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.bounds import ANY, UNCOUNTED, Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, covered_by, differs_from_raft
 from raftproof.checking.raft.coverage.result import RaftResult, with_coverage
 from raftproof.checking.raft.coverage.tours import TOURS
@@ -64,7 +64,7 @@ from raftproof.checking.raft.stages.fewer_features import with_fewest_features
 from raftproof.checking.raft.stages.headline import with_best_headline
 from raftproof.checking.raft.stages.levels import smaller_levels
 from raftproof.checking.raft.system import BoundsConstraint, raft_system
-from raftproof.checking.raft.term_by_term import UNCOUNTED, by_terms, reduction_to, suits_terms, without_counts
+from raftproof.checking.raft.term_by_term import by_terms, obstacles_to_terms, reduction_to, suits_terms, without_counts
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.capacity import default_memory
 from raftproof.common.errors import UsageError, unknown_name
@@ -76,6 +76,7 @@ from raftproof.common.resource_limits import (
     SearchLimits,
     SearchProgress,
 )
+from raftproof.common.wording import counted, listed
 from raftproof.common.worker_pool import Tasks, WorkerLostError
 from raftproof.model import Network, Property, System
 from raftspec.properties import CATALOGUE
@@ -97,11 +98,11 @@ class Route(NamedTuple):
 
     Attributes:
         by_terms: Whether it goes term by term, which covers any number of crashes and similar events at no extra cost.
-        announced: The bounds that its verdict is meant to cover.
+        widest: The bounds that its first search covers, which may be more than the check asks for.
     """
 
     by_terms: bool
-    announced: Bounds
+    widest: Bounds
 
 
 @dataclass(frozen=True)
@@ -121,6 +122,8 @@ class RaftCheck:
         custom_properties: The properties that the user has defined in Python. They cannot be sent to a worker.
         may_go_by_terms: False for a smaller level of a check that does not go term by term. The level would otherwise
             allow more crashes than the check.
+        unlimited: The names of the bounds for which the check asks for any number. Their numbers in `bounds` apply only
+            if the term-by-term search gives up, and the verdict is then at best inconclusive.
     """
 
     bounds: Bounds
@@ -135,6 +138,7 @@ class RaftCheck:
     known_deviations: tuple[KnownDeviation, ...] = ()
     custom_properties: tuple[Property, ...] = ()
     may_go_by_terms: bool = True
+    unlimited: tuple[str, ...] = ()
 
     @property
     def route(self) -> Route:
@@ -142,8 +146,18 @@ class RaftCheck:
         # That search reorders steps and keeps another history, which a user's predicate could notice.
         is_free = self.may_go_by_terms and not (self.mode or self.tour or self.custom_properties)
         if is_free and suits_terms(self.bounds, self.properties):
-            return Route(by_terms=True, announced=without_counts(self.bounds))
-        return Route(by_terms=False, announced=self.bounds)
+            return Route(by_terms=True, widest=without_counts(self.bounds))
+        return Route(by_terms=False, widest=self.bounds)
+
+    def as_requested(self, bounds: Bounds) -> Bounds:
+        """Return `bounds` with "any" wherever this check asks for any number."""
+        values: dict[str, Any] = dict.fromkeys(self.unlimited, ANY)
+        return replace(bounds, **values)
+
+    def with_any_numbers(self) -> "RaftCheck":
+        """Return a check that asks for any number of each event that its search does not count."""
+        names = tuple(name for name in UNCOUNTED if getattr(self.bounds, name))
+        return replace(self, unlimited=names) if self.route.by_terms else self
 
     def with_fallback(self, smaller: Bounds | None) -> "RaftCheck":
         """Return a check that uses the `smaller` bounds whenever it cannot go term by term."""
@@ -187,8 +201,10 @@ def new_check(
 
     Two more requirements keep a check from holding vacuously. The search must reach every situation that the bounds
     allow, and a `variant` must differ from the standard rules in some step. Raises UsageError for an unknown variant or
-    property.
+    property, and for a bound of "any" that the check cannot cover.
     """
+    unlimited = bounds.unlimited
+    bounds = bounds.with_numbers()
     rules = variant_named(variant)
     available = [*raft_properties(bounds, rules), *(on_request(bounds, rules) if only else ())]
     own = tuple(checked for checked in only if isinstance(checked, Property))
@@ -202,7 +218,25 @@ def new_check(
     names = [checked.name for checked in select_properties(available, only)]
     if variant:
         names.append(DIFFERS)
-    return RaftCheck(bounds, variant, tuple(names), mode, symmetry, code_of(variant), custom_properties=own)
+    code = code_of(variant)
+    problem = RaftCheck(bounds, variant, tuple(names), mode, symmetry, code, custom_properties=own, unlimited=unlimited)
+    if unlimited and not problem.route.by_terms:
+        raise refusal_of_any(problem)
+    return problem
+
+
+def refusal_of_any(problem: RaftCheck) -> UsageError:
+    """Return the error for a check that asks for any number of events, but needs a search that counts them."""
+    obstacles = obstacles_to_terms(problem.bounds, problem.properties)
+    if problem.mode:
+        obstacles.insert(0, f"{problem.mode} mode")
+    if problem.custom_properties:
+        obstacles.insert(0, "a user-defined property")
+    events = listed([UNCOUNTED[name][1] for name in problem.unlimited])
+    return UsageError(
+        f"cannot check any number of {events} with {obstacles[0]}, which needs a search that counts them: "
+        f"expected a number in place of {ANY!r}"
+    )
 
 
 @checks_arguments
@@ -225,7 +259,8 @@ def check_raft(
             predicate receives each server as a `ModelNode`, whose attribute `server` is its `ServerState`.
         max_states: The maximum number of distinct states to explore.
         max_seconds: The time limit.
-        **changed_bounds: Fields of `Bounds`, such as `servers=2`. They replace the values in `bounds`.
+        **changed_bounds: Fields of `Bounds`, such as `servers=2` or `crashes="any"`. They replace the values in
+            `bounds`.
 
     Returns:
         The verdict, the statistics, and what was not covered. The verdict is "vacuous" if a method that `rules`
@@ -233,7 +268,8 @@ def check_raft(
         execute it again.
 
     Raises:
-        UsageError: An argument is invalid, or a property is unknown or does not apply within the bounds.
+        UsageError: An argument is invalid, a property is unknown or does not apply within the bounds, or a bound is
+            "any" although the other bounds or the properties need a search that counts events.
         ModelError: One of your predicates raises an exception, or does not return True or False.
 
     Examples:
@@ -329,12 +365,27 @@ def run_levels(
         if previous is not None and previous.deviation and not (result.counterexample or result.deviation):
             bounds = bounds_containing(previous.deviation, problem)
             result = replace(result, deviation=previous.deviation, bounds=bounds.to_dict())
-        levels.append(LevelResult(problem.bounds, with_coverage(result, problem.bounds, problem.variant)))
+        covered = with_coverage(result, problem.bounds, problem.variant)
+        levels.append(LevelResult(problem.bounds, compared_with_request(covered, plan[-1])))
         observer.on_level(levels[-1])
         # Unlike time, depth is not used up: larger bounds may have a violation within the same number of steps.
         if result.counterexample or (result.limit and not result.has_reached(LimitKind.DEPTH)):
             break
     return levels
+
+
+def compared_with_request(result: RaftResult, problem: RaftCheck) -> RaftResult:
+    """Record the numbers that a finding exceeds. Without a finding, put "any" back into the bounds that cover it."""
+    if result.counterexample or result.deviation:
+        excesses = tuple(
+            f"{counted(result.bounds[name], *nouns)} instead of at most {getattr(problem.bounds, name)}"
+            for name, nouns in UNCOUNTED.items()
+            if name not in problem.unlimited and result.bounds[name] > getattr(problem.bounds, name)
+        )
+        return replace(result, exceeds=excesses)
+    if result.narrowings:
+        return result
+    return replace(result, bounds=result.bounds | dict.fromkeys(problem.unlimited, ANY))
 
 
 def within_remaining_limits(
@@ -457,7 +508,7 @@ def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resu
     def search(**options: Any) -> Result:
         system = problem.system(case)  # new rules each time, because a search may have changed their attributes
         if route.by_terms:
-            return search_by_terms(problem, route.announced, case, system, properties, options)
+            return search_by_terms(problem, route.widest, case, system, properties, options)
         return run_check(system, properties, **options)
 
     if RECOVERY in problem.properties:  # Recovery's random choices depend on the order of the servers
@@ -493,13 +544,13 @@ def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Propert
 
 def search_by_terms(
     problem: RaftCheck,
-    announced: Bounds,
+    widest: Bounds,
     case: Case,
     system: System,
     properties: Sequence[Property],
     options: dict[str, Any],
 ) -> Result:
-    """Search term by term. If that gives up, run the usual searches, which may cover less than the `announced` bounds.
+    """Search term by term. If that gives up, run the usual searches, which may cover less than the check asks for.
 
     They allow only as many events as the bounds specify, and use `RaftCheck.fallback` if it is set.
     """
@@ -507,7 +558,7 @@ def search_by_terms(
 
     def first_attempt(search_options: SearchOptions) -> SearchAttempt:
         # The exact counts give simpler counterexamples, so an alarm is first confirmed with them.
-        uncounted = [] if announced == problem.bounds else [replace(system, constraint=BoundsConstraint(announced))]
+        uncounted = [] if widest == problem.bounds else [replace(system, constraint=BoundsConstraint(widest))]
         confirming = replace(search_options, confirming_systems=(system, *uncounted))
         return SearchAttempt("abstraction", by_terms(system, problem.bounds, case), confirming)
 
@@ -516,13 +567,13 @@ def search_by_terms(
     result = run_check(exact, properties, first_attempt=first_attempt, **options)
     if result.counterexample:
         return replace(result, bounds=bounds_containing(result.counterexample, problem).to_dict())
-    if result.clock_failure and not result.by_epochs and narrower != announced:
-        return narrowed(result, narrower)
+    if result.clock_failure and not result.by_epochs and (problem.unlimited or narrower != problem.bounds):
+        return narrowed(result, narrower, problem.unlimited)
     return result
 
 
-def narrowed(result: Result, bounds: Bounds) -> Result:
-    """Mark a result as covering only `bounds`, which are smaller than the bounds that the check has announced.
+def narrowed(result: Result, bounds: Bounds, unlimited: Collection[str]) -> Result:
+    """Mark a result as covering only `bounds`, which are smaller than the bounds that the check asks for.
 
     A situation that was reached is also reachable in the larger bounds. Every other property becomes inconclusive.
     """
@@ -531,15 +582,15 @@ def narrowed(result: Result, bounds: Bounds) -> Result:
         checked if checked.witness_depth is not None else replace(checked, verdict="inconclusive")
         for checked in result.properties
     )
-    reduction = reduction_to(bounds, result.clock_failure)
+    reduction = reduction_to(bounds, unlimited, result.clock_failure)
     return replace(result, properties=properties, narrowings=(reduction,), bounds=bounds.to_dict())
 
 
 def bounds_containing(found: Counterexample, problem: RaftCheck) -> Bounds:
     """Return the bounds of a check, with the `UNCOUNTED` bounds raised far enough to allow the behaviour `found`."""
-    announced = problem.route.announced
-    if announced == problem.bounds:
+    widest = problem.route.widest
+    if widest == problem.bounds:
         return problem.bounds
-    needed = tightened(announced, variant_named(problem.variant), found.events)
+    needed = tightened(widest, variant_named(problem.variant), found.events)
     counts: dict[str, Any] = {name: max(getattr(problem.bounds, name), getattr(needed, name)) for name in UNCOUNTED}
     return replace(problem.bounds, **counts)

@@ -200,7 +200,8 @@ class SuiteRun:
             return SampledCheck(part.bounds, self.variant, names, None, False, seeds=part.seeds, **common)
         names += (*part.must_reach, DIFFERS) if self.variant and not self.has_differed else part.must_reach
         problem = RaftCheck(part.bounds, self.variant, names, self.mode, self.symmetry, **common)
-        return replace(problem, traces_code=self.has_gaps, tour=part.tour).with_fallback(part.fallback)
+        problem = replace(problem, traces_code=self.has_gaps, tour=part.tour)
+        return problem.with_any_numbers().with_fallback(part.fallback)
 
     def learn_from(self, position: int, result: Result | None) -> None:
         if result is None:

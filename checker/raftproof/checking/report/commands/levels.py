@@ -19,7 +19,7 @@ LONG_CHECK = (
 
 
 def requested_words(problem: RaftCheck) -> str:
-    return problem.bounds.in_words(problem.route.by_terms) + variant_text(problem.variant)
+    return problem.as_requested(problem.bounds).in_words() + variant_text(problem.variant)
 
 
 def levels_title(plan: Sequence[RaftCheck]) -> str:

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raftproof.checking.engine import Counterexample, Result, Simulation
-from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.bounds import ANY, UNCOUNTED, Bounds
 from raftproof.checking.raft.coverage.core_branches import Coverage
 from raftproof.checking.raft.coverage.result import RaftResult, checked_names, features_outside, uncovered_parts
 from raftproof.checking.raft.coverage.situations import SituationCount, count_situations
@@ -86,6 +86,8 @@ def result_report(
         document["lifted"] = lifted
     if isinstance(result, RaftResult):
         document |= {"not_covered": list(result.not_covered), "unchecked_rules": list(result.unchecked_rules)}
+        if result.exceeds:
+            document["exceeds"] = list(result.exceeds)
         if result.coverage:
             document["coverage"] = coverage_document(result.coverage, situations_of(result, bounds))
     rows = evidence_rows(result, bounds, options, suite_rows)
@@ -152,15 +154,15 @@ def bounds_text(result: Result | Simulation, bounds: Bounds | None, options: Rep
     """Return the bounds of a result in words, or no text if the command's title has just shown them."""
     if bounds is None:
         return ""
-    # A counterexample stays within the exact bounds, which replay needs.
-    by_terms = isinstance(result, Result) and result.by_epochs and not result.counterexample
-    words = bounds.in_words(by_terms) + variant_text(options.variant)
+    words = bounds.in_words() + variant_text(options.variant)
     has_scrolled = options.verbose or (isinstance(result, Result) and result.cases > 1)  # each case prints a line
     return "" if words == options.title_bounds and not has_scrolled else words
 
 
 def qualifying_rows(result: Result | Simulation, bounds: Bounds | None, options: ReportOptions) -> Iterator[ReportRow]:
-    """Yield the rows that limit the meaning of the verdict in ways that the bounds do not show."""
+    """Yield the rows that change the meaning of the verdict in ways that the bounds do not show."""
+    if bounds and isinstance(result, RaftResult):
+        yield ReportRow("note", beyond_request_text(result, bounds))
     if has_fixed_members(variant_named(options.variant)):
         yield ReportRow("members", FIXED_MEMBERS)
     if bounds and bounds.has_custom_quorums:
@@ -170,6 +172,16 @@ def qualifying_rows(result: Result | Simulation, bounds: Bounds | None, options:
     if isinstance(result, Result) and result.counts and not result.counterexample:
         counts = SurveyCounts(**result.counts)
         yield ReportRow("recovery", recovery_text(counts) if options.verbose else recovery_summary(counts))
+
+
+def beyond_request_text(result: RaftResult, bounds: Bounds) -> str:
+    """Return how a finding or a verdict goes beyond the numbers that the user has asked for, or no text."""
+    if result.exceeds:
+        return f"this behaviour exceeds your bounds: it has {listed(result.exceeds)}"
+    events = [nouns[1] for name, nouns in UNCOUNTED.items() if getattr(bounds, name) not in (0, ANY)]
+    if events and result.by_epochs and result.verdict == "holds":
+        return f"the verdict also covers any number of {listed(events)}"
+    return ""
 
 
 def coverage_rows(
