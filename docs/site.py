@@ -62,7 +62,9 @@ def on_files(files: Any, config: Any) -> None:
 def on_post_build(config: Any) -> None:
     """Run the commands that write the embedded pages, and prepare the search."""
     write_offline_search(Path(config.site_dir))
-    write_home_counterexample(Path(config.docs_dir, "tutorials/check.md").read_text(encoding="utf-8"), Path(config.site_dir))
+    write_home_counterexample(
+        Path(config.docs_dir, "tutorials/check.md").read_text(encoding="utf-8"), Path(config.site_dir)
+    )
     for command, name in BEHAVIOUR.findall(Path(config.docs_dir, "design/behaviours.md").read_text(encoding="utf-8")):
         if main([*split_command(command), str(Path(config.site_dir, "design", name))]):
             raise RuntimeError(f"cannot write {name}")
