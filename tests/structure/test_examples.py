@@ -226,6 +226,5 @@ def running_cluster(directory: Path) -> Iterator[dict[str, str]]:
 
 
 def replace_all(text: str, replacements: dict[str, str]) -> str:
-    for old, new in replacements.items():
-        text = text.replace(old, new)
-    return text
+    """Replace ports in one pass, because a free port may happen to be another of the default ports."""
+    return re.sub(r":\d+", lambda port: replacements.get(port[0], port[0]), text)
