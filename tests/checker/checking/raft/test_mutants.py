@@ -165,8 +165,8 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
         assert getattr(mutant.variant, "timers", mutant.variant).__name__ in out
     else:
         is_deviation = mutant.violates == "Refines the Specification"
-    finding = "The rules deviate from the specification" if is_deviation else f"{mutant.violates} is violated"
-    assert f"{finding} after {found.length} step" in out
+        finding = "The rules deviate from the specification" if is_deviation else f"{mutant.violates} is violated"
+        assert f"{finding} after {found.length} step" in out
     assert max(map(len, out.replace(str(file), "").splitlines())) <= 100
     again = replay(load(file))
     assert again.violated == mutant.violates
