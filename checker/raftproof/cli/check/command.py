@@ -187,7 +187,8 @@ def check_suite(options: CheckOptions) -> int:
     only = suite_property_names(options.only)
     suite = select_explorations(only, options.exploration or (), has_changed_rules=options.variant is not None)
     if options.list_only:
-        typer.echo(suite_as_commands(suite, only, options.arguments_for("mutant", "rules", "mode_name", "symmetry")))
+        arguments = options.arguments_for("mutant", "rules", "mode_name", "symmetry")
+        typer.echo(suite_as_commands(suite, only, options.mode, arguments))
         return SUCCESS
 
     def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:

@@ -298,7 +298,24 @@ def test_the_list_has_a_command_for_each_exploration(capsys: Capture) -> None:
     commands = [line for line in out.splitlines() if not line.startswith("#")]
     assert len(commands) == len(SUITE)
     _, document = checked(commands[0].removeprefix("raftproof check"), capsys)
-    assert document["bounds"] == SUITE[0].bounds.to_dict()
+    assert document["bounds"] == SUITE[0].bounds.to_dict() | {"crashes": "any"}
+
+
+@pytest.mark.parametrize(
+    ("options", "ending"),
+    [
+        ("--exploration 'elections with five'", "--crashes any"),
+        (
+            "--exploration 'elections with five' --mode bfs",
+            "--crashes 1 --candidates 1:s0,2:s1 --cut s0-s3,s0-s4,s1-s2 --mode bfs",
+        ),
+        ("--exploration 'snapshots and crashes'", "--candidates 1:s0,2:s1"),
+    ],
+)
+def test_a_listed_command_asks_for_what_the_suite_asks_for(options: str, ending: str, capsys: Capture) -> None:
+    _, out, _ = run(["check", "--list", *shlex.split(options)], capsys)
+    assert out.rstrip().endswith(ending)
+    assert ("any" in out) == ("any" in ending)
 
 
 GAPS = """

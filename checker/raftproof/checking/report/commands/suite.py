@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Sequence
 from typing import Any
 
-from raftproof.checking.engine import Result
+from raftproof.checking.engine import Mode, Result
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.continuations import lifted_restrictions
 from raftproof.checking.raft.liveness.recovery_survey import SurveyCounts
@@ -12,6 +12,7 @@ from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.rules_loader import describe_variant
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.results import SuiteResults, without_difference_property
+from raftproof.checking.raft.suite.runner import SuiteRun
 from raftproof.checking.report.commands.raft_check import recovery_summary
 from raftproof.checking.report.json_and_itf import result_document
 from raftproof.common.report.model import Block, InlineList, ReportRow, row_prefix
@@ -22,18 +23,23 @@ from raftproof.common.wording import counted, counted_states, sentence
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
 
 
-def suite_as_commands(suite: Sequence[Exploration], only: Sequence[str] = (), arguments: Sequence[str] = ()) -> str:
-    """Return a shell script with one command for each exploration.
+def suite_as_commands(
+    suite: Sequence[Exploration], only: Sequence[str], mode: Mode | None, arguments: Sequence[str]
+) -> str:
+    """Return a shell script with one command for each exploration, with the bounds that the suite asks for in `mode`.
 
     Each command gets the user's `arguments`, such as --rules, and those of the properties in `only` that it can check.
     """
+    run = SuiteRun(variant=None, only=only, mode=mode, symmetry=True)
     lines = []
     for exploration in suite:
+        problem = run.problem_of(exploration, known=())
         also = "".join(f", also --property {shlex.quote(name)}" for name in exploration.also)
         lines.append(f"# {exploration.name}{also}")
-        if exploration.fallback:
-            lines.append(f"# fallback if the term-by-term search gives up: {exploration.fallback.as_options()}")
-        words = exploration.bounds.as_arguments() if exploration.is_exhaustive else ["--exploration", exploration.name]
+        if problem.fallback:
+            lines.append(f"# fallback if the term-by-term search gives up: {problem.fallback.as_options()}")
+        bounds = problem.as_requested(problem.bounds)
+        words = bounds.as_arguments() if exploration.is_exhaustive else ["--exploration", exploration.name]
         for name in only:
             if name in (*exploration.properties, *exploration.must_reach):
                 words += ["--property", name]
