@@ -120,10 +120,12 @@ def load(path: Path) -> Recorded:
     if read.model != "raft":
         raise FormatError(str(path), 0, f"the model is {read.model!r}, expected 'raft'")
     try:
-        Bounds.from_dict(read.bounds)
+        bounds = Bounds.from_dict(read.bounds)
         known_name("property", read.property, [RAISED, *CATALOGUE], "expected one of Raft's")
     except UsageError as error:
         raise FormatError(str(path), 0, f"{error}; if the file is from before 0.1.0, run its check again") from error
+    if bounds.unlimited:
+        raise FormatError(str(path), 0, f"the bound {bounds.unlimited[0]} is 'any', expected a number")
     return read
 
 

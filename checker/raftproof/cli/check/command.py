@@ -237,6 +237,8 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) 
         mode = mode or "bfs"
         if mode != "bfs":
             raise UsageError(f"--graph needs --mode bfs, which visits every state and transition; this is {mode} mode")
+        if bounds.unlimited:
+            raise UsageError("--graph needs a search that counts events: expected a number in place of 'any'")
         require_graph_file(options.graph, options.graph_max_states)
     if options.symmetry and bounds.is_symmetric and mode != "reference":
         require_few_permutations(bounds, options)

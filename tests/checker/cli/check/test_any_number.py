@@ -2,11 +2,13 @@
 
 import json
 import shlex
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from raftproof import Bounds, always, check_raft, raft_system
+from raftproof.checking.raft import raft_properties
 from raftproof.common.errors import UsageError
 from tests.checker.cli.test_cli import run
 
@@ -45,7 +47,6 @@ def test_the_report_and_its_suggestion_keep_what_was_asked_for(capsys: Capture) 
         ("--cut s0-s1", "the option 'cut'"),
         ("--network fifo", "the option 'network'"),
         ("--mode abstraction", "abstraction mode"),
-        ("--graph states.dot", "bfs mode"),
         ("--property recovery", "the property 'Recovery'"),
     ],
 )
@@ -53,6 +54,28 @@ def test_any_is_refused_with_options_that_count_events(options: str, obstacle: s
     code, out, err = run(shlex.split(f"check --crashes any {options}"), capsys)
     assert (code, out) == (2, "")
     assert f"cannot check any number of crashes with {obstacle}," in err
+
+
+def test_any_is_refused_with_a_graph(capsys: Capture) -> None:
+    code, out, err = run(shlex.split("check --crashes any --graph states.dot"), capsys)
+    assert (code, out, "--graph needs a search that counts events" in err) == (2, "", True)
+
+
+@pytest.mark.slow
+def test_a_counterexample_says_that_it_has_more_terms_and_its_file_needs_numbers(
+    tmp_path: Path, capsys: Capture
+) -> None:
+    options = "--mutant vote-for-whoever-asks-first --servers 3 --terms 1 --writes 0 --crashes 0 --json -"
+    _, out, _ = run(["check", *options.split(), "--save", str(tmp_path)], capsys)
+    assert json.loads(out)["exceeds"] == ["2 terms instead of at most 1"]
+
+    (file,) = set(tmp_path.glob("*.json")) - set(tmp_path.glob("*.itf.json"))
+    saved = json.loads(file.read_text())
+    saved["bounds"]["crashes"] = "any"
+    file.write_text(json.dumps(saved))
+    for command in ("replay", "explorer"):
+        code, _, err = run([command, str(file)], capsys)
+        assert (code, "the bound crashes is 'any', expected a number" in err) == (2, True)
 
 
 @pytest.mark.parametrize(
@@ -67,6 +90,7 @@ def test_bounds_with_any_survive_json_but_make_no_system(name: str) -> None:
     values: dict[str, Any] = {name: "any"}
     bounds = Bounds(**values)
     assert Bounds.from_dict(bounds.to_dict()) == bounds
+    assert len(raft_properties(bounds)) == len(raft_properties(bounds.with_numbers()))
     with pytest.raises(UsageError, match=f"invalid {name} 'any'"):
         raft_system(bounds)
 

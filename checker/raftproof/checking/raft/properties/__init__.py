@@ -116,4 +116,4 @@ def raft_properties(bounds: Bounds, variant: type[Raft] | None = None) -> tuple[
         if bounds.reads or checked.name != properties.LINEARIZABLE_READS.name
     ]
     situations = (*REACHABILITY, *reachability_of_changes(bounds.servers))
-    return (*checked, *(situation.property for situation in situations if situation.possible(bounds)))
+    return (*checked, *(situation.property for situation in situations if situation.possible(bounds.with_numbers())))

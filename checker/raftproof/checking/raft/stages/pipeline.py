@@ -39,7 +39,7 @@ from raftproof.checking.engine.modes import SearchAttempt
 from raftproof.checking.engine.result import blank_result
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.symmetry import AsymmetryError
-from raftproof.checking.raft.bounds import ANY, UNCOUNTED, Bounds
+from raftproof.checking.raft.bounds import ANY, DECLARATIONS, UNCOUNTED, Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, covered_by, differs_from_raft
 from raftproof.checking.raft.coverage.result import RaftResult, with_coverage
 from raftproof.checking.raft.coverage.tours import TOURS
@@ -378,9 +378,11 @@ def compared_with_request(result: RaftResult, problem: RaftCheck) -> RaftResult:
     """Record the numbers that a finding exceeds. Without a finding, put "any" back into the bounds that cover it."""
     if result.counterexample or result.deviation:
         excesses = tuple(
-            f"{counted(result.bounds[name], *nouns)} instead of at most {getattr(problem.bounds, name)}"
-            for name, nouns in UNCOUNTED.items()
-            if name not in problem.unlimited and result.bounds[name] > getattr(problem.bounds, name)
+            f"{counted(result.bounds[name], *declared.words)} instead of at most {getattr(problem.bounds, name)}"
+            for name, declared in DECLARATIONS.items()
+            if isinstance(declared.words, tuple)  # the bound is a count
+            and name not in problem.unlimited
+            and result.bounds[name] > getattr(problem.bounds, name)
         )
         return replace(result, exceeds=excesses)
     if result.narrowings:
