@@ -1,4 +1,4 @@
-"""Limit the memory that strangers take at a port, and the number of TLS handshakes at the client port.
+"""Limit the number of TLS handshakes at the client port.
 
 Dropping a handshake for every new connection would be simpler. But when thousands of honest clients reconnect at once,
 they would then displace each other, and most would fail. So new connections wait, which takes almost no memory, and a
@@ -10,14 +10,14 @@ wait alike. So the work for a connection never depends on how many others its ho
 
 import asyncio
 import socket
-from collections import Counter, OrderedDict
+from collections import Counter
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
 
 from raftserver.common.net.error_logging import RateLimitedWarning
 from raftserver.common.net.listener import oldest_of_busiest_host
+from raftserver.common.net.strangers import ByHost, StrangerMemory, disconnect
 
 WAITING_TIMEOUT_S = 60.0
 
@@ -34,64 +34,6 @@ class PendingHandshake:
     waiting_timeout: asyncio.TimerHandle
     turn_ends_at: float = inf
     """The event loop time after which this handshake can be dropped in favour of a waiting connection."""
-
-
-class ByHost(dict[str, OrderedDict[socket.socket, None]]):
-    """The connections of each host that has any, the oldest first."""
-
-    def add(self, host: str, connected: socket.socket) -> None:
-        self.setdefault(host, OrderedDict())[connected] = None
-
-    def discard(self, host: str, connected: socket.socket) -> None:
-        if connected in self.get(host, ()):
-            del self[host][connected]
-            if not self[host]:
-                del self[host]
-
-
-def disconnect(connected: socket.socket) -> None:
-    with suppress(OSError):  # the client has closed the connection first
-        connected.shutdown(socket.SHUT_RDWR)  # the event loop owns the socket, and closes it
-
-
-class StrangerMemory:
-    """The memory that unverified connections take. Beyond `max_bytes`, the host with the most loses its oldest.
-
-    Attributes:
-        sizes: The bytes of each connection.
-        dropped: The number of connections that were dropped.
-    """
-
-    def __init__(self, max_bytes: int) -> None:
-        self.sizes: dict[socket.socket, int] = {}
-        self.dropped = 0
-        self._free_bytes = max_bytes
-        self._connections = ByHost()
-        self._bytes_by_host = Counter[str]()
-        self._warn = RateLimitedWarning("a connection was dropped: unverified TLS connections take too much memory")
-
-    def charge(self, connected: socket.socket, host: str, size: int) -> None:
-        """Note how many bytes a connection may take now. The caller must later release them, with a size of 0."""
-        self._resize(connected, host, size)
-        while self._free_bytes < 0:
-            [(busiest, _)] = self._bytes_by_host.most_common(1)
-            oldest = next(iter(self._connections[busiest]))
-            self._resize(oldest, busiest, 0)
-            disconnect(oldest)
-            self.dropped += 1
-            self._warn()
-
-    def _resize(self, connected: socket.socket, host: str, size: int) -> None:
-        growth = size - self.sizes.pop(connected, 0)
-        self._free_bytes -= growth
-        self._bytes_by_host[host] += growth
-        if size:
-            self.sizes[connected] = size
-            self._connections.add(host, connected)
-        else:
-            self._connections.discard(host, connected)
-        if host not in self._connections:
-            del self._bytes_by_host[host]
 
 
 class HandshakeQueue:
@@ -169,7 +111,8 @@ class HandshakeQueue:
         hosts = {connected: handshake.host for connected, handshake in self._running.items()}
         turns = Counter(hosts.values())
         host = min(reversed(self._ready_by_host), key=turns.__getitem__)
-        running_bytes = sum(self._memory.sizes.get(connected, 0) for connected in hosts)
+        strangers = self._memory.strangers
+        running_bytes = sum(strangers[connected].size for connected in hosts if connected in strangers)
         if len(hosts) >= self._max_running or running_bytes >= self._max_running_bytes:
             oldest = oldest_of_busiest_host(hosts)
             is_unfair = turns[hosts[oldest]] > len(hosts) / 2 and turns[host] < len(hosts) / 4

@@ -13,11 +13,12 @@ from contextlib import suppress
 from math import inf
 from pathlib import Path
 from time import time
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple, NoReturn, cast
 
 from raftserver.common.json_logging import logger
 from raftserver.common.net.certificates import Certificate, lacks_basic_constraints, read_certificates
 from raftserver.common.net.error_logging import RateLimitedWarning
+from raftserver.common.net.strangers import Stranger
 
 CLOCK_CHECK_S = 10.0
 """How often an idle connection checks certificate expiry. A single timer would miss a clock change or a suspend."""
@@ -83,10 +84,13 @@ class RenewingContext(ssl.SSLContext):
         self._load()
         self._warn_expired = RateLimitedWarning("closed a connection because a certificate has expired")
 
-    def for_socket(self, connected: socket.socket | None) -> ssl.SSLContext:
-        """Return the context for one connection. With its socket, it can send alerts, and end while it is idle."""
+    def for_socket(self, connected: socket.socket | None, stranger: Stranger | None = None) -> ssl.SSLContext:
+        """Return the context for one connection. With its socket, it can send alerts, and end while it is idle.
+
+        An accepted connection has a `stranger`, which is charged for the memory of the handshake.
+        """
         self.reload_if_changed()
-        return SingleUseContext(self.protocol, self._current, connected, self._warn_expired)
+        return SingleUseContext(self.protocol, self._current, connected, stranger, self._warn_expired)
 
     def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
         return self.for_socket(None).wrap_bio(*arguments, **options)
@@ -110,12 +114,22 @@ class RenewingContext(ssl.SSLContext):
                 logger.warning("invalid new TLS files: the old ones stay in use", cert=cert, error=str(error))
 
 
+class FreedState:
+    """Replaces OpenSSL's state of a dropped connection, so that the event loop gets an ordinary TLS error."""
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise ssl.SSLError(ssl.SSL_ERROR_SSL, "the connection was dropped to free its memory")
+
+
 class TlsConnection(ssl.SSLObject):
     """The TLS state of one connection. It tells the other side why a handshake fails, and enforces expiry."""
 
     connected: socket.socket | None
+    stranger: Stranger | None
+    incoming: ssl.MemoryBIO
     outgoing: ssl.MemoryBIO
     warn_expired: RateLimitedWarning
+    _sslobj: Any
 
     expires_at = inf
     """When the first certificate in the other side's chain expires, in seconds since the epoch."""
@@ -123,11 +137,17 @@ class TlsConnection(ssl.SSLObject):
     _has_expired = False
 
     def do_handshake(self) -> None:
+        stranger = self.stranger
+        if stranger:
+            self.incoming.write(stranger.cost.pass_on(self.incoming.read()))
         try:
             super().do_handshake()
         except ssl.SSLWantReadError:
+            if stranger:
+                stranger.on_handshake_waiting()
             raise
         except ssl.SSLError:
+            self.free()  # before the event loop lets other handshakes fail with as much memory
             # OpenSSL has prepared an alert with the reason, but asyncio and uvloop would close without sending it.
             if self.connected:
                 with suppress(OSError):
@@ -135,11 +155,17 @@ class TlsConnection(ssl.SSLObject):
             raise
         if self.getpeercert():
             # `SSLObject.get_verified_chain` is new in Python 3.13, and omits the dates.
-            chain = self._sslobj.get_verified_chain()  # type: ignore[attr-defined]
+            chain = self._sslobj.get_verified_chain()
             if len(chain) > 1:  # otherwise, the other side's own certificate is trusted
                 require_authority(chain[-1])
             self._note_expiry([certificate.get_info() for certificate in chain])
             self._watch_expiry()
+        if stranger:
+            stranger.on_handshake_finished(is_verified=bool(self.getpeercert()))
+
+    def free(self) -> None:
+        """Free OpenSSL's state now. Every later use of the connection raises SSLError."""
+        self._sslobj = FreedState()
 
     def read(self, *arguments: Any) -> Any:
         if time() >= self.expires_at:  # after a pause of the process, data arrives before the timer fires
@@ -208,10 +234,16 @@ class SingleUseContext(ssl.SSLContext):
     sslobject_class = TlsConnection
 
     def __init__(
-        self, protocol: Any, loaded: ssl.SSLContext, connected: socket.socket | None, warn_expired: RateLimitedWarning
+        self,
+        protocol: Any,
+        loaded: ssl.SSLContext,
+        connected: socket.socket | None,
+        stranger: Stranger | None,
+        warn_expired: RateLimitedWarning,
     ) -> None:
         self._loaded = loaded
         self._connected = connected
+        self._stranger = stranger
         self._warn_expired = warn_expired
         self.minimum_version = loaded.minimum_version
         self.verify_mode = loaded.verify_mode
@@ -224,8 +256,12 @@ class SingleUseContext(ssl.SSLContext):
         connection = cast("TlsConnection", super().wrap_bio(incoming, outgoing, *arguments, **options))
         connection.context = self._loaded
         connection.connected = self._connected
+        connection.stranger = self._stranger
+        connection.incoming = incoming
         connection.outgoing = outgoing
         connection.warn_expired = self._warn_expired
+        if self._stranger:
+            self._stranger.free_tls = connection.free
         return connection
 
 

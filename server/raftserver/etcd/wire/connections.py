@@ -7,14 +7,15 @@ import asyncio
 import re
 import socket
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import partial
 from typing import Any, cast
 
-from raftserver.common.net.accepted_connections import IDLE_BYTES, attach
+from raftserver.common.net.accepted_connections import attach
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
-from raftserver.common.net.handshakes import HandshakeQueue, StrangerMemory
+from raftserver.common.net.handshakes import HandshakeQueue
 from raftserver.common.net.listener import Address, Listener, descriptor_limit, max_unidentified
+from raftserver.common.net.strangers import Stranger, StrangerMemory
 from raftserver.common.net.tls import HandshakeLog, RenewingContext, drop_tracebacks
 from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2.budgets import SharedBudgets
@@ -106,9 +107,9 @@ class Connections:
 
     def _connect(self, connected: socket.socket, remote: Address) -> None:
         """Hand a connection to the event loop, which performs the TLS handshake if there is one."""
-        charge = partial(self._strangers.charge, connected, remote[0])
-        sniffer = ProtocolSniffer(self, charge)
-        task = asyncio.create_task(attach(sniffer, connected, self._tls, charge))
+        stranger = Stranger(self._strangers, connected, remote[0])
+        sniffer = ProtocolSniffer(self, stranger)
+        task = asyncio.create_task(attach(sniffer, stranger, self._tls))
         self._handshakes.add(task)
         task.add_done_callback(partial(self._on_handshake, connected, remote, sniffer))
 
@@ -133,12 +134,12 @@ class ProtocolSniffer(asyncio.Protocol):
     """Detects a new connection's protocol from its first bytes, or earlier through ALPN if TLS is used.
 
     If the first line belongs to neither protocol, the connection is closed without a response, as in etcd.
-    `charge` is called with the bytes that the connection takes while it is a stranger, and then with 0.
+    Otherwise, it is a client from then on, and no longer a `stranger`.
     """
 
-    def __init__(self, connections: Connections, charge: Callable[[int], None]) -> None:
+    def __init__(self, connections: Connections, stranger: Stranger) -> None:
         self._connections = connections
-        self._charge = charge
+        self._stranger = stranger
         self._received = b""
         self._transport: asyncio.Transport | None = None
         self._timeout: asyncio.TimerHandle | None = None
@@ -148,15 +149,13 @@ class ProtocolSniffer(asyncio.Protocol):
         self._transport = cast("asyncio.Transport", transport)
         loop = asyncio.get_running_loop()
         self._timeout = loop.call_later(budgets.REQUEST_TIMEOUT_S, self._transport.abort)
-        is_stranger = transport.get_extra_info("ssl_object") and not transport.get_extra_info("peercert")
-        self._charge(IDLE_BYTES if is_stranger else 0)
 
     def connection_lost(self, _: Exception | None) -> None:
         self.forget()
 
     def forget(self) -> None:
         self._connections.undetected.discard(self)
-        self._charge(0)
+        self._stranger.release()
         if self._timeout is not None:
             self._timeout.cancel()
 

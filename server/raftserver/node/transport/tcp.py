@@ -18,7 +18,6 @@ import socket
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
-from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -29,8 +28,8 @@ from raftserver.common.json_logging import logger
 from raftserver.common.net.accepted_connections import attach
 from raftserver.common.net.certificate_expiry import ExpiryMonitor
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
-from raftserver.common.net.handshakes import StrangerMemory
 from raftserver.common.net.listener import Address, Listener, max_unidentified, oldest_of_busiest_host
+from raftserver.common.net.strangers import Stranger, StrangerMemory
 from raftserver.common.net.threads import to_thread
 from raftserver.common.net.tls import (
     HandshakeLog,
@@ -59,7 +58,7 @@ from raftserver.node.transport.snapshot_transfer import SnapshotReceiver, send_s
 from raftserver.node.transport.tls import require_certificate_for
 
 MAX_HANDSHAKE_MEMORY_BYTES = 24 << 20
-"""The memory limit for all unfinished TLS handshakes at the peer port."""
+"""The memory limit for the TLS state of all unidentified connections at the peer port."""
 
 MIN_CAPACITY_WAIT_S = 0.001
 """The first delay before a connection checks again whether a full inbox has room. It is short, because a small inbox
@@ -114,7 +113,7 @@ class Acceptor:
         self._strangers = StrangerMemory(MAX_HANDSHAKE_MEMORY_BYTES)
         self._listener = listener(self._accept, "cannot accept connections from other servers")
         self.start = self._listener.start
-        self._open: dict[asyncio.Task[None], None] = {}  # ordered, so that simulations repeat
+        self._open: dict[asyncio.Task[None], Stranger] = {}  # ordered, so that simulations repeat
         self._unidentified: dict[asyncio.Task[None], str] = {}  # the remote host of each, the oldest first
 
     async def listen(self, addresses: Iterable[Address]) -> list[Address]:
@@ -128,6 +127,8 @@ class Acceptor:
 
     def identify(self, task: Any) -> None:
         self._unidentified.pop(task, None)
+        if stranger := self._open.get(task):
+            stranger.release()
 
     async def close(self) -> None:
         self._listener.close()
@@ -142,19 +143,18 @@ class Acceptor:
             oldest = oldest_of_busiest_host(self._unidentified)
             del self._unidentified[oldest]
             asyncio.get_running_loop().call_soon(oldest.cancel)  # it closes its connection only once it has started
-        task = asyncio.get_running_loop().create_task(self._handle(connected, remote))
-        self._open[task] = None
+        stranger = Stranger(self._strangers, connected, remote[0])
+        task = asyncio.get_running_loop().create_task(self._handle(stranger, remote))
+        self._open[task] = stranger
         self._unidentified[task] = remote[0]
         for done in (report_failure, self.identify, self._open.pop):
             task.add_done_callback(done)
 
-    async def _handle(self, connected: socket.socket, remote: Address) -> None:
+    async def _handle(self, stranger: Stranger, remote: Address) -> None:
         stream = IncomingStream()
         timeout = protocol.HANDSHAKE_TIMEOUT_S if self._tls else None
-        charge = partial(self._strangers.charge, connected, remote[0])
         try:
-            await attach(stream, connected, self._tls, charge, timeout)
-            charge(0)
+            await attach(stream, stranger, self._tls, timeout)
             assert stream.writer is not None
             if stream.writer.get_extra_info("peercert"):
                 self.identify(asyncio.current_task())
@@ -164,9 +164,8 @@ class Acceptor:
             self._handshake_log.log_failure(remote, error)
             drop_tracebacks(error)
         finally:
-            charge(0)
             if stream.writer is None:  # otherwise the event loop still watches the socket, and closes it
-                connected.close()
+                stranger.connected.close()
             stream.close()
 
 

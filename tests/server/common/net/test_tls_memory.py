@@ -17,17 +17,15 @@ from typing import Any
 
 import pytest
 
-from raftserver.common.net import accepted_connections, handshakes, tls
-from raftserver.common.net.accepted_connections import (
-    FIRST_BUFFER_BYTES,
-    HANDSHAKE_BYTES,
-    IDLE_BYTES,
-    FrugalTlsProtocol,
-)
+from raftserver.common.net import handshake_cost, handshakes, tls
+from raftserver.common.net.accepted_connections import FIRST_BUFFER_BYTES, FrugalTlsProtocol
+from raftserver.common.net.handshake_cost import HANDSHAKE_BYTES, IDLE_BYTES
+from raftserver.common.net.strangers import Stranger, StrangerMemory
 from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2.frames import PREFACE
 from raftserver.etcd.proto import rpc_pb2 as rpc
 from raftserver.node.transport import dialer, protocol, tcp
+from tests.server.common.net.test_handshake_cost import hello_with_empty_names, ordinary_hello
 from tests.server.common.net.tls_faults import Certificates, Run
 from tests.server.etcd.api_server import eventually, served
 from tests.server.etcd.wire.test_client_port import START, call
@@ -306,25 +304,6 @@ def test_a_stalled_flood_from_the_same_host_does_not_delay_a_peer(
     run(scenario())
 
 
-def ordinary_hello(files: tls.TlsFiles) -> bytes:
-    outgoing = ssl.MemoryBIO()
-    context = files.load(ssl.PROTOCOL_TLS_CLIENT)
-    context.maximum_version = ssl.TLSVersion.TLSv1_2  # in which the client's certificate is not encrypted
-    with suppress(ssl.SSLWantReadError):
-        context.wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname=LOCALHOST).do_handshake()
-    return outgoing.read()
-
-
-def hello_with_many_names(files: tls.TlsFiles) -> bytes:
-    """Return a hello of 8 KiB. Only its size matters for the charge, so protocols stand in for names of authorities."""
-    outgoing = ssl.MemoryBIO()
-    context = files.load(ssl.PROTOCOL_TLS_CLIENT)
-    context.set_alpn_protocols(["h2"] * 2_500)
-    with suppress(ssl.SSLWantReadError):
-        context.wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname=LOCALHOST).do_handshake()
-    return outgoing.read()
-
-
 @needs_many_hosts
 @each_port
 @pytest.mark.parametrize("kind", ["announced hello", "announced certificate", "large hello"])
@@ -340,7 +319,7 @@ def test_oversized_handshakes_are_limited_by_their_memory(
     data = {
         "announced hello": record + b"\x01" + length,
         "announced certificate": ordinary_hello(files) + record + b"\x0b" + length,
-        "large hello": hello_with_many_names(files),
+        "large hello": hello_with_empty_names(files, 8_000),
     }[kind]
 
     async def scenario() -> None:
@@ -359,10 +338,8 @@ def test_oversized_handshakes_are_limited_by_their_memory(
 def test_only_idle_clients_without_a_certificate_count_as_strangers(
     is_verified: bool, kept: int, certificates: Certificates, in_memory: InMemory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(accepted_connections, "HANDSHAKE_BYTES", 0)  # so that a running handshake displaces nobody
-    monkeypatch.setattr(accepted_connections, "ANNOUNCED_BYTES", 0)
-    monkeypatch.setattr(accepted_connections, "BYTES_PER_RECEIVED_BYTE", 0)
-    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 6 * IDLE_BYTES)
+    monkeypatch.setattr(handshake_cost, "HANDSHAKE_BYTES", 0)  # so that a running handshake displaces nobody
+    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 7 * IDLE_BYTES - 1)
     files = certificates["valid"]
 
     async def scenario() -> None:
@@ -372,6 +349,44 @@ def test_only_idle_clients_without_a_certificate_count_as_strangers(
                 await eventually(lambda: list(map(is_open, pool)) == [False] * (10 - kept) + [True] * kept)
 
     asyncio.run(scenario())
+
+
+@each_port
+def test_a_stranger_is_charged_for_a_large_hello_also_after_its_handshake(
+    listening: Port, certificates: Certificates, in_memory: InMemory, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(tcp, "max_unidentified", lambda: 100)
+    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 20 * IDLE_BYTES)
+    monkeypatch.setattr(tcp, "MAX_HANDSHAKE_MEMORY_BYTES", 20 * IDLE_BYTES)
+    files = certificates["valid"]
+    context = files.load(ssl.PROTOCOL_TLS_CLIENT)
+    context.set_alpn_protocols(["h2"] * 1_500)  # Python cannot send names of authorities, and the charge is the same
+
+    async def scenario() -> None:
+        async with listening(files._replace(trusted_ca=None)) as port:
+            with ExitStack() as stack:
+                for _ in range(10):
+                    stranger = await asyncio.to_thread(context.wrap_socket, connect(port), server_hostname=LOCALHOST)
+                    stack.enter_context(stranger)
+                await in_memory.wait_until(created=10, most=3)
+
+    run(scenario())
+
+
+def test_a_burst_of_large_hellos_is_bounded_within_one_turn_of_the_event_loop(certificates: Certificates) -> None:
+    hello = hello_with_empty_names(certificates["valid"], 8_000)
+    context = certificates["valid"].context(ssl.PROTOCOL_TLS_SERVER)
+    memory = StrangerMemory(2 << 20)
+    connections = []
+    with ExitStack() as stack:
+        for _ in range(10):
+            stranger = Stranger(memory, stack.enter_context(socket.socket()), FLOODING_HOST)
+            incoming = ssl.MemoryBIO()
+            incoming.write(hello)
+            connections.append(context.for_socket(None, stranger).wrap_bio(incoming, ssl.MemoryBIO(), server_side=True))
+            with pytest.raises(ssl.SSLWantReadError):
+                connections[-1].do_handshake()
+    assert [isinstance(one._sslobj, tls.FreedState) for one in connections] == [True] * 7 + [False] * 3
 
 
 def test_many_hellos_may_arrive_in_parts(certificates: Certificates) -> None:
@@ -384,7 +399,7 @@ def test_many_hellos_may_arrive_in_parts(certificates: Certificates) -> None:
                 for _ in range(200):
                     stack.enter_context(connect(one.port)).sendall(hello[:100])
                     await asyncio.sleep(0)
-                await eventually(lambda: len(connections._strangers.sizes) + connections.refused == 200)
+                await eventually(lambda: len(connections._strangers.strangers) + connections.refused == 200)
                 assert connections.refused == 0
 
     asyncio.run(scenario())

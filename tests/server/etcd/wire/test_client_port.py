@@ -9,6 +9,7 @@ import ssl
 import struct
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import grpc
 import h11
@@ -18,6 +19,7 @@ from hpack import Encoder
 from hypothesis import given
 from hypothesis import strategies as st
 
+from raftserver.common.net.strangers import Stranger
 from raftserver.common.net.tls import TlsFiles
 from raftserver.etcd.api_server import ApiServer
 from raftserver.etcd.http2 import frames as h2
@@ -360,7 +362,7 @@ def test_no_bytes_end_the_server() -> None:
     def survives(data: list[bytes]) -> None:
         async def scenario() -> None:
             asyncio.get_running_loop().set_exception_handler(lambda _, context: failures.append(context))
-            connection = ProtocolSniffer(server._connections, charge=lambda _: None)
+            connection = ProtocolSniffer(server._connections, Mock(Stranger))
             transport = FakeTransport()
             connection.connection_made(transport)
             for piece in (PREFACE, *data):

@@ -1,21 +1,24 @@
 """A real server stays below 256 MiB while strangers flood both of its ports, and honest hosts still get through."""
 
+import os
 import re
 import resource
+import signal
 import socket
-import struct
 import subprocess
 import sys
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 
 from raftserver.common.net.tls import TlsFiles
 from tests.server.certificates import Authority
-from tests.server.common.net.test_tls_memory import LOCALHOST, connect, ordinary_hello, secure
+from tests.server.common.net.test_handshake_cost import hello_with_empty_names, ordinary_hello, records
+from tests.server.common.net.test_tls_memory import LOCALHOST, connect, reset_on_close, secure
 from tests.server.node.transport.test_tcp import free_ports
 from tests.support.sizes import sized
 
@@ -28,11 +31,6 @@ FLOODING_HOSTS = ("127.0.0.2", "127.0.0.3")
 """One for each port, because the kernel is slow to find a free local port once most are taken."""
 
 
-def records(payload: bytes) -> bytes:
-    parts = (payload[start : start + 2**14] for start in range(0, len(payload), 2**14))
-    return b"".join(b"\x16\x03\x03" + len(part).to_bytes(2) + part for part in parts)
-
-
 def stranger_data(kind: str, files: TlsFiles) -> bytes:
     return {
         "failed": b"GET / HTTP/1.1\r\n\r\n",
@@ -41,10 +39,19 @@ def stranger_data(kind: str, files: TlsFiles) -> bytes:
         "stalled after the hello": ordinary_hello(files),
         "oversized hello": records(b"\x01" + (131_000).to_bytes(3) + bytes(20_000)),
         "oversized certificate": ordinary_hello(files) + records(b"\x0b" + (102_000).to_bytes(3)),
+        "many names": hello_with_empty_names(files, 15_500),
     }[kind]
 
 
-KINDS = ["failed", "silent", "stalled", "stalled after the hello", "oversized hello", "oversized certificate"]
+KINDS = [
+    "failed",
+    "silent",
+    "stalled",
+    "stalled after the hello",
+    "oversized hello",
+    "oversized certificate",
+    "many names",
+]
 
 
 @pytest.fixture
@@ -57,8 +64,19 @@ def descriptors() -> Iterator[int]:
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-@pytest.mark.parametrize("kinds", sized([KINDS], plus=[[kind] for kind in KINDS]), ids=", ".join)
-def test_a_flood_of_handshakes(kinds: list[str], descriptors: int, tmp_path: Path) -> None:
+class FloodedServer(NamedTuple):
+    pid: int
+    ports: list[int]
+    files: TlsFiles
+
+    def assert_small(self, flood: str) -> None:
+        peak_mib = int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{self.pid}/status").read_text())[1]) >> 10
+        print(f"{flood}: {peak_mib} MiB")
+        assert peak_mib < MAX_MIB
+
+
+@pytest.fixture
+def server(descriptors: int, tmp_path: Path) -> Iterator[FloodedServer]:
     files = Authority(tmp_path).issue("server")
     ports = free_ports(2)
     client_url, peer_url = (f"https://{LOCALHOST}:{port}" for port in ports)
@@ -66,28 +84,62 @@ def test_a_flood_of_handshakes(kinds: list[str], descriptors: int, tmp_path: Pat
     command += [f"--listen-client-urls={client_url}", f"--listen-peer-urls={peer_url}"]
     for name, path in zip(("cert-file", "key-file", "trusted-ca-file"), files, strict=True):
         command += [f"--{name}={path}", f"--peer-{name}={path}"]
-    data = [stranger_data(kind, files) for kind in kinds]
-    strangers: deque[socket.socket] = deque()
-    with subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as server:
+    with subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as process:
         try:
-            assert any('"serving"' in line for line in server.stderr)
-            for number in range(CONNECTIONS):
-                for port, host in zip(ports, FLOODING_HOSTS, strict=True):
-                    strangers.append(connect(port, host))
-                    strangers[-1].setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-                    with suppress(OSError):
-                        strangers[-1].sendall(data[number % len(data)])
-                    if number % 100 == 0:  # this also lets the server keep up
-                        shake_hands(port, files)
-                    if len(strangers) > descriptors:
-                        strangers.popleft().close()
-            peak_kib = int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{server.pid}/status").read_text())[1])
+            assert any('"serving"' in line for line in process.stderr)
+            yield FloodedServer(process.pid, ports, files)
         finally:
-            server.kill()
-            for stranger in strangers:
-                stranger.close()
-    print(f"{', '.join(kinds)}: {peak_kib >> 10} MiB")
-    assert peak_kib >> 10 < MAX_MIB
+            process.kill()
+
+
+@pytest.fixture
+def strangers() -> Iterator[deque[socket.socket]]:
+    connections: deque[socket.socket] = deque()
+    yield connections
+    for connection in connections:
+        reset_on_close(connection)
+        connection.close()
+
+
+def send(connection: socket.socket, data: bytes) -> None:
+    with suppress(OSError):  # the server may have dropped it
+        connection.sendall(data)
+
+
+@pytest.mark.parametrize("kinds", sized([KINDS], plus=[[kind] for kind in KINDS]), ids=", ".join)
+def test_a_flood_of_handshakes(
+    kinds: list[str], descriptors: int, server: FloodedServer, strangers: deque[socket.socket]
+) -> None:
+    data = [stranger_data(kind, server.files) for kind in kinds]
+    for number in range(CONNECTIONS):
+        for port, host in zip(server.ports, FLOODING_HOSTS, strict=True):
+            strangers.append(connect(port, host))
+            send(strangers[-1], data[number % len(data)])
+            if number % 100 == 0:  # this also lets the server keep up
+                shake_hands(port, server.files)
+            if len(strangers) > descriptors:
+                reset_on_close(strangers[0])
+                strangers.popleft().close()
+    server.assert_small(", ".join(kinds))
+
+
+@pytest.mark.parametrize("size", sized([15_500], plus=[1_900, 60_000]))
+def test_large_hellos_that_end_at_the_same_moment(
+    size: int, server: FloodedServer, strangers: deque[socket.socket]
+) -> None:
+    hello = hello_with_empty_names(server.files, size)
+    for port, host, count in zip(server.ports, FLOODING_HOSTS, (950, 120), strict=True):
+        for _ in range(count):
+            strangers.append(connect(port, host))
+            send(strangers[-1], hello[:-1])
+        shake_hands(port, server.files)
+    os.kill(server.pid, signal.SIGSTOP)
+    for stranger in strangers:
+        send(stranger, hello[-1:])
+    os.kill(server.pid, signal.SIGCONT)
+    for port in server.ports:
+        shake_hands(port, server.files)
+    server.assert_small(f"hellos of {size} bytes")
 
 
 def shake_hands(port: int, files: TlsFiles) -> None:
