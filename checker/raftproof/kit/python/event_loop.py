@@ -102,6 +102,7 @@ class EventLoopServer(Server):
         self.failed_calls: list[RemoteCall] = []
         self.retried_calls = WeakKeyDictionary[asyncio.Task[Any], int]()
         """For each task whose latest call has failed, the number of that call. The task may be waiting to retry."""
+        self._called_peers = WeakKeyDictionary[asyncio.Task[Any], set[str]]()
         self._call_numbers = count()
 
     @property
@@ -124,11 +125,9 @@ class EventLoopServer(Server):
         if peer == self.host.name:
             return deepcopy(await result_of(self.respond(peer, deepcopy(request))))
         deadline = self.loop.now + timeout
-        call = RemoteCall(next(self._call_numbers), peer, deepcopy(request), self.loop.create_future(), deadline, [])
+        call = RemoteCall(self._number_of_call(peer), peer, deepcopy(request), self.loop.create_future(), deadline, [])
         timer = self.loop.call_later(timeout, fail_call, call, CallTimeoutError(f"no reply from server {peer}"))
         self.waiting_calls.append(call)
-        if task := asyncio.current_task():  # a simulated thread has none
-            self.retried_calls.pop(task, None)
         self.host.send(peer, call)
         try:
             result = await call.reply
@@ -136,14 +135,28 @@ class EventLoopServer(Server):
                 raise call.failures.pop()
             return result
         except (CallError, asyncio.CancelledError):  # the library may have a timeout of its own
-            self.failed_calls.append(call)
-            if task:
-                self.retried_calls[task] = call.number
+            self._note_failure(call)
             raise
         finally:
-            del task  # a traceback keeps this frame, and must not keep the task with its unread exception
             timer.cancel()
             self.waiting_calls = [other for other in self.waiting_calls if other is not call]
+
+    def _number_of_call(self, peer: str) -> int:
+        """Note a new call, and return its number. A retry keeps the number of the call that has failed."""
+        number = next(self._call_numbers)
+        for task in self.loop.current_task_and_creators():
+            self._called_peers.setdefault(task, set()).add(peer)
+            failed = self.retried_calls.pop(task, number)
+            if self._called_peers[task] == {peer}:
+                number = failed
+        return number
+
+    def _note_failure(self, call: RemoteCall) -> None:
+        """Note who may retry a call: its task, or a creator that serves only this peer, as with `asyncio.wait_for`."""
+        self.failed_calls.append(call)
+        for depth, task in enumerate(self.loop.current_task_and_creators()):
+            if depth == 0 or self._called_peers.get(task) == {call.peer}:
+                self.retried_calls[task] = call.number
 
     @abstractmethod
     def start(self) -> Any:

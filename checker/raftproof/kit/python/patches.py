@@ -213,5 +213,15 @@ CLOCKS: dict[Any, Simulated] = {
     **{clock: Simulated(clock, nanoseconds) for clock in (time.monotonic_ns, time.perf_counter_ns)},
 }
 
-LOOP_PATCHES = Patches({**CLOCKS, socket.getaddrinfo: Simulated(socket.getaddrinfo, refuse_socket)})
+
+def parse_address(host: Any, port: Any, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0) -> Any:  # noqa: A002
+    """Stand in for `socket.getaddrinfo`, which may only parse a numeric address."""
+    if not flags & socket.AI_NUMERICHOST:
+        refuse_socket()
+    return GETADDRINFO(host, port, family, type, proto, flags)
+
+
+GETADDRINFO = socket.getaddrinfo
+
+LOOP_PATCHES = Patches({**CLOCKS, GETADDRINFO: Simulated(GETADDRINFO, parse_address)})
 """The patches for a server on an event loop. Blocking clients, such as `requests`, first look an address up."""

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from contextvars import Context
 from heapq import heappop, heappush
 from typing import Any, NamedTuple, NoReturn
+from weakref import WeakKeyDictionary, ref
 
 from raftproof.kit.python.failures import is_interruption, misuse, user_line
 from raftproof.kit.python.unread_exceptions import ErrorContext, UnreadExceptions
@@ -65,6 +66,7 @@ class SteppedLoop(asyncio.BaseEventLoop):
         self._timers: list[Timer] = []  # a heap
         self._new_timers: list[Timer] = []
         self._tasks: dict[asyncio.Task[Any], None] = {}  # ordered, and safe from the garbage collector
+        self._creators = WeakKeyDictionary[asyncio.Task[Any], ref[asyncio.Task[Any]]]()
         self._unread = UnreadExceptions()
 
     def __del__(self) -> None:
@@ -125,6 +127,13 @@ class SteppedLoop(asyncio.BaseEventLoop):
 
     def report(self, error: BaseException) -> None:
         self._errors.append(error)
+
+    def current_task_and_creators(self) -> Iterator[asyncio.Task[Any]]:
+        """Yield the running task, the task that has created it, and so on, as far as they have not ended."""
+        task = asyncio.current_task(self)
+        while task and not task.done():
+            yield task
+            task = self._creators[task]() if task in self._creators else None
 
     def forget_ready(self) -> None:
         self._ready.clear()
@@ -212,6 +221,8 @@ class SteppedLoop(asyncio.BaseEventLoop):
     def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
         task = super().create_task(coro, **options)
         self._tasks[task] = None
+        if creator := asyncio.current_task(self):
+            self._creators[task] = ref(creator)
         task.add_done_callback(self._note_end)
         return task
 

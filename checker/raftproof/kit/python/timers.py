@@ -73,6 +73,8 @@ class ObservedLoopServer(ObservedServer):
         self._crashed_loops: list[SteppedLoop] = []
         self._may_idle_until = 0.0
         """The time until which a follower is known not to campaign, because it has heard from its leader."""
+        self._was_idle = False
+        """Whether no call was open before the last visible timer of the latest request."""
 
     @property
     def capabilities(self) -> list[str]:
@@ -100,9 +102,12 @@ class ObservedLoopServer(ObservedServer):
 
     @property
     def waiting(self) -> Json:
-        calls = [call.number for call in self.server.waiting_calls]
-        calls += [number for task, number in self.server.retried_calls.items() if not task.done()]
-        return {"open_calls": calls} if calls else {}
+        campaigns_afresh = self._was_idle and self._state["role"] == "candidate"
+        return {"open_calls": calls} if not campaigns_afresh and (calls := self._open_calls()) else {}
+
+    def _open_calls(self) -> list[int]:
+        retried = {number for task, number in self.server.retried_calls.items() if not task.done()}
+        return [*(call.number for call in self.server.waiting_calls), *retried]
 
     @property
     def callbacks(self) -> int:
@@ -117,6 +122,7 @@ class ObservedLoopServer(ObservedServer):
                 loop.unwind()
 
     def _steps(self, request: Mapping[str, Any]) -> list[Json]:
+        self._was_idle = False
         match request["do"]:
             case "timeout":
                 causes = self._until_timeout()
@@ -240,6 +246,7 @@ class ObservedLoopServer(ObservedServer):
         server, host = self.server, self.server.host
         self._seed()
         server.failed_calls.clear()  # an earlier input may have cancelled calls that it no longer needed
+        is_idle = not self._open_calls()
         while timer := server.loop.fire_next(until):
             self._raise_errors()
             tells_client = host.answers or host.refused or host.acknowledged
@@ -248,7 +255,9 @@ class ObservedLoopServer(ObservedServer):
             if has_output or has_writes or self._has_delayed_work or self._has_changed():
                 server.loop.skip_brief_pauses()
                 self._raise_errors()
+                self._was_idle = is_idle
                 yield {"timer": str(timer), **(self._failure_of(server.failed_calls[0]) if server.failed_calls else {})}
+                is_idle = not self._open_calls()
 
     def _has_changed(self) -> bool:
         has_applied = hasattr(self.server, "applied") and len(self.server.applied()) != len(self._applied)

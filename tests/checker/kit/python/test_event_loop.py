@@ -9,7 +9,7 @@ import runpy
 import socket
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from datetime import datetime
 from functools import partial
 from time import monotonic
@@ -401,22 +401,67 @@ def test_a_reply_is_due_at_once_if_no_other_call_is_open(cluster_of: Callable[..
         assert_follows_raft(cluster_of(IgnoresGatheredReplies, timing=LibraryTiming(0.05, 0.15, 0.3)), events)
 
 
-def test_a_gathered_reply_may_wait_for_the_retry_of_another_call(cluster_of: Callable[..., Cluster]) -> None:
+async def in_the_same_task(call):
+    return await call
+
+
+async def in_its_own_task(call):
+    """Like `asyncio.wait_for` before Python 3.12."""
+    return await asyncio.create_task(call)
+
+
+async def in_nested_tasks(call):
+    async def without_exception():
+        with suppress(OSError):
+            return await in_its_own_task(call)
+
+    return await in_its_own_task(without_exception())
+
+
+@pytest.mark.parametrize("attempt", [in_the_same_task, in_its_own_task, in_nested_tasks])
+def test_a_gathered_reply_may_wait_for_the_retry_of_another_call(
+    attempt: Callable[[Any], Any], cluster_of: Callable[..., Cluster]
+) -> None:
     class Retries(Gathers):
         async def ask_all(self):
             call = self.call
 
             async def call_twice(peer, request):
                 with suppress(OSError):
-                    return await call(peer, request)
+                    if reply := await attempt(call(peer, request)):
+                        return reply
                 await asyncio.sleep(0.03)
-                return await call(peer, request)
+                return await attempt(call(peer, request))
 
             self.call = call_twice
             await super().ask_all()
+            self.call = call
 
-    events = script(REFUSAL.replace("RequestVote 2->3", "unreachable 2 member='1'; RequestVote 2->3"))
+    waiting = "; timeout 2" + "; heartbeat 2" * 10  # the retry begins, and stays open
+    events = script(REFUSAL.replace("RequestVote 2->3", "unreachable 2 member='1'; RequestVote 2->3") + waiting)
     assert_follows_raft(cluster_of(Retries, timing=LibraryTiming(0.05, 0.15, 0.3)), events)
+
+
+@pytest.mark.parametrize(
+    ("library", "call_timeout", "is_neglect"),
+    [(Gathers, 0.1, False), (Gathers, 1.0, False), (IgnoresGatheredReplies, 0.1, True)],
+)
+def test_a_campaign_for_the_term_of_an_unread_refusal_is_a_neglect_unless_a_call_is_still_open(
+    library: type[Gathers], call_timeout: float, is_neglect: bool, cluster_of: Callable[..., Cluster]
+) -> None:
+    events = script("timeout 3; timeout 3; timeout 2; RequestVote 2->3; RequestVoteResponse 3->2; timeout 2; timeout 2")
+    library = type(library.__name__, (library,), {"call_timeout": call_timeout})
+    with pytest.raises(AssertionError, match="neglected duty: adopt-a-newer-term") if is_neglect else nullcontext():
+        assert_follows_raft(cluster_of(library, timing=LibraryTiming(0.05, 0.15, 0.3)), events)
+
+
+def test_a_library_may_parse_a_numeric_address(cluster_of: Callable[..., Cluster]) -> None:
+    class ParsesAddress(Raft):
+        def for_each_peer(self, work):
+            assert socket.getaddrinfo("127.0.0.1", 1, flags=socket.AI_NUMERICHOST)
+            super().for_each_peer(work)
+
+    assert_follows_raft(cluster_of(ParsesAddress, timing=LibraryTiming(0.05, 0.15, 0.3)), script("timeout 1"))
 
 
 async def connects_a_socket(_):

@@ -77,7 +77,8 @@ class UnreadInput:
     A thread may first collect other replies, wait for a lock, or leave the input to a thread that polls. So the
     deadline begins only when no thread waits for a call or has a write, and it lasts for the longest election timeout.
     A task may collect replies too, but only if other calls are open when the duty falls due. Its deadline begins when
-    these `awaited_calls` have ended, so that later calls cannot postpone it forever.
+    these `awaited_calls` have ended, so that later calls cannot postpone it forever. It is over at once if the server
+    begins a new term when it has nothing left to wait for.
     """
 
     duty: Duty
@@ -113,7 +114,6 @@ class DutyMonitor:
         self._open_turns: dict[str, Turn] = {}
         self._grace_periods: dict[str, GracePeriod] = {}
         self._unread: dict[str, list[UnreadInput]] = {}
-        self._open_calls = frozenset[int]()
         self._delivered: set[object] = set()
         self._removed: set[str] = set()
         """The servers that have seen their own removal. They have no duties, because some libraries then shut down."""
@@ -131,12 +131,12 @@ class DutyMonitor:
 
     def note_open_calls(self, calls: Collection[int]) -> None:
         """Note the calls for which a server's tasks wait after the event that is observed next."""
-        self._open_calls = frozenset(calls)
+        self.history.open_calls = frozenset(calls)
 
     def note_threads(self, server: str, are_waiting: bool) -> None:
         """Start the deadlines for the duties that a server has yet to meet, unless its threads or tasks still wait."""
         for unread in () if are_waiting else self._unread.get(server, ()):
-            if unread.awaited_calls.isdisjoint(self._open_calls):
+            if unread.awaited_calls.isdisjoint(self.history.open_calls):
                 unread.last_tick = min(unread.last_tick, self._ticks[server] + self.history.clock.max_election_ticks)
 
     def observe(
@@ -228,7 +228,8 @@ class DutyMonitor:
         for duty in duties_at(turn.input, turn.before.role == "leader", waits_for_disk):
             for due in duty.check(turn):
                 if not (due.is_met or turn.refused) and self._may_be_unread(due):
-                    self._unread.setdefault(turn.server, []).append(UnreadInput(duty, due, turn, self._open_calls))
+                    unread = UnreadInput(duty, due, turn, self.history.open_calls)
+                    self._unread.setdefault(turn.server, []).append(unread)
                 elif due.is_met or due.is_met_later is None or turn.refused:
                     self._count(duty, due, turn)
                 else:
@@ -236,7 +237,7 @@ class DutyMonitor:
 
     def _may_be_unread(self, due: Due) -> bool:
         """Return whether the server may not have read the input yet: a thread's reply or write, or a task's reply."""
-        may_be_collected = due.is_met_later is None and bool(self._open_calls)
+        may_be_collected = due.is_met_later is None and bool(self.history.open_calls)
         return due.is_met_by_thread is not None and ("threads" in self.history.can or may_be_collected)
 
     def _continue_grace(self, grace: GracePeriod, turn: Turn) -> None:
@@ -251,7 +252,8 @@ class DutyMonitor:
     def _continue_unread(self, unread: UnreadInput, turn: Turn) -> None:
         assert unread.due.is_met_by_thread is not None
         is_met = unread.due.is_met_by_thread(turn)
-        if is_met or turn.at.tick > unread.last_tick:  # a single timeout may take almost no time
+        is_overdue = turn.at.tick > unread.last_tick  # a single timeout may take almost no time
+        if is_met or is_overdue or turn.campaigns_after_its_calls:
             self._count(unread.duty, unread.due._replace(is_met=is_met), unread.began)
         else:
             self._unread.setdefault(turn.server, []).append(unread)

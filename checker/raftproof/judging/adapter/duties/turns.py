@@ -86,6 +86,12 @@ class ObservedTurn:
         self.is_heartbeat = self.input == "heartbeat" or (self.input == "tick" and bool(self.replicates_to))
 
     @property
+    def campaigns_after_its_calls(self) -> bool:
+        """Whether a server without threads becomes a candidate, and has no earlier call to wait for any more."""
+        may_wait = self.history.open_calls or "threads" in self.history.can or not self.is_unambiguous
+        return self.after.role == "candidate" and self.after.term > self.before.term and not may_wait
+
+    @property
     def delivery(self) -> SentMessage:
         """The message that the server received, with its origin. Use this only if the input is a message."""
         assert self.received is not None
