@@ -31,9 +31,14 @@ class HandshakeCost:
 
     An honest flight of messages may arrive in several packets. Until one ends with a whole record, their bytes are held
     back from OpenSSL, so that they cost no more than their size. OpenSSL then finishes the whole flight at once.
+
+    Attributes:
+        trusted_bytes: The size of the received certificates that a trusted authority has signed. Nobody can have
+            crafted them, and only short messages may follow them.
     """
 
     def __init__(self) -> None:
+        self.trusted_bytes = 0
         self._held = bytearray()
         self._end_of_records = 0
         self._received = 0
@@ -43,13 +48,14 @@ class HandshakeCost:
     @property
     def of_input(self) -> int:
         """The bytes of memory that OpenSSL may keep for the input so far, also after the handshake."""
-        extraordinary = max(0, self._parsed - ORDINARY_PARSED_BYTES)
+        extraordinary = max(0, self._parsed - self.trusted_bytes - ORDINARY_PARSED_BYTES)
         return MEMORY_PER_RECEIVED_BYTE * self._received + MEMORY_PER_PARSED_BYTE * extraordinary
 
     @property
     def while_waiting(self) -> int:
         """The bytes of memory that the connection may take while the handshake waits for more input."""
-        return HANDSHAKE_BYTES + self.of_input + (0 if self._has_only_hellos else ANNOUNCED_BYTES)
+        announced = 0 if self._has_only_hellos or self.trusted_bytes else ANNOUNCED_BYTES
+        return HANDSHAKE_BYTES + self.of_input + announced
 
     def pass_on(self, received: bytes) -> bytes:
         """Count bytes from the client, and return the bytes that OpenSSL should get now."""

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from raftserver.common.net.error_logging import RateLimitedWarning
-from raftserver.common.net.handshake_cost import IDLE_BYTES, HandshakeCost
+from raftserver.common.net.handshake_cost import ANNOUNCED_BYTES, IDLE_BYTES, MEMORY_PER_RECEIVED_BYTE, HandshakeCost
 
 
 class ByHost(dict[str, OrderedDict[socket.socket, None]]):
@@ -85,7 +85,8 @@ class Stranger:
     cost: HandshakeCost = field(default_factory=HandshakeCost)
     _kept_bytes: int = 0
 
-    def on_handshake_waiting(self) -> None:
+    def on_handshake_waiting(self, trusted_bytes: int) -> None:
+        self.cost.trusted_bytes = trusted_bytes
         # The last flight leaves nothing behind unless it has a certificate, and may arrive together with a request.
         self._kept_bytes = self.cost.of_input
         self._charge(self.cost.while_waiting)
@@ -95,6 +96,11 @@ class Stranger:
             self.release()
         else:
             self._charge(IDLE_BYTES + self._kept_bytes)
+
+    def on_data(self, unread_bytes: int) -> None:
+        """Charge for input after the handshake. Buffers keep their largest size, and it may announce a new hello."""
+        buffers = ANNOUNCED_BYTES + MEMORY_PER_RECEIVED_BYTE * unread_bytes
+        self._charge(max(self.size, IDLE_BYTES + self._kept_bytes + buffers))
 
     def release(self) -> None:
         """End the charge for good, because the connection has ended or is no longer a stranger."""

@@ -144,7 +144,7 @@ class TlsConnection(ssl.SSLObject):
             super().do_handshake()
         except ssl.SSLWantReadError:
             if stranger:
-                stranger.on_handshake_waiting()
+                stranger.on_handshake_waiting(self._trusted_bytes())
             raise
         except ssl.SSLError:
             self.free()  # before the event loop lets other handshakes fail with as much memory
@@ -163,6 +163,11 @@ class TlsConnection(ssl.SSLObject):
         if stranger:
             stranger.on_handshake_finished(is_verified=bool(self.getpeercert()))
 
+    def _trusted_bytes(self) -> int:
+        """Return the size of the received certificates that belong to a verified chain."""
+        trusted = {*(self._sslobj.get_verified_chain() or ())}.intersection(self._sslobj.get_unverified_chain() or ())
+        return sum(len(ssl.PEM_cert_to_DER_cert(certificate.public_bytes())) for certificate in trusted)
+
     def free(self) -> None:
         """Free OpenSSL's state now. Every later use of the connection raises SSLError."""
         self._sslobj = FreedState()
@@ -171,6 +176,8 @@ class TlsConnection(ssl.SSLObject):
         if time() >= self.expires_at:  # after a pause of the process, data arrives before the timer fires
             self._expire()
             raise ConnectionAbortedError(self._expiry_reason)
+        if self.stranger and self.stranger.size and self.incoming.pending:
+            self.stranger.on_data(self.incoming.pending)
         return super().read(*arguments)
 
     def _note_expiry(self, chain: list[dict[str, Any]]) -> None:

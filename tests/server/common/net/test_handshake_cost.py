@@ -1,7 +1,10 @@
 """The estimate of a handshake's memory is low for what honest clients send, and high for everything else."""
 
+import socket
 import ssl
 from contextlib import suppress
+from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -9,11 +12,13 @@ from raftserver.common.net.handshake_cost import (
     ANNOUNCED_BYTES,
     CHANGE_CIPHER_SPEC,
     HANDSHAKE_BYTES,
+    IDLE_BYTES,
     MAX_HELD_BYTES,
     UNPARSED_EXTENSIONS,
     HandshakeCost,
     end_of_field,
 )
+from raftserver.common.net.strangers import Stranger, StrangerMemory
 from raftserver.common.net.tls import TlsFiles
 from tests.server.common.net.tls_faults import Certificates
 
@@ -96,3 +101,54 @@ def test_bytes_are_passed_on_unchanged_as_soon_as_they_end_with_a_record() -> No
 @pytest.mark.parametrize("data", [b"GET", records(bytes(2 * MAX_HELD_BYTES))[:-1]], ids=["no TLS", "too much"])
 def test_what_no_honest_client_sends_is_not_held_back(data: bytes) -> None:
     assert HandshakeCost().pass_on(data) == data
+
+
+class Handshake:
+    """A handshake in memory, in which the server has answered the hello, and the client's next flight is ready."""
+
+    def __init__(self, server: TlsFiles, client: TlsFiles, version: ssl.TLSVersion) -> None:
+        self.stranger = Stranger(StrangerMemory(1 << 30), Mock(socket.socket), "host")
+        self.to_server, to_client, from_client = ssl.MemoryBIO(), ssl.MemoryBIO(), ssl.MemoryBIO()
+        context = server.context(ssl.PROTOCOL_TLS_SERVER).for_socket(None, self.stranger)
+        self.server = context.wrap_bio(self.to_server, to_client, server_side=True)
+        context = client.load(ssl.PROTOCOL_TLS_CLIENT)
+        context.maximum_version = version
+        self.client = context.wrap_bio(to_client, from_client, server_hostname="127.0.0.1")
+        with suppress(ssl.SSLWantReadError):
+            self.client.do_handshake()
+        self.send(from_client.read())
+        with suppress(ssl.SSLWantReadError):
+            self.client.do_handshake()
+        self.flight = from_client.read().removeprefix(CHANGE_CIPHER_SPEC)
+
+    def send(self, data: bytes) -> None:
+        self.to_server.write(data)
+        with suppress(ssl.SSLWantReadError):
+            self.server.do_handshake()
+
+
+each_version = pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+
+
+@each_version
+@pytest.mark.parametrize("unneeded", [0, 10])
+def test_certificates_that_arrive_alone_cost_little_only_if_they_are_trusted(
+    version: ssl.TLSVersion, unneeded: int, certificates: Certificates, tmp_path: Path
+) -> None:
+    files = certificates["valid"]
+    chain = tmp_path / "chain.crt"
+    chain.write_text(files.cert.read_text() + unneeded * certificates["expired"].cert.read_text())
+    handshake = Handshake(files, files._replace(cert=chain), version)
+    handshake.send(handshake.flight[: end_of_field(handshake.flight, 3, width=2)])
+    assert (handshake.stranger.size < 1.2 * HANDSHAKE_BYTES) == (unneeded == 0)
+
+
+@each_version
+def test_input_after_the_handshake_is_charged(version: ssl.TLSVersion, certificates: Certificates) -> None:
+    handshake = Handshake(certificates["valid"]._replace(trusted_ca=None), certificates["valid"], version)
+    handshake.send(handshake.flight)
+    assert handshake.stranger.size < 1.2 * IDLE_BYTES
+    handshake.to_server.write(b"\x17\x03\x03\x40\x00" + bytes(10_000))
+    with pytest.raises(ssl.SSLWantReadError):
+        handshake.server.read(1)
+    assert handshake.stranger.size > IDLE_BYTES + ANNOUNCED_BYTES + 10_000
