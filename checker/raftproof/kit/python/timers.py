@@ -40,6 +40,8 @@ AWAITED_TIMEOUTS = 4
 
 MAX_TIMERS = 12
 """The most timers that send messages during one "timeout" request. A leader could otherwise send many heartbeats."""
+MAX_FOLLOWER_TIMERS = 10 * MAX_TIMERS
+"""The same for other servers. A deposed leader may retry many old calls before its election timer expires."""
 
 UNMEASURED = LibraryTiming(heartbeat=0.0, min_election=0.0, max_election=30.0)
 UNKNOWN_TIMING = "the kit could not find a heartbeat well below the election timeout; shorten it, or state both"
@@ -276,12 +278,12 @@ class ObservedLoopServer(ObservedServer):
         longest = self._timing.max_election
         until = self.server.loop.now + longest if leads else self._after_calls(AWAITED_TIMEOUTS * longest)
         self._may_idle_until = 0.0
-        fired = 0
+        fired, most = 0, MAX_TIMERS if leads else MAX_FOLLOWER_TIMERS
         for cause in self._fire_timers(until):
             sends = [self._described(sent.message).get("type") for sent in self.server.host.sent]
             fired += bool(sends)
             yield cause
-            if fired == MAX_TIMERS or leads != self._leads() or any(kind in VOTE_REQUESTS for kind in sends):
+            if fired == most or leads != self._leads() or any(kind in VOTE_REQUESTS for kind in sends):
                 return
 
     def _until_heartbeat(self) -> Iterator[Json]:

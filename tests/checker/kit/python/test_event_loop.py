@@ -455,6 +455,30 @@ def test_a_campaign_for_the_term_of_an_unread_refusal_is_a_neglect_unless_a_call
         assert_follows_raft(cluster_of(library, timing=LibraryTiming(0.05, 0.15, 0.3)), events)
 
 
+@pytest.mark.parametrize("has_timer", [True, False])
+def test_retries_of_old_calls_do_not_hide_the_election_timer(
+    has_timer: bool, cluster_of: Callable[..., Cluster]
+) -> None:
+    class KeepsRetrying(Raft):
+        def handle(self, sender, request):
+            self.retries = asyncio.create_task(self.retry(sender))
+            return super().handle(sender, request)
+
+        async def retry(self, peer):
+            for _ in range(20):
+                with suppress(OSError):
+                    await asyncio.wait_for(self.call(peer, {"type": "Ping"}), 0.011)
+
+        def campaign(self):
+            if has_timer or self.name == "1":
+                super().campaign()
+
+    names = {"currentTerm": "term", "votedFor": "vote", "commitIndex": "commit", "Other": "Ping"}
+    cluster = cluster_of(KeepsRetrying, timing=LibraryTiming(0.05, 0.15, 0.3), field_names=names)
+    with nullcontext() if has_timer else pytest.raises(AssertionError, match="campaign-at-timeout"):
+        assert_follows_raft(cluster, script("timeout 1; RequestVote 1->2; timeout 2"))
+
+
 def test_a_library_may_parse_a_numeric_address(cluster_of: Callable[..., Cluster]) -> None:
     class ParsesAddress(Raft):
         def for_each_peer(self, work):
