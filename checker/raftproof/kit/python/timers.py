@@ -104,8 +104,10 @@ class ObservedLoopServer(ObservedServer):
 
     @property
     def waiting(self) -> Json:
-        campaigns_afresh = self._was_idle and self._state["role"] == "candidate"
-        return {"open_calls": calls} if not campaigns_afresh and (calls := self._open_calls()) else {}
+        if self._was_idle and self._state["role"] == "candidate":
+            return {}  # no earlier reply can be waiting for the calls of a new campaign
+        calls = self._open_calls()
+        return {"open_calls": calls} if calls else {}
 
     def _open_calls(self) -> list[int]:
         retried = {number for task, number in self.server.retried_calls.items() if not task.done()}
@@ -278,7 +280,8 @@ class ObservedLoopServer(ObservedServer):
         longest = self._timing.max_election
         until = self.server.loop.now + longest if leads else self._after_calls(AWAITED_TIMEOUTS * longest)
         self._may_idle_until = 0.0
-        fired, most = 0, MAX_TIMERS if leads else MAX_FOLLOWER_TIMERS
+        most = MAX_TIMERS if leads else MAX_FOLLOWER_TIMERS
+        fired = 0
         for cause in self._fire_timers(until):
             sends = [self._described(sent.message).get("type") for sent in self.server.host.sent]
             fired += bool(sends)

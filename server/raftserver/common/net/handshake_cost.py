@@ -64,7 +64,8 @@ class HandshakeCost:
         if self._has_only_hellos and self._ends_within_record() and len(self._held) < MAX_HELD_BYTES:
             return b""
         flight = bytes(self._held)
-        self._held, self._end_of_records = bytearray(), 0
+        self._held = bytearray()
+        self._end_of_records = 0
         if record := flight.removeprefix(CHANGE_CIPHER_SPEC):
             # After any other input, a record that looks like a hello may be the rest of another message.
             self._has_only_hellos &= is_whole_hello(record)
