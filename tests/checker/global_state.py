@@ -1,5 +1,6 @@
 """Make a public call of each kind, and print every change to this process's global state. See test_global_state.py."""
 
+import builtins
 import datetime
 import gc
 import logging
@@ -35,6 +36,7 @@ def global_state() -> dict[str, object]:
         "signal handlers": [signal.getsignal(number) for number in sorted(signal.valid_signals())],
         "alarms": (signal.getitimer(signal.ITIMER_REAL), signal.getitimer(signal.ITIMER_PROF)),
         "interpreter": (sys.getrecursionlimit(), sys.getswitchinterval(), sys.gettrace(), sys.getprofile()),
+        "built-in names": {(name, id(value)) for name, value in vars(builtins).items()},
         "hooks and streams": (sys.excepthook, sys.unraisablehook, sys.stdout, sys.stderr),
         "garbage collector": (gc.isenabled(), gc.get_threshold(), gc.get_freeze_count(), list(gc.callbacks)),
         "environment": set(os.environ.items()),

@@ -74,8 +74,12 @@ NEW_PROCESS_GROUP: dict[str, Any] = {"process_group": 0}
 if sys.platform == "win32":
     NEW_PROCESS_GROUP = {"creationflags": subprocess.CREATE_NEW_PROCESS_GROUP}
 
-RAY_ENVIRONMENT = {"RAY_USAGE_STATS_ENABLED": "0", "RAY_COLOR_PREFIX": "0"}
-"""Environment variables that turn off Ray's usage statistics, and its colours, which our output would escape."""
+RAY_ENVIRONMENT = {
+    "RAY_USAGE_STATS_ENABLED": "0",
+    "RAY_COLOR_PREFIX": "0",  # our output would escape the colours
+    "RAY_TQDM_PATCH_PRINT": "0",  # a thread of Ray would replace the built-in `print` at some moment, and for good
+}
+"""Environment variables that turn off features of Ray."""
 
 
 class WorkerLostError(ChildProcessError):

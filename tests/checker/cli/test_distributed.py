@@ -149,9 +149,11 @@ class NeedsMissingModule:
     def __reduce__(self):
         return importlib.import_module, ("missing_module",)
 
+original_print = print
 with tasks_on(address="local:1") as tasks:
     list(tasks.map(print, ["from a worker"]))
     sys.stdin.read()
+    assert print is original_print, "Ray has replaced `print` while it forwarded the line"
     try:
         list(tasks.completed(id, [NeedsMissingModule()]))
     except WorkerStartError as error:
@@ -159,6 +161,11 @@ with tasks_on(address="local:1") as tasks:
 """
     pipe = subprocess.PIPE
     with subprocess.Popen([sys.executable, "-u", "-c", program], stdin=pipe, stderr=pipe, text=True) as process:
-        assert next(line for line in process.stderr if "from a worker" in line).startswith("(call_in_folder pid=")
+        output = ""
+        for line in process.stderr:
+            output += line
+            if "from a worker" in line:
+                break
         _, errors = process.communicate()
+    assert re.search(r"^\(call_in_folder pid=.*from a worker", output, re.MULTILINE), output + errors
     assert "cannot start a worker process: ModuleNotFoundError: No module named 'missing_module'" in errors
