@@ -136,6 +136,17 @@ def test_no_time_passes_after_a_heartbeat_has_sent_something(language: str) -> N
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("server", "fired"), [("1", 12), ("3", 300)], ids=["leader", "follower"])
+def test_only_a_leaders_timeout_ends_after_some_timers(language: str, server: str, fired: int) -> None:
+    """A follower's election timer may come after any number of others, such as the retries of a deposed leader."""
+    with toolchains.building(), closing(AdapterProcess(build_programs(language))) as adapter:
+        adapter.ask({"do": "begin", "servers": ["1", "2", "3"]})
+        for delay_ms in range(100, 400):
+            adapter.ask({"do": "propose", "server": server, "value": str(delay_ms)})
+        assert len(adapter.ask({"do": "timeout", "server": server})["steps"]) == fired
+
+
+@pytest.mark.slow
 def test_the_narration_names_the_call_that_was_counted_as_a_vote(language: str, tmp_path: Path) -> None:
     events = (
         ClusterEvent(1, "timeout", "1"),

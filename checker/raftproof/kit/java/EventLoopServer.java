@@ -177,7 +177,7 @@ abstract class EventLoopServer extends Server {
     /** A server that has not campaigned after this many of its longest election timeouts never will. */
     private static final int AWAITED_TIMEOUTS = 4;
 
-    /** A "timeout" ends after this many timers have sent messages, because a leader may have very many heartbeats. */
+    /** A leader's "timeout" ends after this many timers have sent messages, because it may have very many heartbeats. */
     private static final int MAX_TIMERS = 12;
 
     private static final String UNKNOWN_TIMING =
@@ -355,7 +355,7 @@ abstract class EventLoopServer extends Server {
         mayIdleUntil = 0;
         fireTimers(led ? loop.now + longest : afterCalls(AWAITED_TIMEOUTS * longest), sent -> {
             boolean asks = sent.stream().anyMatch(message -> VOTE_REQUESTS.contains(message.get("type")));
-            return asks || led != leads() || (!sent.isEmpty() && ++fired[0] == MAX_TIMERS);
+            return asks || led != leads() || (led && !sent.isEmpty() && ++fired[0] == MAX_TIMERS);
         });
     }
 

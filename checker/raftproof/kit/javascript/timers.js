@@ -25,7 +25,7 @@ function ticksPerElection({ heartbeat, minElection }) {
 /** A server that has not campaigned after this many of its longest election timeouts never will. */
 const AWAITED_TIMEOUTS = 4;
 
-/** A "timeout" ends after this many timers have sent messages, because a leader may have very many heartbeats. */
+/** A leader's "timeout" ends after this many timers have sent messages, because it may have very many heartbeats. */
 const MAX_TIMERS = 12;
 
 /** A step includes the pauses that begin in it and end within this time, such as a sleep that simulates a disk. */
@@ -235,7 +235,7 @@ class LoopMember extends Member {
     this.#mayIdleUntil = 0;
     for await (const cause of this.#fireTimers(leads ? this.now + maxElection : this.#afterCalls(AWAITED_TIMEOUTS * maxElection))) {
       const sends = this.server.host.sent.map(({ message }) => this.describe(message).type);
-      if (sends.length > 0) fired++;
+      if (leads && sends.length > 0) fired++;
       yield cause;
       if (fired === MAX_TIMERS || leads !== this.leads || sends.some((type) => VOTE_REQUESTS.includes(type))) return;
     }

@@ -39,9 +39,10 @@ AWAITED_TIMEOUTS = 4
 """How many of its longest election timeouts a server gets to campaign before a "timeout" request gives up."""
 
 MAX_TIMERS = 12
-"""The most timers that send messages during one "timeout" request. A leader could otherwise send many heartbeats."""
-MAX_FOLLOWER_TIMERS = 10 * MAX_TIMERS
-"""The same for other servers. A deposed leader may retry many old calls before its election timer expires."""
+"""The most timers that send messages during a leader's "timeout". It could otherwise send many heartbeats.
+
+Other servers have no such limit, because a deposed leader may retry any number of calls before it campaigns.
+"""
 
 UNMEASURED = LibraryTiming(heartbeat=0.0, min_election=0.0, max_election=30.0)
 UNKNOWN_TIMING = "the kit could not find a heartbeat well below the election timeout; shorten it, or state both"
@@ -280,13 +281,13 @@ class ObservedLoopServer(ObservedServer):
         longest = self._timing.max_election
         until = self.server.loop.now + longest if leads else self._after_calls(AWAITED_TIMEOUTS * longest)
         self._may_idle_until = 0.0
-        most = MAX_TIMERS if leads else MAX_FOLLOWER_TIMERS
         fired = 0
         for cause in self._fire_timers(until):
             sends = [self._described(sent.message).get("type") for sent in self.server.host.sent]
-            fired += bool(sends)
+            if leads and sends:
+                fired += 1
             yield cause
-            if fired == most or leads != self._leads() or any(kind in VOTE_REQUESTS for kind in sends):
+            if fired == MAX_TIMERS or leads != self._leads() or any(kind in VOTE_REQUESTS for kind in sends):
                 return
 
     def _until_heartbeat(self) -> Iterator[Json]:

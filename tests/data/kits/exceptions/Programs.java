@@ -125,7 +125,7 @@ public final class Programs extends EventLoopServer {
 
     void start() {}
     void onException(RuntimeException failure) { refuse(nameOfCause(failure)); }
-    Json state() { return Json.state(0, null, "leader", 0, 0); }
+    Json state() { return Json.state(0, null, name.equals("1") ? "leader" : "follower", 0, 0); }
     Json entry(long index, long prevTerm) { return null; }
     Json describe(Object message) { return Json.message("Other", 0, "what", message); }
 }

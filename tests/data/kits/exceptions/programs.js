@@ -67,7 +67,7 @@ function serveKit() {
       else setTimeout(() => this.host.send("2", String(Date.now())), Number(name));
     }
     onException(error) { this.host.refuse(error.name); }
-    state() { return { term: 0, vote: null, role: "leader", commit: 0 }; }
+    state() { return { term: 0, vote: null, role: this.host.name === "1" ? "leader" : "follower", commit: 0 }; }
     log() { return []; }
     describe(what) { return { type: "Other", term: 0, what }; }
   }

@@ -153,7 +153,8 @@ class Runner(EventLoopServer):
         self.host.refuse(type(error).__name__)
 
     def state(self):
-        return {"term": 0, "vote": None, "role": "leader", "commit": 0, "last": 0}
+        role = "leader" if self.host.name == "1" else "follower"
+        return {"term": 0, "vote": None, "role": role, "commit": 0, "last": 0}
 
     def log(self):
         return []
