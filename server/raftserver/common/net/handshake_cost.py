@@ -15,9 +15,12 @@ ORDINARY_PARSED_BYTES = 256
 """How many parsed bytes an ordinary hello has. The figures above include their memory."""
 
 MEMORY_PER_RECEIVED_BYTE = 4
+"""Several buffers may keep a copy of the input."""
 MEMORY_PER_PARSED_BYTE = 64
+"""The worst factor that we know is 47, for a list of empty names. The rest is a margin."""
 
 MAX_HELD_BYTES = 32 << 10
+"""How much input is held back from OpenSSL at most: about two records of the largest size."""
 
 RECORD_HEADER_BYTES = 5
 RECORD_TYPES = range(20, 24)

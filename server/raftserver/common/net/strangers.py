@@ -70,7 +70,7 @@ class StrangerMemory:
 
 @dataclass
 class Stranger:
-    """An accepted connection, which is charged for the memory of its TLS state until somebody calls `release`.
+    """An accepted connection, which is charged for the memory of its TLS state until its `release`.
 
     Attributes:
         size: The bytes for which the connection is charged now.
