@@ -41,7 +41,6 @@ from raftproof.judging.history.formats.json_lines import READS
 from raftproof.judging.history.models.base import Model
 from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.models.unknown_start import ARBITRARY, UnknownStart, with_unknown_start
-from raftproof.judging.history.models.workloads.base import answered
 from raftproof.judging.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
 
 RECORD_FORMATS = ("json", "jepsen-json")
@@ -164,13 +163,23 @@ def with_model(
         name, values = ("rw-register", "unique") if has_unique_writes(history) else ("multi-register", "repeated")
         blank.assumptions.append(f"the model {name}, because these transactions write {values} values")
         return with_model(blank, events, format, name)
-    if names == ["counter", "set"] and answered(history.calls, "read"):
+    if names == ["counter", "set"]:
         blank.assumptions.append("the model counter, because numbers are added and every read returns nil")
         return with_model(blank, events, format, "counter")
+    has_failures = history.succeeded.total() < history.attempted.total()
+    if len(names) > 1 and has_failures and not any(shows_state(blank, events, format, name) for name in names):
+        blank.assumptions.append(f"the model {names[0]}, because no result distinguishes {listed(names)}")
+        return with_model(blank, events, format, names[0])
     if len(names) == 1:
         blank.assumptions.append(f"the model {names[0]}, because no other model supports these operations")
         return with_model(blank, events, format, names[0])
     return LoadedHistory(history, FORMATS[format], model)
+
+
+def shows_state(blank: ClientHistory, events: Iterable[ClientEvent], format: str, name: str) -> bool:
+    """Return whether any response reveals the state under the model `name`. If none does, there is nothing to judge."""
+    history, _, model = with_model(deepcopy(blank), events, format, name)
+    return bool(history.refused) or any(model.observes(call) for call in history.calls if call.completed is not None)
 
 
 def has_unique_writes(history: ClientHistory) -> bool:
