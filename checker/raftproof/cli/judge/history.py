@@ -76,9 +76,9 @@ class HistoryOptions(OptionsRecord):
         "LEVEL",
         "The consistency level to check, usually linearizable or sequential. For a counter, queue, set or bank, you "
         "can choose `invariants` to check only simple facts, for example that a bank's total never changes. For a "
-        "counter or set, you can choose `final-reads` to check only the reads that the history marks as final, as "
-        f"Maelstrom does. For transactions, choose from {', '.join(ISOLATION_LEVELS)}. [default: the strongest level "
-        "that the --model supports]",
+        "counter or set, you can choose `final-reads` to check only the reads that the history marks as final. "
+        f"For transactions, choose from {', '.join(ISOLATION_LEVELS)}. [default: the strongest level that the --model "
+        "supports]",
     )
     initial: str | None = STORE.option(
         "VALUE",

@@ -14,6 +14,7 @@ performs the first two checks.
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,7 @@ from raftproof.common.line_reader import Record
 from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
 from raftproof.judging.history.catalogue import resolve_names
 from raftproof.judging.history.caveats import CONDITION_NAMES, find_caveats
+from raftproof.judging.history.convergence_advice import convergence_advice
 from raftproof.judging.history.events import (
     UNKNOWN,
     ClientEvent,
@@ -34,6 +36,7 @@ from raftproof.judging.history.explanation import LimitedSearcher, first_impossi
 from raftproof.judging.history.failed_writes import describe_failed_write
 from raftproof.judging.history.initial_value_advice import initial_value_advice
 from raftproof.judging.history.key_groups import HistoryPart, parts_of
+from raftproof.judging.history.levels import level_named
 from raftproof.judging.history.linearizability import ModelSteps, SearchResult, search, search_all
 from raftproof.judging.history.loading import load
 from raftproof.judging.history.models.anomaly import Anomaly
@@ -103,8 +106,8 @@ def judge_history(
         format: The name of one of the `FORMATS`. By default, the format is detected from the first line.
         model: How the store should behave: a name from `MODELS`, such as "register", or your own `Model`. By default,
             the checker picks a model that suits the history's format and operations.
-        consistency: The consistency level to check, which must be listed in the model's `consistencies`. The default
-            is the first level in that list.
+        consistency: The consistency level to check, which must be listed in the model's `consistencies`, or be
+            another of Elle's names for it. The default is the first level in that list.
         initial: The initial value of the store, or of each key. Pass `raftproof.judging.history.ARBITRARY` if each key
             began with an unknown value.
         independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. By default,
@@ -218,8 +221,7 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
 
     Raises UsageError if the model does not support `consistency`.
     """
-    advice = f"the model {model.name} has {', '.join(model.consistencies)}"
-    consistency = known_name("consistency", consistency or model.consistencies[0], model.consistencies, advice)
+    consistency = level_named(consistency, model)
     aim = AIMS.get(consistency, consistency)
     return HistoryJudgement(
         subject=history.name,
@@ -295,7 +297,16 @@ class HistoryJudge:
             reason = model.lacks_evidence(history, judgement.consistency)
             if reason:
                 return replace(judgement, checked=0, open_conditions=(reason,))
+        if judgement.violation and (advice := convergence_advice(judgement, partial(self._passes, blank))):
+            violation = replace(judgement.violation, reason=f"{judgement.violation.reason}; {advice}")
+            return replace(judgement, violation=violation)
         return judgement
+
+    def _passes(self, blank: HistoryJudgement, history: ClientHistory, consistency: str) -> bool:
+        """Return whether a history is accepted at a level that needs no search for a linearization."""
+        other = replace(blank, history=history, consistency=consistency)
+        judgement = self._check_anomalies(other, parts_of(blank.model, history.calls))
+        return judgement.is_accepted and not blank.model.lacks_evidence(history, consistency)
 
     def _check_with_watches(self, blank: HistoryJudgement) -> HistoryJudgement | None:
         if not (blank.history.watches and isinstance(blank.model, Etcd) and blank.consistency == LINEARIZABLE):

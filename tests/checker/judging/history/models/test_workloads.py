@@ -113,23 +113,44 @@ def is_linearizable(model: str, calls: Sequence[ClientCall]) -> bool:
     return any(all(agrees(model, store, call) for call in order) for store, order in tries)
 
 
+def must_follow(level: str, call: ClientCall, other: ClientCall) -> bool:
+    applies = call.process == other.process if "session" in level or level == "sequential" else level.startswith("str")
+    return applies and other.completed is not None and other.completed < call.invoked
+
+
+def written(call: Any) -> set[int]:
+    return {key for action, key, _ in call.operation.value if action != "r"}
+
+
+def has_consistent_views(left: list[ClientCall], pasts: dict[ClientCall, set[ClientCall]]) -> bool:
+    """Try all orders of the commits, and for each transaction all sets of earlier ones that it may see.
+
+    It sees all that those have seen, and all earlier writers of the keys that it writes (Adya 1999, section 4.1).
+    """
+    for call in left:
+        for seen in (set(some) for size in range(len(pasts) + 1) for some in combinations(pasts, size)):
+            if not all(
+                pasts[other] <= seen if other in seen else not written(call) & written(other) for other in pasts
+            ):
+                continue
+            store: dict[int, Any] = {}
+            for other in filter(seen.__contains__, pasts):
+                execute("", store, "txn", other.operation.value)
+            if agrees("", store, call):
+                if has_consistent_views([other for other in left if other != call], pasts | {call: seen}):
+                    return True
+                break  # a larger past only restricts the later transactions
+    return not left
+
+
 def can_commit(level: str, left: list[ClientCall], done: list[ClientCall], stores: list[Any]) -> bool:
     """Try all orders of the commits, and for each transaction all snapshots; the first committer wins."""
-
-    def must_see(call: ClientCall, other: ClientCall) -> bool:
-        applies = (
-            call.process == other.process if "session" in level or level == "sequential" else level.startswith("str")
-        )
-        return applies and other.completed is not None and other.completed < call.invoked
-
-    def written(call: Any) -> set[int]:
-        return {key for action, key, _ in call.operation.value if action != "r"}
 
     for call in left:
         for seen in range(0 if "snapshot" in level else len(done), len(done) + 1):
             store = dict(stores[seen])
             concurrent = done[seen:]
-            if any(must_see(call, other) for other in left + concurrent) or not agrees("", store, call):
+            if any(must_follow(level, call, other) for other in left + concurrent) or not agrees("", store, call):
                 continue
             if not any(written(call) & written(other) for other in concurrent):
                 after = stores[-1] | {key: store[key] for key in written(call)}
@@ -139,13 +160,18 @@ def can_commit(level: str, left: list[ClientCall], done: list[ClientCall], store
     return not left
 
 
+def commit_orders(level: str, calls: Sequence[ClientCall]) -> Iterator[Sequence[Any]]:
+    every = permutations(calls)
+    return (order for order in every if not any(must_follow(level, *pair) for pair in combinations(order, 2)))
+
+
 def has_weak_order(level: str, committed: Sequence[Any], others: Sequence[Any]) -> bool:
     """Try all orders of the commits. They are the order of the writes, too."""
     dirty = {(key, value) for call in others for action, key, value in call.operation.value if action != "r"}
 
     def may_read(key: int, value: Any, own: Any, earlier: list[Any], last: Any) -> bool:
         """`earlier` are the stores up to the transaction's turn. `own` is None without a write of the key."""
-        if level == "read-committed":
+        if level.endswith("read-committed"):
             return (value or None) in ([own] if own else [store.get(key) for store in earlier])
         if not isinstance(value, tuple):
             written = {(key, item) for call in committed for action, key, item in call.operation.value if action != "r"}
@@ -154,7 +180,7 @@ def has_weak_order(level: str, committed: Sequence[Any], others: Sequence[Any]) 
         mine = own[len(earlier[-1].get(key, ())) :] if own else ()
         return value[len(value) - len(mine) :] == mine and clean == last.get(key, ())[: len(clean)]
 
-    for order in permutations(committed):
+    for order in commit_orders(level, committed):
         stores: list[Any] = [{}]
         reads = []
         for call in order:
@@ -186,11 +212,13 @@ def compared(model: str, level: str, seed: int, size: int) -> str:
     initial = EMPTY[model] if "bank" in model else UNKNOWN
     judgement = judge_history(events, model=model, consistency=level, initial=initial, shrink=False)
     calls = judgement.history.calls
-    if level.startswith("read-"):
+    if level.endswith("committed"):
         everything = [*calls, *judgement.history.failed]
         is_allowed = any(
             has_weak_order(level, some, [c for c in everything if c not in some]) for some in outcomes(calls)
         )
+    elif level == "consistent-view":
+        is_allowed = any(has_consistent_views(some, {}) for some in outcomes(calls))
     elif model in TRANSACTIONS:
         is_allowed = any(can_commit(level, some, [], [{}]) for some in outcomes(calls))
     else:
@@ -214,17 +242,16 @@ def test_the_verdict_is_that_of_brute_force(model: str, level: str, seed: int, s
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("model", "level"),
-    [case for case in CASES if case != ("rw-register", "read-uncommitted")],
+    [(model, level) for model, level in CASES if model != "rw-register" or "uncommitted" not in level],
 )
 def test_the_comparison_sees_both_verdicts(model: str, level: str) -> None:
-    answers = Counter(
-        compared(model, level, seed, 5) for seed in range(150 if level in ("sequential", "read-uncommitted") else 40)
-    )
+    seeds = 150 if level == "sequential" or "uncommitted" in level else 40
+    answers = Counter(compared(model, level, seed, 5) for seed in range(seeds))
     assert min(answers["accept"], answers["reject"]) >= 2
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("level", ["serializable", "snapshot-isolation"])
+@pytest.mark.parametrize("level", ["serializable", "snapshot-isolation", "consistent-view"])
 def test_orders_of_writes_that_need_backtracking(level: str) -> None:
     """Each transaction reads from an earlier one and writes blindly. All are concurrent, so their order is hidden."""
     for seed in range(sized(150, 1500)):
@@ -238,7 +265,11 @@ def test_orders_of_writes_that_need_backtracking(level: str) -> None:
             events += [ClientEvent(kind, process, "txn", value=value, result=value) for kind in ("invoke", "ok")]
         events.sort(key=lambda event: (event.type, event.process))
         judgement = judge_history(events, model="rw-register", consistency=level)
-        assert judgement.verdict == ("accept" if can_commit(level, judgement.history.calls, [], [{}]) else "reject")
+        calls = judgement.history.calls
+        is_allowed = (
+            has_consistent_views(calls, {}) if level == "consistent-view" else can_commit(level, calls, [], [{}])
+        )
+        assert judgement.verdict == ("accept" if is_allowed else "reject")
 
 
 @pytest.mark.parametrize(("model", "level"), [*CASES, ("counter", "invariants"), ("queue", "invariants")])

@@ -22,7 +22,8 @@ import msgspec
 from raftproof.judging.history.events import ClientCall
 from raftproof.judging.history.models.anomaly import Anomaly, DependencyCycle, Precedence
 from raftproof.judging.history.models.base import StepCounter
-from raftproof.judging.history.models.transactions.versions import INITIAL, READ_COMMITTED, READ_UNCOMMITTED, Versions
+from raftproof.judging.history.models.transactions.isolation import Isolation, IsolationLevel
+from raftproof.judging.history.models.transactions.versions import INITIAL, Versions
 from raftproof.judging.history.values import short_text
 
 MAX_CYCLES = 6
@@ -89,7 +90,9 @@ class DependencyGraph:
     A transaction of unknown outcome counts as committed if one of its writes was read.
     """
 
-    def __init__(self, calls: Sequence[ClientCall], keys: Sequence[Versions], level: str, count: StepCounter) -> None:
+    def __init__(
+        self, calls: Sequence[ClientCall], keys: Sequence[Versions], level: IsolationLevel, count: StepCounter
+    ) -> None:
         self._calls = calls
         self._keys = keys
         self._level = level
@@ -104,7 +107,7 @@ class DependencyGraph:
         # Lists of edges: networkx takes several times the time and the memory.
         self._edges_from: dict[TimePoint, list[Dependency]] = defaultdict(list)
         self._edges_to: dict[TimePoint, list[Dependency]] = defaultdict(list)  # empty until the first choice
-        if level.endswith("snapshot-isolation"):
+        if level.isolation is Isolation.SNAPSHOT:
             self._start = {number: TimePoint(calls[number].invoked, number) for number in self._commit}
             count(len(self._commit))
             self._add_all(Dependency(self._start[number], commit) for number, commit in self._commit.items())
@@ -129,7 +132,7 @@ class DependencyGraph:
             cycle = self._short_cycle(DATA_KINDS) or self._short_cycle(KINDS)
             assert cycle is not None
             return self._anomaly([cycle])
-        if self._level in (READ_COMMITTED, READ_UNCOMMITTED):
+        if self._level.isolation <= Isolation.READ_COMMITTED:
             return None  # the other writes may have the order of the points
         conflict = self._order_versions()
         return self._anomaly(conflict.cycles) if conflict else None
@@ -156,17 +159,25 @@ class DependencyGraph:
     def _data_edges(self) -> Iterator[Dependency]:
         """Yield the data dependencies (wr, ww and rw) that follow from the values that transactions read."""
         for key, versions in enumerate(self._keys):
-            known_orders = list(pairwise(versions.ordered))
-            known_orders += [(versions.ordered[-1], later) for later in self._unordered[key]]
+            for writer, reader in self._read_dependencies(versions):
+                yield Dependency(self._commit[writer], self._start[reader], "wr", key)
+            for order in self._known_orders(key):
+                yield from self._order_edges(order, is_known=True)
+
+    def _read_dependencies(self, versions: Versions) -> Iterator[tuple[int, int]]:
+        """Yield each writer of a key with each transaction that must follow it because it read the write."""
+        if self._level.isolation is not Isolation.READ_UNCOMMITTED:
             for writer, readers in versions.readers.items():
-                if writer == INITIAL or self._level == READ_UNCOMMITTED:
-                    continue
-                for reader in readers:
-                    yield Dependency(self._commit[writer], self._start[reader], "wr", key)
-                    if reader in versions.writes and reader != writer:
-                        known_orders.append((writer, reader))
-            for earlier, later in known_orders:
-                yield from self._order_edges(WriteOrder(key, earlier, later), is_known=True)
+                yield from ((writer, reader) for reader in readers if writer != INITIAL)
+
+    def _known_orders(self, key: int) -> Iterator[WriteOrder]:
+        """Yield the orders of a key's writes that the reads reveal."""
+        versions = self._keys[key]
+        yield from (WriteOrder(key, earlier, later) for earlier, later in pairwise(versions.ordered))
+        yield from (WriteOrder(key, versions.ordered[-1], later) for later in self._unordered[key])
+        for writer, reader in self._read_dependencies(versions):
+            if reader in versions.writes and reader != writer:
+                yield WriteOrder(key, writer, reader)
 
     def _order_edges(self, order: WriteOrder, is_known: bool = False) -> Iterator[Dependency]:
         """Yield the edges that an order of two writes implies.
@@ -177,14 +188,17 @@ class DependencyGraph:
         choice = None if is_known else order
         if earlier != INITIAL:
             yield Dependency(self._commit[earlier], self._start[later], "ww", key, choice)
-        if self._level in (READ_COMMITTED, READ_UNCOMMITTED):
-            return
+        if self._level.isolation >= Isolation.SNAPSHOT:
+            yield from self._anti_dependencies(order, choice)
+
+    def _anti_dependencies(self, order: WriteOrder, choice: WriteOrder | None) -> Iterator[Dependency]:
+        key, earlier, later = order
         for reader in self._keys[key].readers.get(earlier, ()):
             if reader != later:
                 yield Dependency(self._start[reader], self._commit[later], "rw", key, choice)
 
     def _time_edges(self, max_staleness: int | None) -> Iterator[Dependency]:
-        if "session" in self._level:
+        if self._level.order == "process":
             yield from self._process_edges()
         if max_staleness is not None:
             yield from self._realtime_edges(max_staleness)
@@ -284,10 +298,14 @@ class DependencyGraph:
                 return Conflict(causes, cycles)
             # Undo only the latest cause. The choices after it, and the conflicts that do not depend on it, stay.
             choice = next(chosen for chosen in reversed(self._chosen) if chosen in causes)
-            self._undo(choice)
-            self._count(1 + len(self._conflicts) // 64)
-            self._conflicts = {order: why for order, why in self._conflicts.items() if choice not in why.choices}
+            self._retract(choice)
             self._conflicts[choice] = Conflict(causes - {choice}, cycles)
+
+    def _retract(self, choice: WriteOrder) -> None:
+        """Undo a choice, and forget the conflicts that rest on it."""
+        self._undo(choice)
+        self._count(1 + len(self._conflicts) // 64)
+        self._conflicts = {order: why for order, why in self._conflicts.items() if choice not in why.choices}
 
     def _try(self, choice: WriteOrder) -> bool:
         """Try to order two writes as `choice` says. If that creates a cycle, record why and return False."""

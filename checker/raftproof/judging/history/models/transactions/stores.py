@@ -9,36 +9,13 @@ from typing import Any, NamedTuple
 from raftproof.common.errors import FormatError
 from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.judging.history.models.anomaly import Anomaly
-from raftproof.judging.history.models.base import SEQUENTIAL, KeyAccess, Model, State, StepCounter, require
+from raftproof.judging.history.models.base import KeyAccess, Model, State, StepCounter, require
 from raftproof.judging.history.models.registers import SingleValueModel
+from raftproof.judging.history.models.transactions.consistent_view import ConsistentViewGraph
 from raftproof.judging.history.models.transactions.dependencies import DependencyGraph
-from raftproof.judging.history.models.transactions.versions import (
-    INITIAL,
-    READ_COMMITTED,
-    READ_UNCOMMITTED,
-    VersionRead,
-    Versions,
-)
+from raftproof.judging.history.models.transactions.isolation import ISOLATION_LEVELS, Isolation, IsolationLevel
+from raftproof.judging.history.models.transactions.versions import INITIAL, VersionRead, Versions
 from raftproof.judging.history.values import Name, distinct, distinct_items, same, short_text
-
-ISOLATION_LEVELS = (
-    "strict-serializable",
-    "strong-session-serializable",
-    "serializable",
-    "strong-snapshot-isolation",
-    "strong-session-snapshot-isolation",
-    "snapshot-isolation",
-    SEQUENTIAL,
-    "repeatable-read",
-    READ_COMMITTED,
-    READ_UNCOMMITTED,
-)
-
-SAME_LEVELS = {SEQUENTIAL: "strong-session-serializable", "repeatable-read": "serializable"}
-"""Maps isolation levels to the equivalent levels that are checked in their place.
-
-Repeatable read (Adya's PL-2.99) differs from serializability only for predicate reads, which these models lack.
-"""
 
 
 def spellings(*names: str) -> frozenset[Hashable]:
@@ -159,7 +136,7 @@ class ReadWriteRegister(MultiRegister):
 
     name = "rw-register"
     write_noun = "write"
-    consistencies = ISOLATION_LEVELS
+    consistencies = tuple(ISOLATION_LEVELS)
     needs_search = False
     likely_staleness: tuple[int, ...] = (0, 64)
     """Bounds on staleness, in events, to try before an unrestricted search.
@@ -187,8 +164,9 @@ class ReadWriteRegister(MultiRegister):
         return model  # type: ignore[no-any-return]
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        level = SAME_LEVELS.get(consistency, consistency)
-        is_weak = level in (READ_COMMITTED, READ_UNCOMMITTED)
+        level = ISOLATION_LEVELS[consistency]
+        is_weak = level.isolation <= Isolation.READ_COMMITTED
+        may_be_dirty = level.isolation is Isolation.READ_UNCOMMITTED
         keys: dict[Hashable, Versions] = {}
         for number, call in enumerate(calls):
             for is_read, key, value in actions(call.operation, call.result):
@@ -199,10 +177,10 @@ class ReadWriteRegister(MultiRegister):
                     reason = f"a read of key {short_text(key)} contradicts earlier steps of its own transaction"
                     yield Anomaly("internal", reason, (call,))
         for versions in keys.values():
-            dirty_reads = versions.reads if level == READ_UNCOMMITTED else []
+            dirty_reads = versions.reads if may_be_dirty else []
             if dirty_reads:
                 self._forget_uncommitted(versions, calls)
-            for found in chain(self._find_writers(versions, level), impossible_reads(dirty_reads, versions)):
+            for found in chain(self._find_writers(versions, may_be_dirty), impossible_reads(dirty_reads, versions)):
                 reason = f"key {short_text(versions.key)}: {found.reason}"
                 yield Anomaly(found.name, reason, tuple(calls[number] for number in found.transactions))
         yield from self._cycles(calls, list(keys.values()), level, count)
@@ -224,14 +202,16 @@ class ReadWriteRegister(MultiRegister):
         versions.reads = [read._replace(elements=tuple(filter(counts, read.elements))) for read in versions.reads]
 
     def _cycles(
-        self, calls: Sequence[ClientCall], keys: Sequence[Versions], level: str, count: StepCounter
+        self, calls: Sequence[ClientCall], keys: Sequence[Versions], level: IsolationLevel, count: StepCounter
     ) -> Iterator[Anomaly]:
-        def anomaly_with(max_staleness: int | None) -> Anomaly | None:
-            return DependencyGraph(calls, keys, level, count).anomaly(max_staleness)
+        graph = ConsistentViewGraph if level.isolation is Isolation.CONSISTENT_VIEW else DependencyGraph
 
-        if level in ("strict-serializable", "strong-snapshot-isolation"):
+        def anomaly_with(max_staleness: int | None) -> Anomaly | None:
+            return graph(calls, keys, level, count).anomaly(max_staleness)
+
+        if level.order == "realtime":
             anomaly = anomaly_with(max_staleness=0)
-        elif level not in (READ_COMMITTED, READ_UNCOMMITTED) and any(
+        elif level.isolation > Isolation.READ_COMMITTED and any(
             anomaly_with(staleness) is None for staleness in self.likely_staleness
         ):
             anomaly = None
@@ -250,7 +230,7 @@ class ReadWriteRegister(MultiRegister):
             return same(value, own[-1])
         return versions.add_read(VersionRead(reader, () if same(value, self.first) else (value,)), may_differ)
 
-    def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
+    def _find_writers(self, versions: Versions, may_be_dirty: bool) -> Iterator[KeyAnomaly]:
         """Match each read with the transaction that wrote its value.
 
         Yield an anomaly for each read of an aborted (G1a) or intermediate (G1b) write.
@@ -262,7 +242,7 @@ class ReadWriteRegister(MultiRegister):
                 reason = f"{short_text(value)} is read, but no committed transaction writes it"
                 yield KeyAnomaly("G1a", reason, (reader,))
             writer = writers[distinct(elements[-1])] if elements else INITIAL
-            if writer != INITIAL and level != READ_UNCOMMITTED and not same(elements[-1], versions.writes[writer][-1]):
+            if writer != INITIAL and not may_be_dirty and not same(elements[-1], versions.writes[writer][-1]):
                 reason = f"{short_text(elements[-1])} is read, but it is only an intermediate write of its transaction"
                 yield KeyAnomaly("G1b", reason, (writer, reader))
             versions.readers[writer].append(reader)
@@ -299,12 +279,12 @@ class ListAppend(ReadWriteRegister):
         has_own = not own or same(before_own + own, items)
         return has_own and versions.add_read(VersionRead(reader, before_own, own if may_differ else ()), may_differ)
 
-    def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
+    def _find_writers(self, versions: Versions, may_be_dirty: bool) -> Iterator[KeyAnomaly]:
         """Match reads with their writers, derive the order of the appends, and yield any anomalies.
 
         The longest read shows the order, and every other read must be a prefix of it.
         """
-        yield from super()._find_writers(versions, level)
+        yield from super()._find_writers(versions, may_be_dirty)
         lists = [(read.reader, read.elements + read.own) for read in versions.reads]
         longest_reader, longest = max(lists, key=lambda pair: len(pair[1]), default=(INITIAL, ()))
         order = distinct_items(longest)

@@ -13,9 +13,6 @@ from raftproof.judging.history.values import distinct, same
 INITIAL = -1
 """A dummy transaction number that stands for the writer of a key's initial value."""
 
-READ_COMMITTED = "read-committed"
-READ_UNCOMMITTED = "read-uncommitted"
-
 
 class VersionRead(NamedTuple):
     """One read of a key by the transaction `reader`.

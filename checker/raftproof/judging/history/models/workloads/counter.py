@@ -7,6 +7,7 @@ must equal one of the possible sums. For example, while 5 is being added to 0, a
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
+from raftproof.common.wording import listed
 from raftproof.judging.history.events import UNKNOWN, Operation
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import FINAL_READS, Model, StepCounter, require
@@ -18,6 +19,7 @@ FREE_INTERVALS = 100
 The budget is meant to stop exponential growth, not to penalize long histories.
 """
 
+MAX_LISTED_INTERVALS = 10
 
 Interval = tuple[int, int]
 """An inclusive range of integers, as (low, high). It is a plain tuple, because there may be very many."""
@@ -99,9 +101,16 @@ def wrong_sum(read: Any, seen: int, possible: Sequence[Interval]) -> Iterator[An
     least, _ = possible[0]
     _, most = possible[-1]
     if not least <= seen <= most:
-        yield Anomaly("out-of-bounds", f"the additions allow only {least} to {most}", (read,))
+        yield Anomaly("out-of-bounds", f"the additions allow only {allowed_sums(possible)}", (read,))
     elif not any(low <= seen <= high for low, high in possible):
         yield Anomaly("unexpected", f"no subset of the pending additions gives {seen}", (read,))
+
+
+def allowed_sums(possible: Sequence[Interval]) -> str:
+    """Return text such as "0 to 2 or 5". Of many intervals, only the bounds are given."""
+    if len(possible) > MAX_LISTED_INTERVALS:
+        return f"certain sums from {possible[0][0]} to {possible[-1][1]}"
+    return listed([str(low) if low == high else f"{low} to {high}" for low, high in possible], "or")
 
 
 def shifted(sums: Sequence[Interval], amount: int) -> list[Interval]:
