@@ -258,6 +258,8 @@ def state_constraint_name(system: System) -> str | None:
 def fairness_text(system: System) -> str:
     """Describe the fairness assumptions under which the liveness properties of a system are checked."""
     process = variables_of(system)
+    if process is None and system.has_fair_loss:
+        return f"weak fairness of each {'input' if system.fair_inputs else 'process'}, and fair loss of messages"
     if not system.fair_inputs:
         return "weak fairness of each process and each message delivery"
     if process is None:

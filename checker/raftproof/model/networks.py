@@ -10,14 +10,19 @@ Contents = frozenset[Any]
 
 
 class SetNetwork(set[Envelope]):
-    """DUPLICATING: a set that only grows."""
+    """DUPLICATING: a set, in which a message stays after its delivery."""
 
     def deliverable(self) -> Iterable[Envelope]:
         return self
 
     def consume(self, _: Envelope) -> bool:
-        """Remove a delivered or lost message, and return whether the network has changed. A set never removes any."""
+        """Remove a delivered message, and return whether the network has changed. A set never removes any."""
         return False
+
+    def lose(self, envelope: Envelope) -> bool:
+        """Remove a lost message, and return whether the network has changed."""
+        self.remove(envelope)
+        return True
 
     def send(self, envelopes: tuple[Envelope, ...]) -> bool:
         """Add messages; return whether the network has changed."""
@@ -41,6 +46,8 @@ class MultisetNetwork(dict[Envelope, int]):
             del self[envelope]
         return True
 
+    lose = consume
+
     def send(self, envelopes: tuple[Envelope, ...]) -> bool:
         for envelope in envelopes:
             self[envelope] = self.get(envelope, 0) + 1
@@ -61,6 +68,8 @@ class QueuesNetwork(dict[tuple[int, int], tuple[Any, ...]]):
         if rest:
             self[envelope.link] = tuple(rest)
         return True
+
+    lose = consume
 
     def send(self, envelopes: tuple[Envelope, ...]) -> bool:
         for to, sender, message in envelopes:

@@ -326,6 +326,7 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
     """Return a property that checks for deadlocks: states in which the system is stuck.
 
     The system also counts as stuck if only a duplicate message could unblock it, since duplicates may never arrive.
+    On a lossy network, the same is true of any message that nobody sends again.
 
     Args:
         name: The name shown in results. It must be unique within a check.
@@ -354,8 +355,9 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
     A behaviour is fair if it meets these conditions (weak fairness):
 
     - A process cannot idle forever while it has an enabled input, such as a timeout.
-    - A message that stays deliverable is eventually delivered. A DUPLICATING network keeps every message, so each one
-      arrives at least once. A lossy UNORDERED or FIFO network may drop every message, even in a fair behaviour.
+    - A message that stays deliverable is eventually delivered, unless it is lost. A lossy DUPLICATING network, which is
+      the default, may lose any message that is sent only finitely often. A lossy UNORDERED or FIFO network may lose
+      every message. With `lossy=False`, no network loses any.
     - On a DUPLICATING network, retransmissions and a process's other inputs cannot starve each other.
 
     If you built the system with `shared_variables`, that function's `fairness` argument replaces these conditions.

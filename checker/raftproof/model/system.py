@@ -17,7 +17,7 @@ from raftproof.model.process import Process, Step, Value
 class Network(enum.StrEnum):
     """How the network delivers messages.
 
-    - DUPLICATING: in any order, and any number of times. A message may also never arrive.
+    - DUPLICATING: in any order, and any number of times.
     - UNORDERED: in any order, and at most once.
     - FIFO: at most once. Messages from one sender to one receiver arrive in the order in which they were sent.
     """
@@ -215,7 +215,12 @@ class System:
     network: Network = Network.DUPLICATING
 
     lossy: bool = True
-    """Whether an UNORDERED or FIFO network can lose messages. A DUPLICATING network always can."""
+    """Whether the network can lose messages.
+
+    A lossy UNORDERED or FIFO network may lose all of them. A lossy DUPLICATING network eventually delivers a message
+    that is sent again and again, but may lose any other. On that network, only liveness and deadlock depend on this
+    field, because an invariant cannot tell a lost message from a slow one.
+    """
     # A FIFO network drops only the message at the head of a queue. This restriction hides no behaviour, because the
     # receiver cannot tell at which point in the queue a message was lost.
 
@@ -285,9 +290,9 @@ class System:
     """
 
     @property
-    def loses_messages(self) -> bool:
-        """Whether the network may lose messages."""
-        return self.lossy or self.network is Network.DUPLICATING
+    def has_fair_loss(self) -> bool:
+        """Whether the network may lose messages, but eventually delivers one that is sent again and again."""
+        return self.lossy and self.network is Network.DUPLICATING
 
     def __post_init__(self) -> None:
         require_type("processes", self.processes, Sequence[Any])

@@ -5,7 +5,7 @@ search), `interface` (what all searches provide), `modes` (the order in which th
 function `check`, which runs them).
 
 - Faster searches: `abstraction`, `subsumption`, and `bfs` with its `tables` and `jit`. They use `symmetry`.
-- Properties: `property_monitor` for safety, `liveness` and `fair_cycles` for liveness and deadlock.
+- Properties: `property_monitor` for safety, `liveness`, `fair_loss` and `fair_cycles` for liveness and deadlock.
 - Models of `shared_variables`: `shared_variable_search`.
 - After a search: `counterexamples` and `shrinking` replay events with `execution`, `audit` looks for mistakes in the
   model, and `result` defines what a check returns.

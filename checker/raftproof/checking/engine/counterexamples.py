@@ -29,7 +29,7 @@ def execute(semantics: Semantics, events: Sequence[Event], start: GlobalState | 
     Execution begins in `start`, which defaults to the only initial state. Return None if an event is impossible, or if
     any event except the last raises an exception.
     """
-    execution = Execution(semantics, start)
+    execution = Execution(semantics, start, with_fair_loss=True)
     executed: list[Successor] = []
     for event in events:
         taken = execution.take(event)

@@ -31,13 +31,20 @@ class TakenEvent(NamedTuple):
 
 
 class Execution:
-    """The state at the end of a behaviour. If the system has several initial states, `start` chooses one."""
+    """The state at the end of a behaviour.
 
-    def __init__(self, semantics: Semantics, start: GlobalState | None = None) -> None:
+    Args:
+        semantics: The semantics of the system.
+        start: The initial state, if the system has several.
+        with_fair_loss: Whether a loss is an event on a lossy DUPLICATING network too. No search needs such events, but
+            the counterexamples to liveness and deadlock show them.
+    """
+
+    def __init__(self, semantics: Semantics, start: GlobalState | None = None, with_fair_loss: bool = False) -> None:
         self.semantics = semantics
         self.processes, contents, self.ghost = start or semantics.initial()
         self.network = NETWORKS[semantics.system.network](contents)
-        self._may_lose = may_lose(semantics.system)
+        self._may_lose = semantics.system.lossy if with_fair_loss else may_lose(semantics.system)
 
     def take(self, event: Event) -> TakenEvent | None:
         """Take an event; return None if it is not possible."""
@@ -49,7 +56,7 @@ class Execution:
             return None
         if move.error is not None:
             return TakenEvent(move, before, changed=False)
-        changed = envelope is not None and self.network.consume(envelope)
+        changed = envelope is not None and (self.network.lose if event.lost else self.network.consume)(envelope)
         if move.step is not None and move.step.state != before:
             self.processes = (*self.processes[:pid], move.step.state, *self.processes[pid + 1 :])
             changed = True

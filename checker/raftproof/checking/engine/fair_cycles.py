@@ -4,7 +4,8 @@ As in TLA+, a behaviour is fair if it takes each weakly fair action that stays e
 that is enabled infinitely often. A fair behaviour can stay in a strongly connected component forever if every weakly
 fair action is taken within the component, or disabled in one of its states (Lichtenstein and Pnueli, POPL 1985). If a
 strongly fair action is enabled but not taken there, the behaviour must avoid the states that enable the action, so the
-rest of the component is searched again (Emerson and Lei, 1987).
+rest of the component is searched again (Emerson and Lei, 1987). Likewise, a behaviour that starves an action which is
+fair only on request must avoid the edges that request it.
 """
 
 from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator, Sequence
@@ -26,6 +27,25 @@ class Lasso(NamedTuple, Generic[Label]):
     start: int
     stem: list[Label]
     loop: list[Label]
+
+
+class Requests(NamedTuple, Generic[Label]):
+    """Actions that are weakly fair only if they are requested infinitely often, as sending requests a delivery.
+
+    Attributes:
+        made_by: Given a state and the label of one of its edges, returns the actions that this edge requests.
+        is_needed_by: Returns whether an action is fair only on request.
+    """
+
+    made_by: Callable[[int, Label], Collection[Action]] = lambda state, label: ()
+    is_needed_by: Callable[[Action], bool] = lambda action: False
+
+
+class Component(NamedTuple):
+    """A set of states, without the edges that request one of the `starved` actions."""
+
+    states: set[int]
+    starved: frozenset[Action] = frozenset()
 
 
 class StemNode(NamedTuple):
@@ -82,6 +102,7 @@ class FairSearch(Generic[Label]):
         cut_off: The states whose outgoing edges are unknown. A behaviour may not stay in such a state. However, the
             actions of an edge into such a state still count as enabled, so every behaviour that is found is also fair
             in the complete graph.
+        requests: The actions that are fair only on request, if there are any.
     """
 
     def __init__(
@@ -91,12 +112,14 @@ class FairSearch(Generic[Label]):
         actions_of: Callable[[int, Label], Collection[Action]],
         strong: Container[Action] = (),
         cut_off: frozenset[int] = frozenset(),
+        requests: Requests[Label] | None = None,
     ) -> None:
         self._starts = starts
         self._edges = edges
         self._actions_of = actions_of
         self._strong = strong
         self._cut_off = cut_off
+        self._requests = requests or Requests()
 
     def is_start(self, state: int) -> bool:
         return state in self._starts
@@ -132,64 +155,78 @@ class FairSearch(Generic[Label]):
     def _enabled(self, state: int) -> set[Action]:
         return {action for label, _ in self._edges(state) for action in self._actions_of(state, label)}
 
-    def _component_of(self, states: set[int], goals: Sequence[bool]) -> dict[int, set[int]]:
-        return {state: component for component in self._fair_components(states, goals) for state in component}
+    def _edges_within(self, component: Component, state: int) -> Iterator[tuple[Label, int]]:
+        states, starved = component
+        for label, to in self._edges(state):
+            if to in states and (not starved or starved.isdisjoint(self._requests.made_by(state, label))):
+                yield label, to
 
-    def _components(self, states: set[int]) -> Iterator[set[int]]:
+    def _component_of(self, states: set[int], goals: Sequence[bool]) -> dict[int, Component]:
+        return {state: component for component in self._fair_components(states, goals) for state in component.states}
+
+    def _components(self, whole: Component) -> Iterator[Component]:
         import networkx as nx  # slow to import
 
         graph: nx.DiGraph[int] = nx.DiGraph()
-        graph.add_nodes_from(states)
-        graph.add_edges_from((state, to) for state in states for _, to in self._edges(state) if to in states)
-        return nx.strongly_connected_components(graph)
+        graph.add_nodes_from(whole.states)
+        graph.add_edges_from((state, to) for state in whole.states for _, to in self._edges_within(whole, state))
+        return (Component(states, whole.starved) for states in nx.strongly_connected_components(graph))
 
-    def _fair_components(self, states: set[int], goals: Sequence[bool]) -> Iterator[set[int]]:
-        """Yield the subsets of `states` in which a fair behaviour can stay and keep visiting a non-goal state."""
-        unexplored = [states - self._cut_off]
+    def _fair_components(self, states: set[int], goals: Sequence[bool]) -> Iterator[Component]:
+        """Yield the parts of `states` in which a fair behaviour can stay and keep visiting a non-goal state."""
+        unexplored = [Component(states - self._cut_off)]
         while unexplored:
             for component in self._components(unexplored.pop()):
-                if all(goals[state] for state in component):
+                if all(goals[state] for state in component.states):
                     continue
-                enabled = {state: self._enabled(state) for state in component}
-                taken: set[Action] = set()
-                for state in component:
-                    for label, to in self._edges(state):
-                        taken.update(self._actions_of(state, label) if to in component else ())
-                if not set.intersection(*enabled.values()) <= taken:
+                enabled = {state: self._enabled(state) for state in component.states}
+                edges = [(state, label) for state in enabled for label, _ in self._edges_within(component, state)]
+                taken = {action for edge in edges for action in self._actions_of(*edge)}
+                neglected = set.intersection(*enabled.values()) - taken
+                if not all(map(self._requests.is_needed_by, neglected)):
                     continue
                 starved = {action for action in set.union(*enabled.values()) - taken if action in self._strong}
                 if starved:
-                    unexplored.append({state for state in component if starved.isdisjoint(enabled[state])})
+                    rest = {state for state in component.states if starved.isdisjoint(enabled[state])}
+                    unexplored.append(component._replace(states=rest))
+                elif neglected and any(not neglected.isdisjoint(self._requests.made_by(*edge)) for edge in edges):
+                    unexplored.append(component._replace(starved=component.starved | neglected))
                 else:
                     yield component
 
-    def _loop(self, entry: int, component: set[int], goals: Sequence[bool]) -> list[Label]:
+    def _loop(self, entry: int, component: Component, goals: Sequence[bool]) -> list[Label]:
         """Return a fair loop from `entry` that stays in `component`, and visits a state in which the goal is false.
 
         Fairness requires the loop to take or disable certain actions. The loop is built greedily, by always going to
-        the nearest step that does so for one of the remaining actions.
+        the nearest step that does so for one of the remaining actions. Its steps may request further actions.
         """
-        strong = {action for state in component for action in self._enabled(state) if action in self._strong}
+        strong = {action for state in component.states for action in self._enabled(state) if action in self._strong}
 
         def owed_at(state: int) -> set[Action]:
             return self._enabled(state) | strong | ({UNSETTLED} if goals[state] else set())
 
-        def edges(node: LoopNode) -> Iterator[tuple[Label, LoopNode]]:
-            for label, to in self._edges(node.state):
-                if to in component:
-                    remaining = (node.remaining & owed_at(to)).difference(self._actions_of(node.state, label))
-                    yield label, LoopNode(to, remaining)
+        def edges(node: LoopNode) -> Iterator[tuple[tuple[Label, int], LoopNode]]:
+            for label, to in self._edges_within(component, node.state):
+                remaining = (node.remaining & owed_at(to)).difference(self._actions_of(node.state, label))
+                yield (label, to), LoopNode(to, remaining)
 
         def is_progress(node: LoopNode) -> bool:
             """Return whether `node` leaves fewer fairness conditions open, or closes the loop once none is left."""
             return node.remaining < current.remaining if current.remaining else node.state == entry
 
         loop: list[Label] = []
-        may_stay = not (self._enabled(entry) or goals[entry])
-        current = LoopNode(entry, frozenset(() if may_stay else owed_at(entry)))
+        unmet = owed_at(entry)
+        may_stay = not goals[entry] and all(map(self._requests.is_needed_by, self._enabled(entry)))
+        required = set() if may_stay else {action for action in unmet if not self._requests.is_needed_by(action)}
+        current = LoopNode(entry, frozenset(required))
         while current.remaining or current.state != entry:
             path = shortest_path([current], edges, is_progress)
             assert path is not None  # the component is fair
-            current = path.end
-            loop += path.labels
+            state = current.state
+            for label, to in path.labels:
+                loop.append(label)
+                required.update(self._requests.made_by(state, label))
+                unmet = (unmet & owed_at(to)).difference(self._actions_of(state, label))
+                state = to
+            current = LoopNode(state, frozenset(unmet & required))
         return loop

@@ -5,6 +5,7 @@ the delivery of one message. Losses are never required. As in TLA+, a step that 
 
 Nor does fairness require duplicates. A DUPLICATING network does not show whether a message has arrived, so the
 graph also records which messages are still pending, because they have not been delivered since they were last sent.
+If that network is lossy, the graph of the module `fair_loss` is used instead.
 
 A state that a state constraint has cut off has no edges, although its actions may be enabled. It is therefore neither a
 deadlock nor a state in which a behaviour may end.
@@ -19,7 +20,7 @@ from functools import cache, cached_property
 from typing import Generic, NamedTuple
 
 from raftproof.checking.engine.counterexamples import counterexample
-from raftproof.checking.engine.fair_cycles import Action, FairSearch, Label, Lasso, shortest_path
+from raftproof.checking.engine.fair_cycles import Action, FairSearch, Label, Lasso, Requests, shortest_path
 from raftproof.checking.engine.property_monitor import StateEvaluator
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
 from raftproof.checking.engine.semantics import Semantics, Successor
@@ -84,9 +85,12 @@ class Behaviours(ABC, Generic[Label]):
         if found is None:
             return None
         lasso, explanation = found
-        stem = self._replay(checked.name, lasso.start, lasso.stem)
-        behaviour = self._replay(checked.name, lasso.start, [*lasso.stem, *lasso.loop])
-        return replace(behaviour, loop_start=stem.length, explanation=explanation)
+        return replace(self._replay_lasso(checked.name, lasso), explanation=explanation)
+
+    def _replay_lasso(self, name: str, lasso: Lasso[Label]) -> Counterexample:
+        stem = self._replay(name, lasso.start, lasso.stem)
+        behaviour = self._replay(name, lasso.start, [*lasso.stem, *lasso.loop])
+        return replace(behaviour, loop_start=stem.length)
 
     def is_vacuous(self, checked: Property) -> bool:
         """Return whether the state constraint makes a liveness property hold for any goal. Raises LimitError.
@@ -118,9 +122,11 @@ class Behaviours(ABC, Generic[Label]):
         if path is None:
             return None
         text = "no action changes the state" if variables_of(self.semantics.system) else "no process can take a step"
-        if any(states[target] != states[path.end] for _, target in self.edges(path.end)):
+        found = self._replay(checked.name, path.start, path.labels)
+        taken: Collection[object] = found.events
+        if any(states[target] != states[path.end] and label in taken for label, target in self.edges(path.end)):
             text += ", unless a message is duplicated"
-        return replace(self._replay(checked.name, path.start, path.labels), explanation=text)
+        return replace(found, explanation=text)
 
 
 class EventGraph(Behaviours[Event]):
@@ -252,7 +258,11 @@ class EventGraph(Behaviours[Event]):
             )
 
         strong = [condition for condition in fair if condition.is_strong]
-        return FairSearch(self.starts, self.edges, actions_of, strong, self._cut_off)
+        return FairSearch(self.starts, self.edges, actions_of, strong, self._cut_off, self._requests())
+
+    def _requests(self) -> Requests[Event]:
+        """Return the actions that are fair only on request. A network without fair loss has none."""
+        return Requests()
 
 
 def fair_lasso(

@@ -15,6 +15,7 @@ from raftproof.checking.engine.audit.determinism import verify_deterministic
 from raftproof.checking.engine.audit.hidden_state import Variables
 from raftproof.checking.engine.audit.unused_inputs import Usage
 from raftproof.checking.engine.counterexamples import counterexample, explained
+from raftproof.checking.engine.fair_loss import FairLossGraph
 from raftproof.checking.engine.interface import Engine, SearchOptions
 from raftproof.checking.engine.liveness import Behaviours, EventGraph
 from raftproof.checking.engine.modes import ENGINES, MODES, Mode, SearchAttempt, attempts_for
@@ -275,7 +276,7 @@ def _check_start(engine: Engine) -> None:
 
 def _check_liveness(engine: Engine) -> None:
     """Decide liveness and deadlock, if the search has visited every state and found no violation."""
-    # `engine.stuck` omits states that only a duplicate message can change, although they are deadlocks too.
+    # `engine.stuck` omits states that only a duplicate or a lost message can change, although they are deadlocks too.
     may_deadlock = engine.stuck or engine.semantics.system.network is Network.DUPLICATING
     kinds = (PropertyKind.LIVENESS, PropertyKind.NO_DEADLOCK) if may_deadlock else (PropertyKind.LIVENESS,)
     properties = [checked for checked in engine.monitor.properties if checked.kind in kinds]
@@ -283,7 +284,7 @@ def _check_liveness(engine: Engine) -> None:
         return
     engine.budget.phase += 1
     try:
-        behaviours = engine if isinstance(engine, Behaviours) else EventGraph(engine.semantics, engine.budget)
+        behaviours = engine if isinstance(engine, Behaviours) else _event_graph(engine)
     except LimitError as error:
         text = f"{error}, while checking liveness or deadlock, which cannot use symmetry reduction"
         raise LimitError(replace(error.limit, text=text)) from error
@@ -293,6 +294,11 @@ def _check_liveness(engine: Engine) -> None:
             return
         if behaviours.is_vacuous(checked):
             engine.monitor.vacuous.append(checked.name)
+
+
+def _event_graph(engine: Engine) -> EventGraph:
+    graph = FairLossGraph if engine.semantics.system.has_fair_loss else EventGraph
+    return graph(engine.semantics, engine.budget)
 
 
 def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
@@ -320,7 +326,7 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
         seconds=engine.budget.seconds,
         peak_memory=peak_memory(),
         symmetry=engine.uses_symmetry,
-        loses_messages=has_processes and system.loses_messages,
+        loses_messages=has_processes and system.lossy,
         properties=properties,
         counterexample=found,
         bounds=bounds,

@@ -41,6 +41,7 @@ class Explorer:
         self.narrator = narrator or Narrator(properties, labels_for(system))
         self.names = [self.narrator.labels.process(pid) or "state" for pid in range(len(system.processes))]
         self._has_liveness = any(checked.kind is PropertyKind.LIVENESS for checked in properties)
+        self._depends_on_losses = any(checked.kind.needs_all_states for checked in properties)
         self._reachability = [checked for checked in properties if checked.kind is PropertyKind.SOMETIMES]
         self._history: BehaviourCache | None = None
 
@@ -147,7 +148,7 @@ class Explorer:
 
     def choices(self, cursor: Cursor) -> tuple[dict[str, ExecutedEvent], list[str]]:
         """Return the steps to offer by their ids, and sentences about anything that hinders progress."""
-        return cursor.options(), []
+        return cursor.options() | (cursor.fair_losses() if self._depends_on_losses else {}), []
 
     def play_weights(
         self, cursor: Cursor, options: dict[str, ExecutedEvent], steps: dict[str, NarratedStep]

@@ -11,6 +11,7 @@ If a model has several initial states, the address begins by selecting one, such
 
 import re
 from collections.abc import Iterator
+from itertools import chain
 
 from raftproof.checking.engine import Event, GlobalState
 from raftproof.checking.engine.execution import MAX_CACHED
@@ -72,6 +73,19 @@ class Cursor:
         input_ids = self._input_ids()
         return {self._id_of(option.event, input_ids): option for option in self._transitions(self._recent_state())}
 
+    def fair_losses(self) -> dict[str, ExecutedEvent]:
+        """Return the possible losses on a DUPLICATING network by their ids. `options` has those of other networks."""
+        if self.behaviour.has_raised or not self.semantics.system.has_fair_loss:
+            return {}
+        state = self.behaviour.state
+        losses = {}
+        for envelope in sorted(filter(self.behaviour.copies_in_flight, state.network), key=self.behaviour.number_of):
+            event = Event.delivery(envelope, lost=True)
+            is_last = self.behaviour.copies_in_flight(envelope) == 1
+            after = state._replace(network=state.network - {envelope}) if is_last else state
+            losses[self._id_of(event, {})] = ExecutedEvent(state, event, None, after)
+        return losses
+
     def take(self, id: str) -> None:
         """Take the step with an id. Raises UsageError if the step is not possible."""
         pids = range(len(self.behaviour.state.processes))
@@ -99,7 +113,8 @@ class Cursor:
         envelope = event.envelope
         if self.semantics.max_messages and envelope and self.behaviour.has_sent(envelope):
             state = state._replace(network=state.network | {envelope})  # a saved behaviour may deliver an old message
-        transition = next((option for option in self._transitions(state) if option.event == event), None)
+        options = chain(self.fair_losses().values() if event.lost else (), self._transitions(state))
+        transition = next((option for option in options if option.event == event), None)
         if transition is None:
             raise self._impossible()
         self._append(self._id_of(event, {} if envelope else self._input_ids()), transition, self.outage)

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
+from raftproof.model import DEFER, Deferral, Deliver, Send, Step
 from raftspec.quorum import majority
 
 
@@ -302,8 +302,7 @@ class RaftProcess:
         disk = disk_after(node.disk, done)
         has_answered = any(isinstance(output, core.Apply | core.ReadReady) for output in done)
         is_as_before = disk == node.disk and not sends_of(done) and not has_answered
-        may_lose = self.bounds.lossy or self.bounds.network is Network.DUPLICATING
-        is_as_after = disk == disk_after(node.disk, outputs) and (may_lose or not sends_of(rest))
+        is_as_after = disk == disk_after(node.disk, outputs) and (self.bounds.lossy or not sends_of(rest))
         if is_as_before or is_as_after:
             return DEFER
         restarted = self._restart(server.id, disk)

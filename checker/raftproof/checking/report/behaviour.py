@@ -75,6 +75,9 @@ class Behaviour:
         numbers = self._numbers[envelope]
         return next(filter(self.is_in_flight, numbers[bisect_left(numbers, self._given_up) :]), numbers[-1])
 
+    def copies_in_flight(self, envelope: Envelope) -> int:
+        return sum(map(self.is_in_flight, self._numbers.get(envelope, ())))
+
     def has_sent(self, envelope: Envelope) -> bool:
         return envelope in self._numbers
 

@@ -96,7 +96,9 @@ RING_PROPERTIES = {
 def test_tlc_has_the_same_verdicts(seed: int, tmp_path: Path) -> None:
     random = Random(seed)
     processes = [RandomProcess(random, pid) for pid in range(2)]
-    system = System(processes, random.choice(list(Network)), lossy=random.random() < 0.3)
+    network = random.choice(list(Network))
+    # The module has no fair loss, which `test_fair_loss` compares with its definition.
+    system = System(processes, network, lossy=random.random() < 0.3 and network is not Network.DUPLICATING)
     rules = ", ".join(
         f'<<{pid}, {state}, "{cause}", {after}, "{sent}">>'
         for pid, process in enumerate(processes)
@@ -187,9 +189,8 @@ WAKES = [
 @pytest.mark.parametrize("checked", WAKES)
 def test_progress_does_not_rely_on_a_duplicate(checked: Any, mode: Any) -> None:
     def result_of(boss: dict[str, Any], sleeper: dict[str, Any]) -> Any:
-        return check(
-            System([LookupProcess(WAKE_UP, {"boss": boss}), LookupProcess("starting", sleeper)]), [checked], mode=mode
-        )
+        processes = [LookupProcess(WAKE_UP, {"boss": boss}), LookupProcess("starting", sleeper)]
+        return check(System(processes, lossy=False), [checked], mode=mode)
 
     early = result_of({}, SLEEPER).counterexample
     assert [event.input for event in early.events] == [Deliver(0, "wake up"), "falls asleep"]
@@ -206,7 +207,7 @@ def test_a_duplicate_may_still_prevent_progress() -> None:
         "starting", {"starting": {"!wake up": Step("up")}, "up": {"!wake up": Step("x"), "go": Step("awake")}}
     )
     for checked in (WAKES[0], WAKES[2]):
-        assert check(System([LookupProcess(WAKE_UP, {}), worker]), [checked]).verdict == "violated"
+        assert check(System([LookupProcess(WAKE_UP, {}), worker], lossy=False), [checked]).verdict == "violated"
 
 
 def test_resending_forever_neither_avoids_an_input_nor_ends_a_deadlock() -> None:
@@ -225,10 +226,12 @@ def test_a_violation_on_a_perfect_network_is_one_on_the_default_network(seed: in
     processes = [RandomProcess(random, pid) for pid in range(2)]
     for checked in RING_PROPERTIES.values():
         perfect = check(System(processes, Network.UNORDERED, lossy=False), [checked], mode="reference")
+        reliable = check(System(processes, lossy=False), [checked], mode="reference")
         default = check(System(processes), [checked], mode="reference")
-        assert default.verdict == "violated" or perfect.verdict != "violated"
-        if (found := default.counterexample) and found.loop_start is not None:
-            assert found.states[found.loop_start] == found.states[-1]
+        for gentler, harsher in ((perfect, reliable), (reliable, default)):
+            assert harsher.verdict == "violated" or gentler.verdict != "violated"
+            if (found := harsher.counterexample) and found.loop_start is not None:
+                assert found.states[found.loop_start] == found.states[-1]
 
 
 def test_a_limit_after_the_search_of_states_is_no_proof(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -141,7 +141,8 @@ class Scheduler:
         self._pool.send(execution.semantics.initial_messages, self._rng)
         # On a DUPLICATING network a loss is no event: the message is just not delivered, for now.
         self._loses_by_event = may_lose(system)
-        self._loses_without_event = system.network is Network.DUPLICATING
+        self._loses_without_event = system.has_fair_loss
+        self._has_duplicates = system.network is Network.DUPLICATING
         self._side: list[bool] | None = None
         """For each process, the side of the current network partition that it is on."""
         self._heals_at = 0
@@ -201,7 +202,7 @@ class Scheduler:
             yield ProposedEvent(Event.delivery(envelope, lost=True), position)
         elif arrives:
             yield ProposedEvent(Event.delivery(envelope), position)
-            if self._loses_without_event:  # do not retry it as a new message: something forbids it now
+            if self._has_duplicates:  # do not retry it as a new message: something forbids it now
                 self._pool.gone(position, self._rng)
 
     def _input(self) -> Iterator[ProposedEvent]:
