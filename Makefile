@@ -83,7 +83,7 @@ release: $(VENV)/installed-dev
 	$(BIN)/python -m venv --without-pip build/release
 	$(RELEASE_INSTALL) dist/raftspec-*.whl dist/raftimpl-*.whl dist/raftserver-*.whl
 	LIBRARY_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet tests/server/system/library -k "not web_servers"
-	$(RELEASE_PIP) uninstall --quiet --yes raftserver prometheus-client structlog
+	$(RELEASE_PIP) uninstall --quiet --yes raftserver aiohappyeyeballs prometheus-client structlog
 	$(RELEASE_INSTALL) dist/raftproof-*.whl
 	build/release/bin/python -I tests/system/bare_wheel.py
 	$(RELEASE_INSTALL) "$$(echo dist/raftproof-*.whl)[testing]"

@@ -2,7 +2,7 @@
 
 from importlib.util import find_spec
 
-MODULES = ("raftproof", "google.protobuf", "h11", "hpack", "sortedcontainers", "wsproto", "yaml")
+MODULES = ("raftproof", "cryptography", "google.protobuf", "h11", "hpack", "sortedcontainers", "wsproto", "yaml")
 """The modules that the extra `all` installs."""
 
 MISSING_EXTRA = "needs the extra 'all': in your clone of raftproof, run pip install './server[all]'"

@@ -1,39 +1,31 @@
-"""Read the names, dates and extensions of certificates. Signatures and chains are left to OpenSSL.
+"""Read the names, dates and extensions of certificates with cryptography. Signatures and chains are left to OpenSSL.
 
 The ssl module lists only the authorities in a file, and none at all if it cannot decode an extension of one of them.
+cryptography belongs to the extra `tls`, so it is imported only when a certificate is read.
 """
 
 import re
+import warnings
 from base64 import b64decode
 from collections.abc import Iterator
-from contextlib import suppress
-from datetime import datetime
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from cryptography import x509
 
 PEM_CERTIFICATE = re.compile(rb"-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----([\w+/=\s]+)-----END")
 
-# Tags in DER, the binary encoding of certificates
-VERSION = 0xA0
-EXTENSIONS = 0xA3
-TIME_WITHOUT_CENTURY = 0x17
-TEXT_ENCODINGS = {0x14: "latin-1", 0x1C: "utf-32-be", 0x1E: "utf-16-be"}
-
-LONG_LENGTH = 0x80
-"""The DER flag for a long-form length: the flagged byte gives the size of the length, not the length itself."""
-
-BASIC_CONSTRAINTS = b"\x55\x1d\x13"
-"""The object identifier of the extension that says whether a certificate is an authority."""
-
 ATTRIBUTE_NAMES = {
-    b"\x55\x04\x03": "commonName",
-    b"\x55\x04\x06": "countryName",
-    b"\x55\x04\x07": "localityName",
-    b"\x55\x04\x08": "stateOrProvinceName",
-    b"\x55\x04\x0a": "organizationName",
-    b"\x55\x04\x0b": "organizationalUnitName",
+    "CN": "commonName",
+    "C": "countryName",
+    "L": "localityName",
+    "ST": "stateOrProvinceName",
+    "O": "organizationName",
+    "OU": "organizationalUnitName",
 }
-"""The usual parts of a subject, by object identifier. Other parts are shown without a name."""
+"""The long names of the usual parts of a subject. Other parts are shown without a name."""
 
 
 class Certificate(NamedTuple):
@@ -45,68 +37,48 @@ class Certificate(NamedTuple):
     expires_at: float
 
 
-class Element(NamedTuple):
-    """A value in DER. Its content may consist of further elements."""
-
-    tag: int
-    content: bytes
-
-
 def read_certificates(file: Path) -> list[Certificate]:
     """Return the certificates in a PEM file. Raises OSError if the file cannot be read."""
     certificates = []
     for encoded in PEM_CERTIFICATE.findall(file.read_bytes()):
-        with suppress(ValueError):  # one malformed certificate does not make a bundle unusable
-            certificates.append(parse_certificate(file, b64decode(encoded)))
+        # One malformed certificate does not make a bundle unusable.
+        with suppress(ValueError), parsed(without_trust_settings(b64decode(encoded))) as certificate:
+            subject = ", ".join(map(format_attribute, certificate.subject))
+            valid_from = certificate.not_valid_before_utc.timestamp()
+            certificates.append(
+                Certificate(str(file), subject, valid_from, certificate.not_valid_after_utc.timestamp())
+            )
     return certificates
 
 
-def parse_certificate(file: Path, data: bytes) -> Certificate:
-    """Decode the structure in section 4.1 of RFC 5280. Raises ValueError if it is malformed."""
-    fields = [field.content for field in split_fields(data) if field.tag != VERSION]
-    _serial, _algorithm, _issuer, validity, subject = fields[:5]
-    valid_from, expires_at = map(parse_time, split_elements(validity))
-    attributes = [attribute for group in split_elements(subject) for attribute in split_elements(group.content)]
-    return Certificate(str(file), ", ".join(map(format_attribute, attributes)), valid_from, expires_at)
-
-
-def lacks_basic_constraints(data: bytes) -> bool:
+def lacks_basic_constraints(der: bytes) -> bool:
     """Return whether a certificate has extensions but no basic constraints. Raises ValueError if it is malformed."""
-    for field in split_fields(data):
-        if field.tag == EXTENSIONS:
-            [extensions] = split_elements(field.content)
-            parts = (split_elements(extension.content) for extension in split_elements(extensions.content))
-            return all(identifier.content != BASIC_CONSTRAINTS for identifier, *_ in parts)
-    return False  # version 1 has no extensions, and etcd accepts such a root too
+    from cryptography.x509 import BasicConstraints
+
+    with parsed(der) as certificate:
+        kinds = [type(extension.value) for extension in certificate.extensions]
+    return bool(kinds) and BasicConstraints not in kinds  # version 1 has no extensions, and etcd accepts such a root
 
 
-def split_fields(data: bytes) -> Iterator[Element]:
-    certificate, *_ = split_elements(data)
-    signed_part, *_ = split_elements(certificate.content)
-    return split_elements(signed_part.content)
+@contextmanager
+def parsed(der: bytes) -> Iterator["x509.Certificate"]:
+    """Provide a certificate whose fields are decoded on access. Raises ValueError if one of them is malformed."""
+    from cryptography import x509
+
+    # cryptography warns about oddities of well-known roots, such as the serial number 0, which their users cannot fix.
+    with warnings.catch_warnings(action="ignore", category=UserWarning):
+        try:
+            yield x509.load_der_x509_certificate(der)
+        except (x509.InvalidVersion, x509.DuplicateExtension, x509.UnsupportedGeneralNameType, TypeError) as error:
+            raise ValueError(str(error)) from error
 
 
-def split_elements(data: bytes) -> Iterator[Element]:
-    while data:
-        tag, length = data[:2]
-        start = 2
-        if length >= LONG_LENGTH:
-            start += length - LONG_LENGTH
-            length = int.from_bytes(data[2:start])
-        yield Element(tag, data[start : start + length])
-        data = data[start + length :]
+def without_trust_settings(der: bytes) -> bytes:
+    """Remove what OpenSSL appends to a TRUSTED CERTIFICATE. The second byte of DER gives the size of the length."""
+    start = 2 + int.from_bytes(der[1:2]) % 0x80
+    return der[: start + int.from_bytes(der[2:start])]
 
 
-def parse_time(element: Element) -> float:
-    text = element.content.decode()
-    if element.tag == TIME_WITHOUT_CENTURY:
-        century = "20" if text < "50" else "19"
-        text = century + text
-    return datetime.strptime(text, "%Y%m%d%H%M%S%z").timestamp()
-
-
-def format_attribute(attribute: Element) -> str:
-    identifier, value = split_elements(attribute.content)
-    text = value.content.decode(TEXT_ENCODINGS.get(value.tag, "utf-8"), "replace")
-    name = ATTRIBUTE_NAMES.get(identifier.content)
-    return f"{name}={text}" if name else text
+def format_attribute(attribute: "x509.NameAttribute[str | bytes]") -> str:
+    name = ATTRIBUTE_NAMES.get(attribute.rfc4514_attribute_name)
+    return f"{name}={attribute.value!s}" if name else str(attribute.value)

@@ -8,6 +8,8 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Any
 
+from aiohappyeyeballs import start_connection
+
 from raftserver.common.net.forks import PrivateSocket
 from raftserver.common.net.threads import to_thread
 from raftserver.common.net.tls import RenewingContext
@@ -102,38 +104,11 @@ async def open_connection(
     return await asyncio.open_connection(sock=connection, ssl=context, server_hostname=host if tls else None)
 
 
-async def connect_to_any(addresses: SocketAddresses) -> PrivateSocket:
+async def connect_to_any(addresses: SocketAddresses) -> socket.socket:
     """Race staggered connection attempts, so that an address that drops packets cannot use up the caller's time."""
-    untried = list(addresses)
-    attempts: set[asyncio.Task[PrivateSocket]] = set()
-    failure = OSError("the host has no address")
-    try:
-        while untried or attempts:
-            if untried:
-                attempts.add(asyncio.create_task(connect_to(*untried.pop(0))))
-            timeout_s = NEXT_ADDRESS_DELAY_S if untried else None
-            finished, _ = await asyncio.wait(attempts, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
-            for attempt in finished:
-                attempts.remove(attempt)
-                try:
-                    return attempt.result()
-                except OSError as error:
-                    failure = error
-        raise failure
-    finally:
-        for attempt in attempts:
-            if not attempt.done():
-                attempt.cancel()
-            elif not (attempt.cancelled() or attempt.exception()):
-                attempt.result().close()
-
-
-async def connect_to(family: int, kind: int, protocol: int, _name: str, address: Any) -> PrivateSocket:
-    with ExitStack() as unless_connected:
-        connection = unless_connected.enter_context(PrivateSocket(family, kind, protocol))
-        await asyncio.get_running_loop().sock_connect(connection, address)
-        unless_connected.pop_all()
-    return connection
+    return await start_connection(
+        addresses, happy_eyeballs_delay=NEXT_ADDRESS_DELAY_S, socket_factory=lambda info: PrivateSocket(*info[:3])
+    )
 
 
 async def listen(host: str, port: int) -> list[PrivateSocket]:

@@ -2,6 +2,7 @@
 
 import ssl
 from collections.abc import Mapping
+from importlib.util import find_spec
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,10 @@ def require_usable(files: TlsFiles, option: str) -> None:
     """
     cert = f"{option.format('cert')} {files.cert}"
     key = f"{option.format('key')} {files.key}"
+    if not find_spec("cryptography"):
+        raise ConfigurationError(
+            f"{cert} needs the extra 'tls': in your clone of raftproof, run pip install './server[tls]'"
+        )
     require_certificates(cert, files.cert)
     try:
         files.key.read_bytes()  # for the OSError: OpenSSL's errors do not name the cause

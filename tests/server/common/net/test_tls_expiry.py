@@ -1,12 +1,13 @@
 """Warnings and metrics announce the expiry of certificates."""
 
+import ssl
 from pathlib import Path
 
 import pytest
 
 from raftserver.common.net import certificate_expiry
 from raftserver.common.net.certificate_expiry import EXPIRES_SOON, HAS_EXPIRED, ExpiryMonitor, choose_warning
-from raftserver.common.net.certificates import Certificate, read_certificates
+from raftserver.common.net.certificates import Certificate, lacks_basic_constraints, read_certificates
 from raftserver.common.net.metrics import expiry_metric
 from raftserver.node.metrics import NodeCollector
 from tests.server.certificates import DAY_S, Authority
@@ -103,6 +104,21 @@ def test_keys_comments_and_malformed_certificates_are_skipped(certificates: Cert
     bundle = tmp_path / "bundle"
     bundle.write_bytes(files.key.read_bytes() + malformed + files.cert.read_bytes().replace(b"\n", b"\r\n"))
     assert [certificate.expires_at for certificate in read_certificates(bundle)] == [SOON]
+
+
+def test_a_certificate_with_trust_settings_is_read(tmp_path: Path) -> None:
+    authority = Authority(tmp_path, not_after=SOON)
+    authority.openssl("x509", "-in", "ca.crt", "-addtrust", "clientAuth", "-out", "trusted.crt")
+    assert [certificate.expires_at for certificate in read_certificates(tmp_path / "trusted.crt")] == [SOON]
+
+
+def test_a_root_with_the_serial_number_zero_is_read_without_a_warning(tmp_path: Path) -> None:
+    root = tmp_path / "root.crt"
+    options = ["-subj", "/C=US/O=a/DC=b/CN=root", "-set_serial", "0", "-out", str(root)]
+    Authority(tmp_path).openssl("req", "-x509", "-key", "ca.key", *options)
+    [certificate] = read_certificates(root)
+    assert certificate.subject == "countryName=US, organizationName=a, b, commonName=root"
+    assert not lacks_basic_constraints(ssl.PEM_cert_to_DER_cert(root.read_text()))
 
 
 def test_labels_are_printable() -> None:

@@ -1,6 +1,8 @@
 """Errors and warnings for unusable TLS files when a server starts."""
 
 import json
+import subprocess
+import sys
 import time
 from pathlib import Path
 
@@ -65,6 +67,18 @@ def test_the_error_for_an_unreadable_file_contains_its_name(directory: Path, mon
     monkeypatch.setattr(Path, "read_bytes", refuse)
     with pytest.raises(tls.ConfigurationError, match=f"--peer-cert-file {directory}/server.crt: Permission denied"):
         configured(directory, "server").check_tls_files()
+
+
+def test_tls_without_its_extra_says_how_to_install_it(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "cryptography", None)
+    with pytest.raises(tls.ConfigurationError, match=r"server.crt needs the extra 'tls': .* './server\[tls\]'"):
+        configured(directory, "server").check_tls_files()
+
+
+@pytest.mark.slow
+def test_cryptography_is_not_imported_without_tls_files() -> None:
+    program = "import sys, raftserver.node, raftserver.cli.serve; sys.exit('cryptography' in sys.modules)"
+    subprocess.run([sys.executable, "-c", program], check=True)
 
 
 def test_an_expired_certificate_does_not_prevent_the_start(directory: Path) -> None:

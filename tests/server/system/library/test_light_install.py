@@ -20,9 +20,10 @@ print(json.dumps([versions, found, sysconfig.get_path("purelib")]))
 
 
 @pytest.mark.skipif(sys.executable == PYTHON, reason="needs the environment of `make release`")
-def test_it_has_three_dependencies_and_less_than_10_mb() -> None:
+def test_it_has_four_dependencies_and_less_than_10_mb() -> None:
     versions, found, directory = json.loads(subprocess.check_output([PYTHON, "-I", "-c", LISTING]))
-    assert versions.keys() == {"raftserver", "raftimpl", "raftspec", "msgspec", "prometheus-client", "structlog"}
+    dependencies = {"aiohappyeyeballs", "msgspec", "prometheus-client", "structlog"}
+    assert versions.keys() == {"raftserver", "raftimpl", "raftspec", *dependencies}
     assert versions["raftserver"] == versions["raftimpl"] == versions["raftspec"] == __version__
     assert not found
     assert sum(file.stat().st_size for file in Path(directory).rglob("*")) < 10_000_000
