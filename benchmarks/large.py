@@ -102,7 +102,7 @@ def unread_watches(member: Member, channel: grpc.Channel, watches: int) -> None:
         for _ in range(watches):
             connection = stack.enter_context(socket.create_connection((host, int(port))))
             connection.sendall(
-                f"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+                f"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
             )
             connection.recv(1)
         before = greatest = resident(member)

@@ -114,9 +114,13 @@ class ServeOptions(OptionsRecord):
     peer_client_cert_auth: str | None = TLS.option(
         BOOL, "Require peer certificates. Implied by --peer-trusted-ca-file."
     )
-    cors: str | None = BROWSERS.option("ORIGIN,...", "Refuse requests from web pages of other origins. [default: *]")
+    cors: str | None = BROWSERS.option(
+        "ORIGIN,...", "Origins whose web pages may read and write all data, or * for all. [default: none]"
+    )
     host_whitelist: str | None = BROWSERS.option(
-        "HOST,...", "Without TLS, refuse HTTP requests for other host names, to prevent DNS rebinding. [default: *]"
+        "HOST,...",
+        "Further host names that HTTP requests may use without TLS, or * for all. IP addresses, localhost and the "
+        "server's own names are always accepted.",
     )
     listen_metrics_urls: str | None = MONITORING.option(
         URLS, "Additional URLs that serve only /metrics, /health, /livez and /readyz."

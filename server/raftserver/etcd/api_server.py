@@ -32,7 +32,7 @@ from raftserver.etcd.services.lock_and_election import ElectionService, LockServ
 from raftserver.etcd.store.errors import RequestError
 from raftserver.etcd.watch.hub import WatchHub
 from raftserver.etcd.watch.service import WatchService
-from raftserver.etcd.wire.browser_protection import ALLOW_ALL, BrowserGuard, BrowserPolicy, host_of, is_ip_address
+from raftserver.etcd.wire.browser_protection import NO_PAGES, BrowserGuard, BrowserPolicy
 from raftserver.etcd.wire.connections import Connections
 from raftserver.etcd.wire.gateway import JSON, Gateway
 from raftserver.etcd.wire.grpc_calls import CALLS, CONTENT_TYPE, end_with_error, unknown_method
@@ -50,15 +50,6 @@ MAX_MONITORS = 20
 """The most connections to a metrics address (--listen-metrics-urls). They use the reserved file descriptors."""
 
 
-def is_monitoring(request: HttpRequest) -> bool:
-    """Return whether a request at a metrics address is exempt from --host-whitelist.
-
-    Kubelets and Prometheus use a pod's address, which cannot be listed in advance. Health checks reveal nothing, and
-    DNS rebinding, by which a web page could read /metrics, needs a host name.
-    """
-    return request.path in HEALTH_PATHS or is_ip_address(host_of(request))
-
-
 class ApiServer:
     """Serves gRPC, JSON and HTTP pages on the same addresses.
 
@@ -72,7 +63,7 @@ class ApiServer:
         listen: Sequence[Address],
         tls: TlsFiles | None = None,
         options: ApiOptions = DEFAULTS,
-        browsers: BrowserPolicy = ALLOW_ALL,
+        browsers: BrowserPolicy = NO_PAGES,
     ) -> None:
         self._backend = backend
         self._listen = listen
@@ -107,10 +98,11 @@ class ApiServer:
         self._metrics = Metrics(backend, self.methods, self._connections, watch, self._expiry)
 
     def _accept(self, connection: Http2Connection, stream: Stream, headers: Headers) -> StreamHandler:
-        """Return the handler of a request over HTTP/2: gRPC or HTTP pages, by its content type."""
-        is_grpc = headers.get(b"content-type", b"").startswith(CONTENT_TYPE)
-        origin = headers[b"origin"].decode("latin-1") if b"origin" in headers else None
-        if not (is_grpc and self._browsers.allows_origin(origin)):  # the guard refuses gRPC from another origin
+        """Return the handler of a request over HTTP/2: gRPC or HTTP pages, by its content type.
+
+        gRPC needs no guard: a browser sends its content type to another origin only after a preflight, which has one.
+        """
+        if not headers.get(b"content-type", b"").startswith(CONTENT_TYPE):
             return Http2PageHandler(connection, stream, headers, self._guard)
         try:
             method = self._by_path.get(headers[b":path"])
@@ -140,7 +132,7 @@ class ApiServer:
 
     async def serve_pages(self, address: Address, with_tls: bool) -> None:
         """Serve metrics and health checks at another address, without access to the store. Raises OSError."""
-        pages = BrowserGuard(self._page, self._browsers, with_tls, is_monitoring)
+        pages = BrowserGuard(self._page, self._browsers, with_tls)
         monitors = Connections(pages, partial(Http2PageHandler, application=pages))
         monitors.max_connections = MAX_MONITORS
         self._monitors.append(monitors)

@@ -14,7 +14,7 @@ from google.protobuf.message import Message
 from raftserver.common.net.tls import TlsFiles
 from raftserver.etcd.api_server import ApiServer
 from raftserver.etcd.proto import rpc_pb2 as rpc
-from raftserver.etcd.wire.browser_protection import ALLOW_ALL, BrowserPolicy
+from raftserver.etcd.wire.browser_protection import NO_PAGES, BrowserPolicy
 from tests.server.etcd.local_backend import LocalBackend
 
 RESPONSES = {
@@ -76,7 +76,7 @@ def http_request(port: int, method: str, path: str, body: str | bytes = b"") -> 
 
 
 @asynccontextmanager
-async def served(tls: TlsFiles | None = None, browsers: BrowserPolicy = ALLOW_ALL) -> AsyncIterator[Served]:
+async def served(tls: TlsFiles | None = None, browsers: BrowserPolicy = NO_PAGES) -> AsyncIterator[Served]:
     """Run a server while the context lasts; no task may be left then."""
     before = asyncio.all_tasks()
     backend = LocalBackend()

@@ -156,7 +156,7 @@ def test_a_stream_through_the_gateway_can_need_a_leader() -> None:
 
     async def scenario(one: Served) -> None:
         one.backend.leader = 0
-        head = b"POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\nGrpc-Metadata-hasleader: true\r\n\r\n{}"
+        head = b"POST /v3/watch HTTP/1.1\r\nHost: [::1]\r\nContent-Length: 2\r\nGrpc-Metadata-hasleader: true\r\n\r\n{}"
         answer = await talk(one.port, head, enough=lambda received: received.endswith(b"0\r\n\r\n"))
         assert b'"message":"etcdserver: no leader"' in answer
 

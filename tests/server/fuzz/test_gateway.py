@@ -21,11 +21,11 @@ MESSAGES = {
     rpc.WatchRequest: b' {"create_request":{"key":"YQ==","filters":["NOPUT",1]}}\n{"cancel_request":{"watch_id":1}}{}',
 }
 
-HEAD = b"POST /v3/kv/put?a=b HTTP/1.1\r\nHost: a\r\n"
+HEAD = b"POST /v3/kv/put?a=b HTTP/1.1\r\nHost: localhost\r\n"
 REQUESTS = (
     HEAD + b"Content-Length: 15\r\nExpect: 100-continue\r\n\r\n" + b'{"key": "YQ=="}',
     HEAD + b"Transfer-Encoding: chunked\r\n\r\n5;a=b\r\n12345\r\n1\r\n6\r\n0\r\nA: b\r\n\r\nGET / HTTP/1.0\r\n\r\n",
-    b"GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\nUpgrade: h2c\r\n\r\n" * 2,
+    b"GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nUpgrade: h2c\r\n\r\n" * 2,
 )
 
 

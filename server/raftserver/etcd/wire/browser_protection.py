@@ -1,6 +1,9 @@
-"""Protection from web pages, which can make a browser send requests to any server that the browser reaches."""
+"""Protection from web pages, which can make a browser send requests to any server that the browser reaches.
 
-from collections.abc import Callable
+A browser names the page's site in the Origin header of every POST and WebSocket request. A page can pose as the
+server's own origin by pointing its site's name at the server (DNS rebinding), but the Host header then shows that name.
+"""
+
 from contextlib import suppress
 from http import HTTPStatus
 from ipaddress import ip_address
@@ -8,6 +11,7 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from raftserver.common.net.error_logging import RateLimitedWarning
+from raftserver.etcd.health_checks import HEALTH_PATHS
 from raftserver.etcd.wire.http_server import Application, HttpRequest, HttpResponse, plain
 
 CORS_HEADERS = {
@@ -16,90 +20,93 @@ CORS_HEADERS = {
 }
 """The CORS headers of responses to allowed origins, with the same values as in etcd."""
 
-FOREIGN_HOST = "the Host header is not in --host-whitelist, which prevents DNS rebinding attacks"
-FOREIGN_ORIGIN = "the Origin header is not in --cors"
+FOREIGN_HOST = "the Host header is not one of this server's names: to allow it, add it to --host-whitelist"
+FOREIGN_ORIGIN = "the request comes from a web page of another origin: to allow it, add its Origin header to --cors"
 
 
-def host_of(request: HttpRequest) -> str:
-    return request.headers.get(":authority") or request.headers.get("host", "")
-
-
-def parse_host(header: str) -> str | None:
-    """Return the name or address in a Host header, or None if the header is invalid."""
+def parse_host(header: str) -> str:
+    """Return the name or address in a Host header, or "" if the header is invalid."""
     with suppress(ValueError):
         parts = urlsplit(f"//{header}")
         if parts.netloc == header and parts.username is None:
-            return parts.hostname
-    return None
+            return (parts.hostname or "").removesuffix(".")
+    return ""
 
 
-def is_ip_address(header: str) -> bool:
+def is_ip_address(host: str) -> bool:
     try:
-        ip_address(parse_host(header) or "")
+        ip_address(host)
     except ValueError:
         return False
     return True
 
 
 class BrowserPolicy(NamedTuple):
-    """etcd's --host-whitelist and --cors. None allows every host or origin, which is etcd's default.
+    """The host names and the foreign origins that a server accepts. None accepts all, like * in etcd's options.
 
-    `hosts` are in lower case, without ports or brackets. `origins` are spelled as browsers send them.
+    `hosts` are in lower case, without a port or a final dot. `origins` are spelled as browsers send them.
     """
 
-    hosts: frozenset[str] | None = None
-    origins: frozenset[str] | None = None
+    hosts: frozenset[str] | None = frozenset()
+    origins: frozenset[str] | None = frozenset()
 
     def allows_host(self, header: str) -> bool:
-        return self.hosts is None or parse_host(header) in self.hosts
+        """Return whether a Host header rules out DNS rebinding. Only programs omit the header."""
+        if self.hosts is None or not header:
+            return True
+        host = parse_host(header)
+        return host == "localhost" or host in self.hosts or is_ip_address(host)
 
-    def allows_origin(self, origin: str | None) -> bool:
-        """Return whether a request may proceed. Browsers name the origin in every POST and WebSocket request."""
-        return self.origins is None or origin is None or origin in self.origins
+    def lists_origin(self, origin: str | None) -> bool:
+        return self.origins is None or origin in self.origins
 
     def cors_headers(self, origin: str | None) -> dict[str, str]:
-        """Return the headers that let a page of an allowed origin read the response."""
+        """Return the headers that let a page of a listed origin read the response."""
         if self.origins is None:
             return CORS_HEADERS | {"Access-Control-Allow-Origin": "*"}
-        allowed = CORS_HEADERS | {"Access-Control-Allow-Origin": origin} if origin else {}
+        allowed = CORS_HEADERS | {"Access-Control-Allow-Origin": origin} if origin in self.origins else {}
         return allowed | {"Vary": "Origin"}
 
 
-ALLOW_ALL = BrowserPolicy()
+NO_PAGES = BrowserPolicy()
 
 
 class BrowserGuard:
-    """Passes to an application only the requests that a policy allows.
+    """Passes to an application only the requests that a policy allows, and health checks, which reveal no data.
 
     etcd executes a request from another origin, and merely omits the CORS headers. That hides the response from the
     page, but does not stop a write, because browsers send a simple POST or open a WebSocket without a preflight. This
-    guard refuses such a request. It makes no exception for the server's own origin, which DNS rebinding can imitate.
+    guard refuses such a request.
 
     As in etcd, the host is not checked if the listener `has_tls`, because the browser then verifies the server's name.
-    Nor is it checked for a request that `allows_any_host` accepts.
     """
 
-    def __init__(
-        self,
-        application: Application,
-        policy: BrowserPolicy,
-        has_tls: bool,
-        allows_any_host: Callable[[HttpRequest], bool] = lambda _: False,
-    ) -> None:
-        self._allows_any_host = allows_any_host
+    def __init__(self, application: Application, policy: BrowserPolicy, has_tls: bool) -> None:
         self._application = application
-        self._policy = policy._replace(hosts=None) if has_tls else policy
+        self._has_tls = has_tls
+        self._policy = policy
         self._warn_host = RateLimitedWarning(f"refused a request: {FOREIGN_HOST}")
         self._warn_origin = RateLimitedWarning(f"refused a request: {FOREIGN_ORIGIN}")
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
-        host = host_of(request)
+        host = request.headers.get(":authority") or request.headers.get("host", "")
         origin = request.headers.get("origin")
-        if not (self._policy.allows_host(host) or self._allows_any_host(request)):
-            self._warn_host(host=host)
-            return plain(HTTPStatus.MISDIRECTED_REQUEST, FOREIGN_HOST)
-        if not self._policy.allows_origin(origin):
-            self._warn_origin(origin=origin)
-            return plain(HTTPStatus.FORBIDDEN, FOREIGN_ORIGIN)
+        if request.path not in HEALTH_PATHS:
+            if not (self._has_tls or self._policy.allows_host(host)):
+                self._warn_host(host=host)
+                return plain(HTTPStatus.MISDIRECTED_REQUEST, FOREIGN_HOST)
+            if not (origin is None or self._policy.lists_origin(origin) or self._is_own_origin(origin, host)):
+                self._warn_origin(origin=origin)
+                return plain(HTTPStatus.FORBIDDEN, FOREIGN_ORIGIN)
         response = await self._application(request)
         return response._replace(headers={**self._policy.cors_headers(origin), **response.headers})
+
+    def _is_own_origin(self, origin: str, host: str) -> bool:
+        """Return whether the origin is the server itself, which many WebSocket libraries send.
+
+        The scheme may differ from the listener's, as behind a proxy that ends TLS. But without a port, http names
+        port 80, where another program than this TLS server may serve pages.
+        """
+        scheme, _, authority = origin.lower().partition("://")
+        is_same_port = not self._has_tls or host.rpartition(":")[2].isdecimal()
+        return authority == host.lower() != "" and (scheme == "https" or (scheme == "http" and is_same_port))

@@ -34,8 +34,8 @@ from tests.server.node.transport.test_tcp import pair
 LOCALHOST = "127.0.0.1"
 FLOODING_HOST = "127.0.0.2"
 BUDGET = 4
-VERSION = b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n"
-WATCH = b'POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: 35\r\n\r\n{"create_request": {"key": "YQ=="}}'
+VERSION = b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"
+WATCH = b'POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: 35\r\n\r\n{"create_request": {"key": "YQ=="}}'
 PART_OF_A_HELLO = b"\x16\x03\x01\x02\x00\x01"
 
 pytestmark = pytest.mark.usefixtures("logs")
@@ -411,7 +411,7 @@ def test_a_read_buffer_is_small_until_much_data_arrives(certificates: Certificat
             with await asyncio.to_thread(secure, connect(port), certificates["valid"]) as client:
                 [server] = [one for one in gc.get_objects() if type(one) is FrugalTlsProtocol and one._transport]
                 assert len(server.get_buffer(-1)) == FIRST_BUFFER_BYTES
-                head = b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2000000\r\n\r\n"
+                head = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n"
                 client.sendall(head + bytes(2 * FIRST_BUFFER_BYTES))  # at once, because it blocks the event loop
                 await eventually(lambda: len(server.get_buffer(-1)) > FIRST_BUFFER_BYTES)
 

@@ -427,7 +427,7 @@ def test_watching_through_the_gateway() -> None:
     async def scenario(one: Served) -> None:
         reader, writer = await asyncio.open_connection("127.0.0.1", one.port)
         body = b'{"create_request":{"key":"YQ==","start_revision":2}}{"progress_request":{}} no more'
-        writer.write(b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body))
+        writer.write(b"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body))
         head = await reader.readuntil(b"\r\n\r\n")
         assert b"200 OK" in head
         assert b"chunked" in head

@@ -58,7 +58,7 @@ async def talk(port: int, *pieces: bytes, half_close: bool = False, enough: Call
 
 
 def post(path: bytes = b"/v3/kv/put", body: bytes = PUT, headers: bytes = b"") -> bytes:
-    return b"POST %b HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n%b\r\n%b" % (path, len(body), headers, body)
+    return b"POST %b HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n%b\r\n%b" % (path, len(body), headers, body)
 
 
 GARBAGE = [
@@ -68,15 +68,18 @@ GARBAGE = [
     ((b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n",), b""),
     ((b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\r",), b""),
     ((b"GET /version HTTP/1.1\r\n\r\n",), b"HTTP/1.1 400 Bad Request"),
-    ((b"POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nContent-Length: x\r\n\r\n",), b"HTTP/1.1 400 Bad Request"),
-    ((b"POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip\r\n\r\n",), b"HTTP/1.1 501 Not Implemented"),
+    ((b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: x\r\n\r\n",), b"HTTP/1.1 400 Bad Request"),
+    (
+        (b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: gzip\r\n\r\n",),
+        b"HTTP/1.1 501 Not Implemented",
+    ),
     ((b"GET /" + b"a" * 100_000,), b"HTTP/1.1 431 Request Header Fields Too Large"),
-    ((b"GET / HTTP/1.1\r\nHost: a\r\n" + b"X: %b\r\n" % (b"a" * 1000) * 100,), b"HTTP/1.1 431"),
+    ((b"GET / HTTP/1.1\r\nHost: localhost\r\n" + b"X: %b\r\n" % (b"a" * 1000) * 100,), b"HTTP/1.1 431"),
     ((post(body=bytes(MAX_BODY_BYTES + 1)),), b"HTTP/1.1 413 "),
     ((b"",), b""),
     ((b"PRI",), b""),
     ((b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r",), b""),
-    ((b"POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nContent-Length: 50\r\n\r\n" + PUT,), b""),
+    ((b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 50\r\n\r\n" + PUT,), b""),
 ]
 
 
@@ -97,7 +100,12 @@ def test_garbage(pieces: tuple[bytes, ...], start: bytes, half_close: bool) -> N
 
 def test_one_connection_for_many_requests_of_http_1() -> None:
     async def scenario(one: Served) -> None:
-        whole = post() + post() + b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n" + post(headers=b"Connection: close\r\n")
+        whole = (
+            post()
+            + post()
+            + b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"
+            + post(headers=b"Connection: close\r\n")
+        )
         for pieces in ([whole], [whole[start : start + 7] for start in range(0, len(whole), 7)]):
             revision = one.backend.store.revision
             answer = await talk(one.port, *pieces, enough=lambda received: received.count(b"}") == 7)
@@ -449,7 +457,7 @@ def test_tls(certificates: Path, mutual: bool) -> None:
             if mutual:
                 with pytest.raises((ssl.SSLError, ConnectionError, asyncio.IncompleteReadError)):
                     await version_over_tls(certificates, one.port, None, mutual=False)
-            assert b"HTTP" not in await talk(one.port, b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n")
+            assert b"HTTP" not in await talk(one.port, b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
 
     asyncio.run(scenario())
 
@@ -462,7 +470,7 @@ async def version_over_tls(certificates: Path, port: int, protocol: str | None, 
         context.load_cert_chain(certificates / "client.crt", certificates / "client.key")
     reader, writer = await asyncio.open_connection("127.0.0.1", port, ssl=context)
     try:
-        writer.write(b"GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+        writer.write(b"GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
         await reader.readuntil(b"\r\n\r\n")
         return await reader.read()
     finally:

@@ -26,7 +26,7 @@ from tests.server.etcd.local_backend import LocalBackend
 from tests.server.etcd.wire.test_client_port import START, call, frames, post, talk
 
 MOST = 3
-VERSION = b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n"
+VERSION = b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
 
 async def is_closed(reader: asyncio.StreamReader, seconds: float = 5) -> bool:
@@ -54,7 +54,7 @@ def test_there_are_at_most_so_many_connections(monkeypatch: pytest.MonkeyPatch) 
             assert await is_closed(reader)
             writer.close()
         reader, writer = opened[0]
-        writer.write(b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n")
+        writer.write(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")
         found = await reader.readuntil(b"raftproof_client_connections_refused_total 20.0\n")
         assert b"raftproof_client_connections 3.0\n" in found
         opened[1][1].close()

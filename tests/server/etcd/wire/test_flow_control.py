@@ -212,7 +212,7 @@ def test_a_client_of_http_1_that_reads_nothing_is_sent_little() -> None:
     async def scenario(one: Served) -> None:
         body = json.dumps({"create_request": {"key": "YQ=="}}).encode()
         _, writer = await asyncio.open_connection("127.0.0.1", one.port, limit=1)
-        writer.write(b"POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body))
+        writer.write(b"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body))
         await eventually(streams)
         await put_many(one)
         (connection,) = one.server._connections.http1

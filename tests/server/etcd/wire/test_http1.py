@@ -10,7 +10,7 @@ from tests.server.etcd.wire.test_client_port import talk
 from tests.server.system.abuse.connections import json_request
 
 WATCH = json_request("watch", {"create_request": {"key": "YQ=="}})
-VERSION = b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n"
+VERSION = b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
 
 @pytest.mark.parametrize("behind", [b"", b"\r\n", VERSION])

@@ -68,7 +68,7 @@ async def until(condition: Callable[[], bool]) -> None:
 
 
 def post(size: int) -> bytes:
-    return b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n" % size
+    return b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n" % size
 
 
 def test_the_largest_incomplete_body_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:

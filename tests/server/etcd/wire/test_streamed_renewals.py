@@ -19,7 +19,7 @@ HTTP2_HEADERS = [
     (b":method", b"POST"),
     (b":scheme", b"http"),
     (b":path", b"/v3/lease/keepalive"),
-    (b":authority", b"a"),
+    (b":authority", b"localhost"),
 ]
 
 
@@ -31,7 +31,7 @@ class Stream:
         self._reader = reader
         self._writer = writer
         self._version = version
-        head = b"POST /v3/lease/keepalive HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
+        head = b"POST /v3/lease/keepalive HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
         writer.write(head if version == 1 else START + request(HTTP2_HEADERS, flags=h2.END_HEADERS))
 
     def send(self, piece: bytes) -> None:

@@ -70,7 +70,7 @@ def test_other_paths_and_invalid_handshakes_are_refused() -> None:
             await opened(one, "kv/put")
         for headers in b"", b"Connection: \xff\r\n", b"Connection: Upgrade\r\nSec-WebSocket-Version: 13\r\n":
             reader, writer = await asyncio.open_connection("127.0.0.1", one.port)
-            writer.write(b"GET /v3/watch HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\n%b\r\n" % headers)
+            writer.write(b"GET /v3/watch HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n%b\r\n" % headers)
             assert b"400 Bad Request: invalid WebSocket handshake" in await reader.read()
             writer.close()
 

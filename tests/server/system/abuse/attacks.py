@@ -223,7 +223,7 @@ def deep_json(port: int) -> str:
 @attack()
 def one_byte_chunks(port: int) -> str:
     """Send bodies in chunks of one byte."""
-    head = b"POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
+    head = b"POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
     with Connection(port) as connection:
         connection.flood(repeat(head + b"1\r\n \r\n" * 100_000 + b"0\r\n\r\n"))
         return connection.status()
@@ -233,7 +233,7 @@ def one_byte_chunks(port: int) -> str:
 def pipelined_requests(port: int) -> str:
     """Send requests without waiting for the answers."""
     with Connection(port) as connection:
-        connection.flood(repeat(b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n" * 100))
+        connection.flood(repeat(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n" * 100))
         return connection.status()
 
 
@@ -245,7 +245,7 @@ def connections_with(data: bytes, count: int, port: int) -> list[Connection]:
     return connections
 
 
-@attack(prepare=partial(connections_with, b"POST /v3/kv/put HTTP/1.1\r\nHost: a\r\n", 800))
+@attack(prepare=partial(connections_with, b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\n", 800))
 def slowloris(*connections: Connection) -> str:
     """Keep connections busy with requests that never end, a header at a time."""
     for connection in connections:
@@ -254,7 +254,7 @@ def slowloris(*connections: Connection) -> str:
     return connections[0].status()
 
 
-LONG_BODY = b"POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nContent-Length: 4000001\r\n\r\n" + b" " * 4_000_000
+LONG_BODY = b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4000001\r\n\r\n" + b" " * 4_000_000
 
 
 @attack(prepare=partial(connections_with, LONG_BODY, 100))
@@ -453,7 +453,7 @@ def websocket_flood(port: int) -> str:
     """Send pings and empty fragments of a message on a WebSocket."""
     with Connection(port) as connection:
         connection.send(
-            b"GET /v3/watch HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+            b"GET /v3/watch HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
             b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: a\r\n\r\n\x01\x80mask"
         )
         connection.flood(repeat(b"\x89\x80mask\x00\x80mask" * 1000))

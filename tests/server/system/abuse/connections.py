@@ -176,7 +176,7 @@ def grpc_fields(method: str) -> list[tuple[bytes, bytes]]:
         (b":method", b"POST"),
         (b":scheme", b"http"),
         (b":path", (method if method.startswith("/") else f"/etcdserverpb.{method}").encode()),
-        (b":authority", b"a"),
+        (b":authority", b"localhost"),
         (b"content-type", b"application/grpc"),
         (b"te", b"trailers"),
     ]
@@ -203,7 +203,7 @@ def grpc_call(stream: int, method: str, message: Message, flags: int = h2.END_ST
 def json_request(path: str, body: Any) -> bytes:
     """Return a request to the JSON gateway over HTTP/1.1; a body of bytes is sent as it is."""
     data = body if isinstance(body, bytes) else json.dumps(body).encode()
-    return f"POST /v3/{path} HTTP/1.1\r\nHost: a\r\nContent-Length: {len(data)}\r\n\r\n".encode() + data
+    return f"POST /v3/{path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(data)}\r\n\r\n".encode() + data
 
 
 class PoliteClient(Http2Connection):

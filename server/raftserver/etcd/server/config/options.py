@@ -1,6 +1,7 @@
 """Server options, read from the command line or a file. They use the same names as etcd's options."""
 
 import re
+import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from ipaddress import IPv6Address
@@ -68,8 +69,8 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     auto_compaction_retention: str = "0"
     watch_progress_notify_interval: str = "0"
     listen_metrics_urls: str = ""
-    cors: str = "*"
-    host_whitelist: str = "*"
+    cors: str = ""
+    host_whitelist: str = ""
     cert_file: str = ""
     key_file: str = ""
     client_cert_auth: bool = False
@@ -140,8 +141,10 @@ class ServerConfiguration(NamedTuple):
             yield f"--max-request-bytes is reduced to its maximum, {self.api.max_request_bytes}"
         if self.options.max_txn_ops > self.api.max_txn_ops:
             yield f"--max-txn-ops is reduced to its maximum, {self.api.max_txn_ops}"
-        if self.browsers.hosts is not None and self.browsers.origins is None:
-            yield "--host-whitelist alone does not keep web pages from writing to an allowed host: set --cors too"
+        if self.browsers.origins is None:
+            yield "--cors * lets every web page whose visitor reaches this server read and write all data"
+        if self.browsers.hosts is None and not self.client_tls:
+            yield "--host-whitelist * lets web pages read and write all data by DNS rebinding"
         for url in (*self.listen_clients, *self.listen_peers):
             if url.scheme == "http" and not url.is_loopback:
                 yield f"{url} is open to other machines without TLS: anyone who reaches it can read and write all data"
@@ -158,6 +161,17 @@ class OptionsLoader(yaml.SafeLoader):
     def flatten_mapping(self, node: yaml.MappingNode) -> None:
         """Ignore merge keys (<<): a few lines of them can fill the memory."""
 
+    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
+        """Refuse a repeated key, which would silently replace the first one: perhaps a whole section for TLS."""
+        mapping = super().construct_mapping(node, deep)
+        seen = set()
+        for key_node, _ in node.value:
+            key = self.construct_object(key_node)
+            if key in seen:
+                raise yaml.MarkedYAMLError(problem=f"{key!r} occurs twice", problem_mark=key_node.start_mark)
+            seen.add(key)
+        return mapping
+
 
 def options_in(content: bytes, source: str) -> Mapping[str, Any]:
     """Return the options in a file's content, YAML as in etcd's --config-file.
@@ -173,7 +187,13 @@ def options_in(content: bytes, source: str) -> Mapping[str, Any]:
         raise ConfigurationError(f"{source}: invalid YAML: {error}") from error
     if not isinstance(found, dict):
         raise ConfigurationError(f"{source}: expected options, in lines such as 'name: s0'")
-    return dict(flattened(found))
+    options: dict[str, Any] = {}
+    for name, value in flattened(found):
+        # Lists are not compared, because a few lines of aliases can make that take forever.
+        if name in options and (isinstance(value, list | dict) or options[name] != value):
+            raise ConfigurationError(f"{source}: {name!r} is set twice, in a section or with experimental-: keep one")
+        options[name] = value
+    return options
 
 
 def options_of(given: Mapping[Any, Any], source: str, unknown_variables: Sequence[str] = ()) -> ServerOptions:
@@ -216,6 +236,8 @@ def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS)
     require_scheme("listen-client-urls", listen_clients, client_tls, "")
     listen_metrics = urls_of("listen-metrics-urls", options.listen_metrics_urls) if options.listen_metrics_urls else ()
     require_scheme("listen-metrics-urls", [url for url in listen_metrics if url.scheme == "https"], client_tls, "")
+    client_urls = urls_of("advertise-client-urls", options.advertise_client_urls or options.listen_client_urls)
+    peer_urls = [url_of("initial-cluster", url) for url in members.me.peer_urls]
     return ServerConfiguration(
         members=members,
         joins=options.initial_cluster_state == "existing" and not recorded,
@@ -223,7 +245,7 @@ def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS)
         options=options,
         listen_peers=listen_peers,
         listen_clients=listen_clients,
-        client_urls=urls_of("advertise-client-urls", options.advertise_client_urls or options.listen_client_urls),
+        client_urls=client_urls,
         timing=Timing(
             heartbeat_interval=options.heartbeat_interval / 1000,
             election_timeout=options.election_timeout / 1000,
@@ -235,8 +257,8 @@ def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS)
         listen_metrics=listen_metrics,
         retention=retention_of(options.auto_compaction_mode or "periodic", options.auto_compaction_retention or "0"),
         api=api_options_of(options),
-        browsers=BrowserPolicy(
-            hosts=parse_allowed(options.host_whitelist, parse_host), origins=parse_allowed(options.cors, parse_origin)
+        browsers=browser_policy_of(
+            options, [*listen_clients, *client_urls, *listen_metrics, *listen_peers, *peer_urls]
         ),
     )
 
@@ -271,11 +293,20 @@ def api_options_of(options: ServerOptions) -> ApiOptions:
     )
 
 
+def browser_policy_of(options: ServerOptions, own_urls: Sequence[Url]) -> BrowserPolicy:
+    """Return the policy of --cors and --host-whitelist, which also accepts the names of this server and its machine."""
+    hosts = parse_allowed(options.host_whitelist, parse_host)
+    if hosts is not None:
+        own_names = [options.name, socket.gethostname(), *(url.host.encode("idna").decode() for url in own_urls)]
+        hosts = (hosts | {name.lower().removesuffix(".") for name in own_names}) - {""}
+    return BrowserPolicy(hosts, parse_allowed(options.cors, parse_origin))
+
+
 def parse_allowed(text: str, parse: Callable[[str], str]) -> frozenset[str] | None:
-    """Return the items of a list. As in etcd, an empty list or a * among the items allows all; then return None."""
+    """Return the items of a list, or None if a * among them allows all, as in etcd."""
     items = [item.strip() for item in text.split(",") if item.strip()]
     allowed = frozenset(parse(item) for item in items if item != "*")
-    return None if not items or "*" in items else allowed
+    return None if "*" in items else allowed
 
 
 def parse_host(text: str) -> str:
@@ -286,7 +317,7 @@ def parse_host(text: str) -> str:
         raise ConfigurationError(
             f"invalid --host-whitelist {text!r}: expected * or host names such as localhost, without scheme or port"
         )
-    return text.lower()
+    return text.lower().removesuffix(".")
 
 
 def parse_origin(text: str) -> str:

@@ -1,5 +1,6 @@
 """Server options, and the errors for invalid ones."""
 
+import socket
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,7 @@ from raftserver.etcd.server.config.options import (
     options_in,
     options_of,
 )
-from raftserver.etcd.wire.browser_protection import ALLOW_ALL
+from raftserver.etcd.wire.browser_protection import BrowserPolicy
 from raftserver.node.errors import ConfigurationError
 from raftserver.node.limits import Timing
 
@@ -88,22 +89,67 @@ def test_peer_urls_must_be_https_exactly_with_a_certificate(tmp_path: Path) -> N
             configured(name="s1", initial_cluster=initial, **tls)
 
 
-@pytest.mark.parametrize("text", ["", "*", "{}, *"])
-def test_an_empty_list_or_a_star_allows_all_browsers(text: str) -> None:
-    assert configured(cors=text.format("http://a"), host_whitelist=text.format("a")).browsers == ALLOW_ALL
+@pytest.mark.parametrize("text", ["*", "{}, *"])
+def test_a_star_allows_all_browsers_with_a_warning(text: str) -> None:
+    found = configured(cors=text.format("http://a"), host_whitelist=text.format("a"))
+    assert found.browsers == BrowserPolicy(hosts=None, origins=None)
+    assert [warning.split()[0] for warning in found.warnings()] == ["--cors", "--host-whitelist"]
+
+
+@pytest.mark.parametrize("content", ["name: default", "cors:\nhost-whitelist:", "cors: ''\nhost-whitelist: ' , '"])
+def test_no_list_or_an_empty_one_allows_no_web_page(content: str) -> None:
+    browsers = configuration_of(in_file(content)).browsers
+    assert browsers.origins == set()
+    assert not browsers.allows_host("evil.example")
+
+
+@pytest.mark.parametrize("whitelist", ["", "listed.example"])
+def test_the_own_names_of_a_server_need_no_whitelist(whitelist: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(socket, "gethostname", lambda: "Machine")
+    browsers = configured(
+        name="S1",
+        initial_cluster="S1=http://peer.example:1,s2=http://other.example:1",
+        listen_client_urls="http://listen.example:2",
+        advertise_client_urls="http://Advertised.example.:2,http://bücher.example:2",
+        listen_metrics_urls="http://metrics.example:3",
+        host_whitelist=whitelist,
+    ).browsers
+    names = ["peer.example", "listen.example", "advertised.example", "xn--bcher-kva.example", "metrics.example"]
+    for name in ("s1", "machine", "localhost", "192.0.2.1", *names):
+        assert browsers.allows_host(f"{name}:2379"), name
+    assert browsers.allows_host("listed.example") == bool(whitelist)
+    assert not any(map(browsers.allows_host, ["other.example", "a.advertised.example", "example", "["]))
 
 
 def test_origins_and_hosts_are_spelled_as_browsers_send_them() -> None:
-    variables = {"ETCD_CORS": "https://App.example:443/, http://[::1]:8080", "ETCD_HOST_WHITELIST": "LocalHost,[::1]"}
+    variables = {"ETCD_CORS": "https://App.example:443/, http://[::1]:8080", "ETCD_HOST_WHITELIST": "A.example.,[::1]"}
     given, _ = from_environment(variables, ServerOptions.__struct_encode_fields__)
     found = configuration_of(options_of(given, "test"))
-    assert found.browsers == ({"localhost", "::1"}, {"https://app.example", "http://[::1]:8080"})
+    assert found.browsers.origins == {"https://app.example", "http://[::1]:8080"}
+    assert found.browsers.hosts >= {"a.example", "::1"}
     assert list(found.warnings()) == []
 
 
-def test_a_host_whitelist_without_origins_causes_a_warning() -> None:
-    [warning] = configuration_of(in_file("host-whitelist: localhost\ncors:")).warnings()
-    assert warning.endswith("set --cors too")
+@pytest.mark.parametrize(
+    ("content", "error"),
+    [
+        ("name: a\nname: b", "line 2: invalid YAML: 'name' occurs twice"),
+        (
+            "client-transport-security:\n  trusted-ca-file: a\n'client-transport-security':\n  cert-file: b",
+            "line 3: invalid YAML: 'client-transport-security' occurs twice",
+        ),
+        ("peer-transport-security:\n  key-file: a\n  key-file:", "line 3: invalid YAML: 'key-file' occurs twice"),
+        ("peer-key-file: a\npeer-transport-security:\n  key-file: b", "'peer-key-file' is set twice"),
+        ("max-txn-ops: 1\nexperimental-max-txn-ops: 2", "'max-txn-ops' is set twice"),
+    ],
+)
+def test_no_part_of_a_file_silently_replaces_another(content: str, error: str) -> None:
+    with pytest.raises(ConfigurationError, match=error):
+        in_file(content)
+
+
+def test_a_file_may_give_one_value_under_the_names_of_two_etcd_versions() -> None:
+    assert in_file("max-txn-ops: 7\nexperimental-max-txn-ops: 7").max_txn_ops == 7
 
 
 FAULTS: list[tuple[dict[str, object], str]] = [
