@@ -16,7 +16,7 @@ SETTING = struct.Struct(">HI")
 """The binary layout of one entry in a SETTINGS frame: its identifier and its value."""
 
 FRAME_BYTES = 16384
-"""Maximum size of a received frame: the default of HTTP/2."""
+"""The default maximum size of a frame, which every client accepts and the server does not raise."""
 
 DEFAULT_WINDOW = 65535
 MAX_WINDOW = 2**31 - 1
@@ -45,6 +45,7 @@ WITH_PRIORITY = 0x20
 class Setting(enum.IntEnum):
     """Names of settings (section 6.5.2)."""
 
+    HEADER_TABLE_SIZE = 1
     ENABLE_PUSH = 2
     MAX_CONCURRENT_STREAMS = 3
     INITIAL_WINDOW_SIZE = 4
@@ -78,6 +79,18 @@ class ConnectionFailure(Exception):  # noqa: N818  # an error in HTTP/2's words 
 def frame(kind: int, flags: int, stream: int, payload: bytes | memoryview = b"") -> bytes:
     length = len(payload)
     return HEAD.pack(length >> 16, length & 0xFFFF, kind, flags, stream) + payload
+
+
+def headers(flags: int, stream: int, block: bytes) -> bytes:
+    """Return a HEADERS frame, followed by CONTINUATION frames if the block does not fit into one frame."""
+    kind = HEADERS
+    first_frames = b""
+    while len(block) > FRAME_BYTES:
+        first_frames += frame(kind, flags, stream, block[:FRAME_BYTES])
+        block = block[FRAME_BYTES:]
+        kind = CONTINUATION
+        flags = 0
+    return first_frames + frame(kind, flags | END_HEADERS, stream, block)
 
 
 def settings(values: Mapping[Setting, int]) -> bytes:
@@ -118,6 +131,7 @@ def unpadded(flags: int, payload: bytes) -> bytes:
 
 
 LIMITS: dict[int, tuple[int, int, ErrorCode]] = {
+    Setting.HEADER_TABLE_SIZE: (0, 2**32 - 1, ErrorCode.PROTOCOL_ERROR),
     Setting.ENABLE_PUSH: (0, 1, ErrorCode.PROTOCOL_ERROR),
     Setting.INITIAL_WINDOW_SIZE: (0, MAX_WINDOW, ErrorCode.FLOW_CONTROL_ERROR),
     Setting.MAX_FRAME_SIZE: (FRAME_BYTES, 2**24 - 1, ErrorCode.PROTOCOL_ERROR),

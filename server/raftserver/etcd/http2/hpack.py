@@ -24,6 +24,9 @@ MAX_CONTINUATION_BYTES = 5
 MAX_REMEMBERED_BYTES = 256
 """The size of the largest header block to cache. No budget counts this memory, and there may be many connections."""
 
+EMPTY_TABLE = b"\x20"
+"""The instruction that sets the size of the table to 0 (section 6.3). It may only begin a block."""
+
 
 class HeaderError(ConnectionFailure):
     """An invalid header block. The connection must end, as the table may be wrong."""
@@ -155,7 +158,9 @@ def request_fields(headers: tuple[Header, ...]) -> Headers | None:
                 return None
         else:
             is_pseudo = False
-            if name in ABOUT_THE_CONNECTION or (name == b"te" and value != b"trailers") or name != name.lower():
+            if name in ABOUT_THE_CONNECTION or (name == b"te" and value.lower() != b"trailers"):
+                return None
+            if name != name.lower():
                 return None
         fields[name] = value
     return fields if fields.get(b":path") and fields.keys() >= NECESSARY else None

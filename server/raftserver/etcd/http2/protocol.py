@@ -13,7 +13,7 @@ from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2 import frames as h2
 from raftserver.etcd.http2.budgets import BudgetExceededError, BudgetName, SharedBudgets, TokenBucket
 from raftserver.etcd.http2.frames import ConnectionFailure, ErrorCode, Setting
-from raftserver.etcd.http2.hpack import HeaderDecoder, Headers, request_fields
+from raftserver.etcd.http2.hpack import EMPTY_TABLE, HeaderDecoder, Headers, request_fields
 
 PARTIAL_FRAME = 0
 """A placeholder stream id that stands for an incomplete frame or header block in the set of incomplete requests."""
@@ -41,6 +41,8 @@ class Stream:
     """Whether the request must arrive completely within a timeout. False for a call that streams its requests."""
     is_client_done: bool = False
     is_answering: bool = False
+    has_started: bool = False
+    """Whether work on the request has begun, so that it may have had an effect."""
     request_bytes: int = 0
     pending: deque[memoryview | bytes] = field(default_factory=deque)
     """Data to send (`memoryview`), and the trailers that end the stream (`bytes`); empty trailers are not sent."""
@@ -53,9 +55,9 @@ class Stream:
         if size <= min(self.window, connection.window, connection.frame_bytes) and not connection.is_paused:
             connection.window -= size
             connection.write(
-                h2.frame(h2.HEADERS, h2.END_HEADERS, id, head)
+                connection.header_frames(0, id, head)
                 + h2.frame(h2.DATA, 0, id, data)
-                + h2.frame(h2.HEADERS, h2.END_HEADERS | h2.END_STREAM, id, trailers)
+                + h2.headers(h2.END_STREAM, id, trailers)
             )
             connection.close(self)
         else:
@@ -65,7 +67,7 @@ class Stream:
 
     def send_head(self, block: bytes) -> None:
         self.is_answering = True
-        self.connection.write(h2.frame(h2.HEADERS, h2.END_HEADERS, self.id, block))
+        self.connection.write(self.connection.header_frames(0, self.id, block))
 
     def send(self, data: bytes) -> None:
         """Send data as soon as the windows allow."""
@@ -81,7 +83,7 @@ class Stream:
 
     def abort(self, code: ErrorCode) -> None:
         """End the stream now, and drop pending data."""
-        self.connection.write(h2.reset(self.id, code))
+        self.connection.reset(self.id, code)
         self.connection.remove(self)
         self.handler = None
 
@@ -163,10 +165,11 @@ class Http2Protocol:
         self._buffered_bytes = 0
         self._partial_headers: PartialHeaders | None = None
         self._last_stream = 0
+        self._last_accepted_stream = 0
+        self._last_reset_stream = 0
         self._ready: OrderedDict[Stream, None] = OrderedDict()
         self._unacknowledged = 0
-        self._new_settings: dict[int, int] = {}
-        self._unacknowledged_settings = 0
+        self._table_update = b""
         self._incomplete: set[int] = set()
         self._has_new_frame = False
         write(h2.settings(OUR_SETTINGS) + h2.window_update(0, budgets.CONNECTION_WINDOW_BYTES - h2.DEFAULT_WINDOW))
@@ -195,8 +198,6 @@ class Http2Protocol:
             self._position = len(h2.PREFACE)
             self._has_preface = True
         yield from self._process_frames()
-        if self._unacknowledged_settings:
-            self._apply_settings()
         # Streams that wait for their own windows are not visited, so a small window update is cheap.
         while self._ready and self.window > 0 and not self.is_paused and self.frames_left > 0:
             self.frames_left -= 1
@@ -259,7 +260,7 @@ class Http2Protocol:
     def go_away(self, code: ErrorCode = ErrorCode.NO_ERROR, reason: str = "") -> None:
         """Accept no new streams, and tell the client."""
         self.is_going_away = True
-        self.write(h2.go_away(self._last_stream, code, reason))
+        self.write(h2.go_away(self._last_accepted_stream, code, reason))
 
     def end(self) -> Iterator[StreamReset]:
         """Drop all input and all streams, as the connection has ended."""
@@ -305,19 +306,23 @@ class Http2Protocol:
             self.write(h2.window_update(0, self._unacknowledged))
             self._unacknowledged = 0
         stream = self.streams.get(id)
-        if stream is None or stream.is_client_done:
+        if stream is None:
             self._require_begun(id)
-            self.write(h2.reset(id, ErrorCode.STREAM_CLOSED))
+            if not self._may_have_reset(id):
+                self.reset(id, ErrorCode.STREAM_CLOSED)
             return None
+        if stream.is_client_done:
+            return self._fail(stream, ErrorCode.STREAM_CLOSED)
         stream.receive_window -= size
         if stream.receive_window < 0:
             return self._fail(stream, ErrorCode.FLOW_CONTROL_ERROR)
         self.count_request(stream, size)
         if self.request_bytes > budgets.MAX_REQUEST_BYTES_PER_CONNECTION:
             self.shared.exceeded[BudgetName.REQUEST_BYTES] += 1
-            return self._fail(stream, ErrorCode.REFUSED_STREAM)  # the client may retry: the call has had no effect
+            # REFUSED_STREAM promises that the call has had no effect, so clients repeat it by themselves.
+            return self._fail(stream, ErrorCode.ENHANCE_YOUR_CALM if stream.has_started else ErrorCode.REFUSED_STREAM)
         if flags & h2.PADDED:
-            payload = h2.unpadded(flags, payload)
+            payload = h2.unpadded(h2.PADDED, payload)  # the flag for a priority means nothing here
             stream.acknowledge(size - len(payload))
         stream.is_client_done = bool(flags & h2.END_STREAM)
         return DataReceived(stream, payload, stream.is_client_done)
@@ -325,6 +330,13 @@ class Http2Protocol:
     def _require_begun(self, id: int) -> None:
         if id > self._last_stream:
             raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, f"stream {id} is not open yet")
+
+    def _may_have_reset(self, id: int) -> bool:
+        """Return whether frames on a closed stream may have crossed our reset, and must be discarded (section 5.1).
+
+        A list of the streams would grow without limit, and the section allows discarding on all closed streams.
+        """
+        return id <= self._last_reset_stream
 
     def _on_headers(self, flags: int, id: int, payload: bytes) -> Http2Event | None:
         if flags & (h2.PADDED | h2.WITH_PRIORITY):
@@ -338,8 +350,8 @@ class Http2Protocol:
         return None
 
     def _on_continuation(self, flags: int, id: int, payload: bytes) -> Http2Event | None:
-        if self._partial_headers is None or self._partial_headers.stream_id != id or not payload:
-            raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, "unexpected or empty CONTINUATION frame")
+        if self._partial_headers is None or self._partial_headers.stream_id != id:
+            raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, "unexpected CONTINUATION frame")
         first_flags = self._partial_headers.flags
         block = self._partial_headers.block
         block += payload
@@ -362,6 +374,9 @@ class Http2Protocol:
             return DataReceived(stream, b"", True)  # the headers were trailers
         if id % 2 == 0:
             raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, f"stream {id} is even, but clients open odd streams")
+        if self._may_have_reset(id):  # the block was still decoded, because it may change the table
+            self._control_frames.take(self._responses)
+            return None
         if id <= self._last_stream:
             raise ConnectionFailure(ErrorCode.STREAM_CLOSED, f"headers on stream {id}, which is closed")
         self._last_stream = id
@@ -369,8 +384,9 @@ class Http2Protocol:
         fields = None if is_refused else request_fields(headers)
         if fields is None:
             self._abandoned_calls.take(self._responses)
-            self.write(h2.reset(id, ErrorCode.REFUSED_STREAM if is_refused else ErrorCode.PROTOCOL_ERROR))
+            self.reset(id, ErrorCode.REFUSED_STREAM if is_refused else ErrorCode.PROTOCOL_ERROR)
             return None
+        self._last_accepted_stream = id
         stream = Stream(self, id, self._initial_window, budgets.STREAM_WINDOW_BYTES)
         self.streams[id] = stream
         self.count_request(stream, budgets.STREAM_BYTES + len(block))
@@ -391,25 +407,26 @@ class Http2Protocol:
         return StreamReset(stream)
 
     def _fail(self, stream: Stream, code: ErrorCode) -> StreamReset:
-        self.write(h2.reset(stream.id, code))
+        self.reset(stream.id, code)
         return self._abandon(stream)
 
     def _on_priority(self, _: int, id: int, payload: bytes) -> None:
-        if h2.uint31(payload[:4]) == id:
-            self.write(h2.reset(id, ErrorCode.PROTOCOL_ERROR))
+        if h2.uint31(payload[:4]) == id:  # the stream may be idle, and then cannot be reset
+            raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, f"stream {id} depends on itself")
 
     def _on_settings(self, flags: int, _: int, payload: bytes) -> None:
         if len(payload) % h2.SETTING.size or (flags & h2.ACK and payload):
             raise ConnectionFailure(ErrorCode.FRAME_SIZE_ERROR, "invalid size of a SETTINGS frame")
         if not flags & h2.ACK:
-            self._unacknowledged_settings += 1
             self.frames_left -= len(payload) // (10 * h2.SETTING.size)  # ten settings count as a frame
-            self._new_settings.update(h2.client_settings(payload))
+            self._apply_settings(h2.client_settings(payload))
 
-    def _apply_settings(self) -> None:
-        """Apply the client's latest settings, so windows are resized only once, and acknowledge every frame."""
-        self.frame_bytes = self._new_settings.get(Setting.MAX_FRAME_SIZE, self.frame_bytes)
-        more = self._new_settings.get(Setting.INITIAL_WINDOW_SIZE, self._initial_window) - self._initial_window
+    def _apply_settings(self, settings: dict[int, int]) -> None:
+        """Apply and acknowledge the client's settings at once, because its next frames may rely on them."""
+        if Setting.HEADER_TABLE_SIZE in settings:
+            self._table_update = EMPTY_TABLE  # we use no table, but must confirm a smaller one (section 4.3.1)
+        self.frame_bytes = settings.get(Setting.MAX_FRAME_SIZE, self.frame_bytes)
+        more = settings.get(Setting.INITIAL_WINDOW_SIZE, self._initial_window) - self._initial_window
         if more:
             cost = len(self.streams) // budgets.CHANGED_WINDOWS_PER_FRAME
             self.frames_left -= cost
@@ -423,8 +440,7 @@ class Http2Protocol:
                     )
                 if stream.pending:
                     self._ready[stream] = None
-        self.write(h2.frame(h2.SETTINGS, h2.ACK, 0) * self._unacknowledged_settings)
-        self._unacknowledged_settings = 0
+        self.write(h2.frame(h2.SETTINGS, h2.ACK, 0))
 
     def _on_ping(self, flags: int, _: int, payload: bytes) -> None:
         if not flags & h2.ACK:
@@ -454,6 +470,16 @@ class Http2Protocol:
 
     # Sending
 
+    def header_frames(self, flags: int, id: int, block: bytes) -> bytes:
+        """Return the frames of a header block, which must be the next one that is written."""
+        block = self._table_update + block
+        self._table_update = b""
+        return h2.headers(flags, id, block)
+
+    def reset(self, id: int, code: ErrorCode) -> None:
+        self._last_reset_stream = max(self._last_reset_stream, id)
+        self.write(h2.reset(id, code))
+
     def pump(self, stream: Stream) -> None:
         """Send pending data of a stream, within the limits of the windows."""
         pending = stream.pending
@@ -462,7 +488,7 @@ class Http2Protocol:
             if isinstance(first, bytes):
                 pending.popleft()
                 if first:
-                    self.write(h2.frame(h2.HEADERS, h2.END_HEADERS | h2.END_STREAM, stream.id, first))
+                    self.write(self.header_frames(h2.END_STREAM, stream.id, first))
                 else:
                     self.write(h2.frame(h2.DATA, h2.END_STREAM, stream.id))
                 self.close(stream)
@@ -489,7 +515,7 @@ class Http2Protocol:
             self.remove(stream)
             stream.handler = None
             if not stream.is_client_done:
-                self.write(h2.reset(stream.id, ErrorCode.NO_ERROR))
+                self.reset(stream.id, ErrorCode.NO_ERROR)
 
     def remove(self, stream: Stream) -> None:
         if self.streams.pop(stream.id, None) is not None:

@@ -37,6 +37,7 @@ class StreamHandler:
             task.cancel()
 
     def start(self, work: Coroutine[Any, Any, None]) -> None:
+        self.stream.has_started = True
         self.task = asyncio.get_running_loop().create_task(work)
 
     async def sent(self) -> None:

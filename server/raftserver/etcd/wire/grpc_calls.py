@@ -38,6 +38,9 @@ UNITS = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b"n": 1e-9
 TRY_ANOTHER_SERVER = RequestError(Code.UNAVAILABLE, "there is no connection available")
 """The only error that makes etcd's Go client retry a write elsewhere. Use it only if the write had no effect."""
 
+MAX_STATUS_CHARACTERS = 500
+"""The length at which an error's text is cut off. It may quote the request, and clients limit trailers to 8 KiB."""
+
 KEY_WRITES = ("Put", "DeleteRange", "Txn", "Compact")
 
 
@@ -58,6 +61,10 @@ class MessageReader:
         else:
             self._data = bytearray(self._data[self._position :] + data)
         self._position = 0
+
+    @property
+    def has_unread_bytes(self) -> bool:
+        return self._position < len(self._data)
 
     def next(self) -> tuple[Message, int] | None:
         """Return the next message and its size, or None if it is incomplete. Raises RequestError."""
@@ -93,7 +100,8 @@ def unknown_method(path: bytes) -> RequestError:
 
 def end_with_error(stream: Stream, refusal: RequestError) -> None:
     """End a stream with the status of an error, whose text is percent-encoded."""
-    message = quote(refusal.text, safe="".join(map(chr, range(0x20, 0x7F))).replace("%", ""))
+    text = refusal.text[:MAX_STATUS_CHARACTERS].strip()  # a field must not end with a space
+    message = quote(text, safe="".join(map(chr, range(0x20, 0x7F))).replace("%", ""))
     status = encode([(b"grpc-status", b"%d" % refusal.code), (b"grpc-message", message.encode())])
     stream.end(status if stream.is_answering else HEAD + status)
 
@@ -256,6 +264,8 @@ class BidiStreamCall(StreamCall):
                 self.stream.acknowledge(size)
                 yield message
             if self._is_complete:
+                if self._reader.has_unread_bytes:
+                    raise RequestError(Code.INTERNAL, "raftproof: the request stream ends within a message")
                 return
             self._wakeup.clear()
             await self._wakeup.wait()

@@ -363,7 +363,8 @@ class Http2PageHandler(StreamHandler):
     def finish(self) -> None:
         self._has_input.set()
         length = self._headers.get(b"content-length")
-        if length is not None and length != b"%d" % len(self._body):
+        if length is not None and length != (b"%d" % len(self._body)).zfill(len(length)):
+            self.reset()
             self.stream.abort(ErrorCode.PROTOCOL_ERROR)
         elif self.task is None:
             self.start(self._answer())

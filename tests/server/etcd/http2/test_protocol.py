@@ -2,6 +2,7 @@
 
 import asyncio
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from h2.config import H2Configuration
@@ -21,9 +22,9 @@ from h2.settings import SettingCodes
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftserver.etcd.http2 import protocol
+from raftserver.etcd.http2 import budgets, protocol
 from raftserver.etcd.http2.budgets import SharedBudgets
-from raftserver.etcd.http2.frames import ConnectionFailure, ErrorCode, reset
+from raftserver.etcd.http2.frames import MAX_WINDOW, ConnectionFailure, ErrorCode, go_away, reset, window_update
 from raftserver.etcd.http2.hpack import Headers, encode
 from raftserver.etcd.http2.protocol import Http2Protocol, RequestReceived, Stream
 from raftserver.etcd.http2.transport import Http2Connection, StreamHandler
@@ -144,6 +145,44 @@ def test_no_requests_are_accepted_after_go_away() -> None:
     connection.server.receive(connection.client.data_to_send())
     assert list(connection.server.events()) == []
     assert connection.to_client.endswith(reset(1, ErrorCode.REFUSED_STREAM))
+
+
+def test_a_second_go_away_names_no_later_stream() -> None:
+    connection = Connection()
+    connection.request()
+    connection.server.go_away()
+    connection.client.send_headers(3, REQUEST, end_stream=True)
+    connection.server.receive(connection.client.data_to_send())
+    assert list(connection.server.events()) == []
+    connection.server.go_away()
+    assert connection.to_client.endswith(go_away(1, ErrorCode.NO_ERROR))
+
+
+def test_settings_apply_before_the_frames_that_follow_them() -> None:
+    connection = Connection(client_window=MAX_WINDOW)
+    stream = connection.request()
+    connection.client.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: 0})
+    connection.server.receive(connection.client.data_to_send() + window_update(stream.id, 100))
+    assert list(connection.server.events()) == []
+    assert stream.window == 100
+
+
+@pytest.mark.parametrize(("has_started", "code"), [(False, "REFUSED_STREAM"), (True, "ENHANCE_YOUR_CALM")])
+def test_only_a_call_without_effect_is_refused(has_started: bool, code: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A gRPC call starts with its message, which may arrive before the frame that ends the request."""
+    connection = Connection()
+    connection.client.send_headers(1, REQUEST)
+    connection.exchange()
+
+    async def start() -> None:
+        StreamHandler(Mock(), connection.server.streams[1]).start(asyncio.sleep(0))
+
+    if has_started:
+        asyncio.run(start())
+    monkeypatch.setattr(budgets, "MAX_REQUEST_BYTES_PER_CONNECTION", 0)
+    connection.client.end_stream(1)
+    connection.exchange()
+    assert [event.error_code.name for event in connection.of(StreamReset)] == [code]
 
 
 def test_a_violation_of_the_protocol_ends_the_connection() -> None:

@@ -29,6 +29,8 @@ FLOODS = [
     (frame(h2.PRIORITY, 0, 9, bytes(5)) * 30, BudgetName.CONTROL_FRAMES),
     (frame(99, 0, 0) * 30, BudgetName.CONTROL_FRAMES),
     (BEGIN + frame(h2.DATA, 0, 1) * 30, BudgetName.CONTROL_FRAMES),
+    (request(GET, flags=0) + frame(h2.CONTINUATION, 0, 1) * 30, BudgetName.CONTROL_FRAMES),
+    (request(GET[:2]) * 30, BudgetName.CONTROL_FRAMES),  # headers on a stream that the server has reset
     (BEGIN + window_update(1, 1) * 30, BudgetName.CONTROL_FRAMES),
     (b"".join(call(id, b"KV/Put", PUT) + h2.reset(id, CANCEL) for id in range(1, 60, 2)), BudgetName.ABANDONED_CALLS),
     (b"".join(request(GET, id, h2.END_HEADERS) + window_update(id, 0) for id in range(1, 60, 2)),

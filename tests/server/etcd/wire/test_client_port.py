@@ -229,7 +229,7 @@ BROKEN = [
     (frame(h2.RST_STREAM, 0, 1, bytes(4)), h2.GOAWAY, 1),
     (frame(h2.PUSH_PROMISE, 0, 1, bytes(4)), h2.GOAWAY, 1),
     (frame(h2.PRIORITY, 0, 1, bytes(3)), h2.GOAWAY, 6),
-    (frame(h2.PRIORITY, 0, 1, b"\0\0\0\1\0"), h2.RST_STREAM, 1),
+    (frame(h2.PRIORITY, 0, 1, b"\0\0\0\1\0"), h2.GOAWAY, 1),
     (frame(h2.CONTINUATION, 0, 1, b"x"), h2.GOAWAY, 1),
     (request(GET, stream=2), h2.GOAWAY, 1),
     (request(GET, stream=5) + request(GET, stream=3), h2.GOAWAY, 5),

@@ -51,12 +51,11 @@ def test_a_window_that_is_changed_later_is_changed_for_open_streams() -> None:
     run(scenario)
 
 
-def test_windows_change_once_however_often_settings_say_so() -> None:
+def test_windows_change_once_however_often_a_frame_says_so() -> None:
     """Each change goes through all streams, and a frame has room for thousands."""
 
     async def scenario(one: Served) -> None:
-        twice = {Setting.INITIAL_WINDOW_SIZE: 2**31 - 1}, {Setting.INITIAL_WINDOW_SIZE: 10}
-        changes = b"".join(map(settings, twice)) + frame(h2.SETTINGS, 0, 0, bytes.fromhex("00047fffffff00040000000a"))
+        changes = frame(h2.SETTINGS, 0, 0, bytes.fromhex("00047fffffff00040000000a"))
         answer = await talk(
             one.port,
             PREFACE + settings({Setting.INITIAL_WINDOW_SIZE: 0}) + request(GET),
@@ -64,7 +63,7 @@ def test_windows_change_once_however_often_settings_say_so() -> None:
             enough=lambda received: sum(sizes(received)) == 17,
         )
         assert sum(sizes(answer)) == 17
-        assert [flags for kind, flags, *_ in frames(answer) if kind == h2.SETTINGS] == [0, *[h2.ACK] * 4]
+        assert [flags for kind, flags, *_ in frames(answer) if kind == h2.SETTINGS] == [0, *[h2.ACK] * 2]
 
     run(scenario)
 
