@@ -72,7 +72,7 @@ class ApiServer:
         self._hub = WatchHub(backend)
         self._monitors: list[Connections] = []
         self._browsers = browsers
-        self._guard = BrowserGuard(self._answer, browsers, has_tls=tls is not None)
+        self._guard = BrowserGuard(self._answer, browsers, has_tls=tls is not None, public_paths=HEALTH_PATHS)
         self._connections = Connections(self._guard, self._accept)
         self._connections.budgets.max_body_bytes = 2 * options.max_message_bytes
         kv = KVService(backend, options)
@@ -132,7 +132,7 @@ class ApiServer:
 
     async def serve_pages(self, address: Address, with_tls: bool) -> None:
         """Serve metrics and health checks at another address, without access to the store. Raises OSError."""
-        pages = BrowserGuard(self._page, self._browsers, with_tls)
+        pages = BrowserGuard(self._page, self._browsers, with_tls, HEALTH_PATHS)
         monitors = Connections(pages, partial(Http2PageHandler, application=pages))
         monitors.max_connections = MAX_MONITORS
         self._monitors.append(monitors)

@@ -4,6 +4,7 @@ A browser names the page's site in the Origin header of every POST and WebSocket
 server's own origin by pointing its site's name at the server (DNS rebinding), but the Host header then shows that name.
 """
 
+from collections.abc import Collection
 from contextlib import suppress
 from http import HTTPStatus
 from ipaddress import ip_address
@@ -11,7 +12,6 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from raftserver.common.net.error_logging import RateLimitedWarning
-from raftserver.etcd.health_checks import HEALTH_PATHS
 from raftserver.etcd.wire.http_server import Application, HttpRequest, HttpResponse, plain
 
 CORS_HEADERS = {
@@ -72,7 +72,7 @@ NO_PAGES = BrowserPolicy()
 
 
 class BrowserGuard:
-    """Passes to an application only the requests that a policy allows, and health checks, which reveal no data.
+    """Passes to an application only the requests that a policy allows, and all those for `public_paths`.
 
     etcd executes a request from another origin, and merely omits the CORS headers. That hides the response from the
     page, but does not stop a write, because browsers send a simple POST or open a WebSocket without a preflight. This
@@ -81,7 +81,10 @@ class BrowserGuard:
     As in etcd, the host is not checked if the listener `has_tls`, because the browser then verifies the server's name.
     """
 
-    def __init__(self, application: Application, policy: BrowserPolicy, has_tls: bool) -> None:
+    def __init__(
+        self, application: Application, policy: BrowserPolicy, has_tls: bool, public_paths: Collection[str] = ()
+    ) -> None:
+        self._public_paths = public_paths
         self._application = application
         self._has_tls = has_tls
         self._policy = policy
@@ -91,7 +94,7 @@ class BrowserGuard:
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         host = request.headers.get(":authority") or request.headers.get("host", "")
         origin = request.headers.get("origin")
-        if request.path not in HEALTH_PATHS:
+        if request.path not in self._public_paths:
             if not (self._has_tls or self._policy.allows_host(host)):
                 self._warn_host(host=host)
                 return plain(HTTPStatus.MISDIRECTED_REQUEST, FOREIGN_HOST)

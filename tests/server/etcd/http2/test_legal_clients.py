@@ -16,6 +16,7 @@ from raftserver.etcd.http2 import frames as h2
 from raftserver.etcd.proto import rpc_pb2 as rpc
 from raftserver.etcd.store.requests import Put
 from raftserver.etcd.wire.browser_protection import BrowserPolicy
+from raftserver.torture.simulated import virtual_time
 from tests.server.etcd.http2.strict_client import Response, StrictClient
 from tests.server.etcd.local_backend import LocalBackend
 from tests.support.sizes import sized
@@ -247,4 +248,4 @@ async def converse(seed: int) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(sized(30, 3_000)))
 def test_every_call_of_a_legal_client_gets_its_answer(seed: int) -> None:
-    asyncio.run(converse(seed))
+    virtual_time.run(converse(seed))

@@ -147,7 +147,7 @@ def test_chunked_bodies_and_queries() -> None:
     async def scenario(one: Served) -> None:
         connection = h11.Connection(h11.CLIENT)
         head = h11.Request(
-            method="POST", target="/v3/kv/put?pretty", headers=[("Host", "a"), ("Transfer-Encoding", "chunked")]
+            method="POST", target="/v3/kv/put?pretty", headers=[("Host", "localhost"), ("Transfer-Encoding", "chunked")]
         )
         data = b"".join(
             connection.send(event) or b""
