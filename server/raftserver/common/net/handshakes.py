@@ -17,7 +17,7 @@ from math import inf
 
 from raftserver.common.net.error_logging import RateLimitedWarning
 from raftserver.common.net.listener import oldest_of_busiest_host
-from raftserver.common.net.strangers import ByHost, StrangerMemory, disconnect
+from raftserver.common.net.strangers import ByHost, StrangerBudget, disconnect
 
 WAITING_TIMEOUT_S = 60.0
 
@@ -48,11 +48,11 @@ class HandshakeQueue:
         dropped: The number of connections that have lost their place.
     """
 
-    def __init__(self, max_running: int, max_waiting: int, memory: StrangerMemory, max_running_bytes: int) -> None:
+    def __init__(self, max_running: int, max_waiting: int, budget: StrangerBudget, max_running_bytes: int) -> None:
         self.waiting: dict[socket.socket, PendingHandshake] = {}
         self.dropped = 0
         self._max_running = max_running
-        self._memory = memory
+        self._budget = budget
         self._max_running_bytes = max_running_bytes
         self._max_waiting = max_waiting
         self._waiting_by_host = ByHost()
@@ -111,7 +111,7 @@ class HandshakeQueue:
         hosts = {connected: handshake.host for connected, handshake in self._running.items()}
         turns = Counter(hosts.values())
         host = min(reversed(self._ready_by_host), key=turns.__getitem__)
-        strangers = self._memory.strangers
+        strangers = self._budget.strangers
         running_bytes = sum(strangers[connected].size for connected in hosts if connected in strangers)
         if len(hosts) >= self._max_running or running_bytes >= self._max_running_bytes:
             oldest = oldest_of_busiest_host(hosts)

@@ -1,13 +1,21 @@
-"""Limit the memory that strangers take at a port. A stranger is a TLS connection that is not known to be honest yet."""
+"""Limit what all strangers at a port have sent. A stranger is a TLS connection that is not known to be honest yet.
+
+The limits of a single handshake do not bound the memory of a flood, because OpenSSL may keep almost 50 times the input.
+"""
 
 import socket
 from collections import Counter, OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from raftserver.common.net.error_logging import RateLimitedWarning
-from raftserver.common.net.handshake_cost import ANNOUNCED_BYTES, IDLE_BYTES, MEMORY_PER_RECEIVED_BYTE, HandshakeCost
+
+HANDSHAKE_BYTES = 5 << 10
+"""What a running handshake counts besides its input: OpenSSL allocates a message as soon as it is announced."""
+
+IDLE_BYTES = 1280
+"""What a connection counts besides its input after the handshake."""
 
 
 class ByHost(dict[str, OrderedDict[socket.socket, None]]):
@@ -28,11 +36,11 @@ def disconnect(connected: socket.socket) -> None:
         connected.shutdown(socket.SHUT_RDWR)  # the event loop owns the socket, and closes it
 
 
-class StrangerMemory:
-    """The memory that unverified connections take. Beyond `max_bytes`, the host with the most loses its oldest.
+class StrangerBudget:
+    """The input of all unverified connections. Beyond `max_bytes`, the host with the most loses its oldest.
 
     Attributes:
-        strangers: The connections that are charged for memory.
+        strangers: The connections that are charged.
         dropped: The number of connections that were dropped.
     """
 
@@ -42,10 +50,10 @@ class StrangerMemory:
         self._free_bytes = max_bytes
         self._connections = ByHost()
         self._bytes_by_host = Counter[str]()
-        self._warn = RateLimitedWarning("a connection was dropped: unverified TLS connections take too much memory")
+        self._warn = RateLimitedWarning("a connection was dropped: unverified TLS connections have sent too much")
 
     def charge(self, stranger: "Stranger", size: int) -> None:
-        """Note how many bytes a connection may take now, or 0 to forget it. Drop connections until the rest fit."""
+        """Note how many bytes a connection counts now, or 0 to forget it. Drop connections until the rest fit."""
         self._resize(stranger, size)
         while self._free_bytes < 0:
             [(busiest, _)] = self._bytes_by_host.most_common(1)
@@ -70,41 +78,28 @@ class StrangerMemory:
 
 @dataclass
 class Stranger:
-    """An accepted connection, which is charged for the memory of its TLS state until its `release`.
+    """An accepted connection, which is charged for its input until its `release`.
 
     Attributes:
         size: The bytes for which the connection is charged now.
         free_tls: Frees the TLS state at once. None while there is no such state, and after the release.
     """
 
-    memory: StrangerMemory
+    budget: StrangerBudget
     connected: socket.socket
     host: str
     size: int = 0
     free_tls: Callable[[], None] | None = None
-    cost: HandshakeCost = field(default_factory=HandshakeCost)
-    _kept_bytes: int = 0
+    _received_bytes: int = 0
 
-    def on_handshake_waiting(self, trusted_bytes: int) -> None:
-        self.cost.trusted_bytes = trusted_bytes
-        # The last flight leaves nothing behind unless it has a certificate, and may arrive together with a request.
-        self._kept_bytes = self.cost.of_input
-        self._charge(self.cost.while_waiting)
-
-    def on_handshake_finished(self, is_verified: bool) -> None:
-        if is_verified:
-            self.release()
-        else:
-            self._charge(IDLE_BYTES + self._kept_bytes)
-
-    def on_data(self, unread_bytes: int) -> None:
-        """Charge for input after the handshake. Buffers keep their largest size, and it may announce a new hello."""
-        buffers = ANNOUNCED_BYTES + MEMORY_PER_RECEIVED_BYTE * unread_bytes
-        self._charge(max(self.size, IDLE_BYTES + self._kept_bytes + buffers))
+    def on_input(self, size: int, is_in_handshake: bool) -> None:
+        self._received_bytes += size
+        if self.free_tls is not None:
+            self.budget.charge(self, self._received_bytes + (HANDSHAKE_BYTES if is_in_handshake else IDLE_BYTES))
 
     def release(self) -> None:
         """End the charge for good, because the connection has ended or is no longer a stranger."""
-        self._charge(0)
+        self.budget.charge(self, 0)
         self.free_tls = None
 
     def drop(self) -> None:
@@ -113,7 +108,3 @@ class Stranger:
         self.free_tls()
         self.release()
         disconnect(self.connected)
-
-    def _charge(self, size: int) -> None:
-        if self.free_tls is not None:
-            self.memory.charge(self, size)

@@ -13,11 +13,12 @@ from contextlib import suppress
 from math import inf
 from pathlib import Path
 from time import time
-from typing import Any, NamedTuple, NoReturn, cast
+from typing import Any, NamedTuple
 
 from raftserver.common.json_logging import logger
 from raftserver.common.net.certificates import Certificate, lacks_basic_constraints, read_certificates
 from raftserver.common.net.error_logging import RateLimitedWarning
+from raftserver.common.net.handshake_limits import HandshakeLimit
 from raftserver.common.net.strangers import Stranger
 
 CLOCK_CHECK_S = 10.0
@@ -87,7 +88,7 @@ class RenewingContext(ssl.SSLContext):
     def for_socket(self, connected: socket.socket | None, stranger: Stranger | None = None) -> ssl.SSLContext:
         """Return the context for one connection. With its socket, it can send alerts, and end while it is idle.
 
-        An accepted connection has a `stranger`, which is charged for the memory of the handshake.
+        An accepted connection has a `stranger`, which is charged for its input.
         """
         self.reload_if_changed()
         return SingleUseContext(self.protocol, self._current, connected, stranger, self._warn_expired)
@@ -114,71 +115,105 @@ class RenewingContext(ssl.SSLContext):
                 logger.warning("invalid new TLS files: the old ones stay in use", cert=cert, error=str(error))
 
 
-class FreedState:
-    """Replaces OpenSSL's state of a dropped connection, so that the event loop gets an ordinary TLS error."""
+class TlsConnection:
+    """Stands in for the `ssl.SSLObject` of one connection, so that it can be freed before the event loop drops it.
 
-    def __getattr__(self, name: str) -> NoReturn:
-        raise ssl.SSLError(ssl.SSL_ERROR_SSL, "the connection was dropped to free its memory")
+    It limits a client's handshake, tells the other side why a handshake fails, and enforces expiry.
 
+    Attributes:
+        expires_at: When the first certificate in the other side's chain expires, in seconds since the epoch.
+    """
 
-class TlsConnection(ssl.SSLObject):
-    """The TLS state of one connection. It tells the other side why a handshake fails, and enforces expiry."""
+    def __init__(
+        self,
+        state: ssl.SSLObject,
+        incoming: ssl.MemoryBIO,
+        outgoing: ssl.MemoryBIO,
+        connected: socket.socket | None,
+        stranger: Stranger | None,
+        warn_expired: RateLimitedWarning,
+    ) -> None:
+        self.expires_at = inf
+        self._state: ssl.SSLObject | None = state
+        self._incoming = incoming
+        self._outgoing = outgoing
+        self._connected = connected
+        self._stranger = stranger
+        self._warn_expired = warn_expired
+        self._limit = HandshakeLimit()
+        self._expiry_reason = ""
+        self._has_expired = False
+        if stranger:
+            stranger.free_tls = self.free
 
-    connected: socket.socket | None
-    stranger: Stranger | None
-    incoming: ssl.MemoryBIO
-    outgoing: ssl.MemoryBIO
-    warn_expired: RateLimitedWarning
-    _sslobj: Any
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._live_state(), name)
 
-    expires_at = inf
-    """When the first certificate in the other side's chain expires, in seconds since the epoch."""
-    _expiry_reason = ""
-    _has_expired = False
+    def _live_state(self) -> Any:
+        if self._state is None:
+            raise ssl.SSLError(ssl.SSL_ERROR_SSL, "the connection was dropped to free its memory")
+        return self._state
+
+    def free(self) -> None:
+        """Free OpenSSL's state now. Every later use of the connection raises SSLError."""
+        self._state = None
 
     def do_handshake(self) -> None:
-        stranger = self.stranger
-        if stranger:
-            self.incoming.write(stranger.cost.pass_on(self.incoming.read()))
         try:
-            super().do_handshake()
+            self._continue_handshake()
         except ssl.SSLWantReadError:
-            if stranger:
-                stranger.on_handshake_waiting(self._trusted_bytes())
             raise
         except ssl.SSLError:
             self.free()  # before the event loop lets other handshakes fail with as much memory
             # OpenSSL has prepared an alert with the reason, but asyncio and uvloop would close without sending it.
-            if self.connected:
+            if self._connected:
                 with suppress(OSError):
-                    self.connected.send(self.outgoing.read())
+                    self._connected.send(self._outgoing.read())
             raise
         if self.getpeercert():
             # `SSLObject.get_verified_chain` is new in Python 3.13, and omits the dates.
-            chain = self._sslobj.get_verified_chain()
+            chain = self._live_state()._sslobj.get_verified_chain()
             if len(chain) > 1:  # otherwise, the other side's own certificate is trusted
                 require_authority(chain[-1])
             self._note_expiry([certificate.get_info() for certificate in chain])
             self._watch_expiry()
-        if stranger:
-            stranger.on_handshake_finished(is_verified=bool(self.getpeercert()))
+            if self._stranger:
+                self._stranger.release()
+        elif self._stranger:
+            self._stranger.on_input(0, is_in_handshake=False)
 
-    def _trusted_bytes(self) -> int:
-        """Return the size of the received certificates that belong to a verified chain."""
-        trusted = {*(self._sslobj.get_verified_chain() or ())}.intersection(self._sslobj.get_unverified_chain() or ())
-        return sum(len(ssl.PEM_cert_to_DER_cert(certificate.public_bytes())) for certificate in trusted)
+    def _continue_handshake(self) -> None:
+        """Let OpenSSL read. It leaves a request that arrives with the end of the handshake, so that does not count."""
+        unread_bytes = self._incoming.pending
+        try:
+            self._live_state().do_handshake()
+        except ssl.SSLWantReadError:
+            self._check_limit(unread_bytes)
+            if self._stranger:
+                self._stranger.on_input(unread_bytes, is_in_handshake=True)
+            raise
+        self._check_limit(unread_bytes - self._incoming.pending)
 
-    def free(self) -> None:
-        """Free OpenSSL's state now. Every later use of the connection raises SSLError."""
-        self._sslobj = FreedState()
+    def _check_limit(self, read_bytes: int) -> None:
+        if self.server_side:
+            answer = self._outgoing.read()
+            self._limit.count(read_bytes, answer)  # a refused client gets no answer
+            self._outgoing.write(answer)
 
     def read(self, *arguments: Any) -> Any:
         if time() >= self.expires_at:  # after a pause of the process, data arrives before the timer fires
             self._expire()
             raise ConnectionAbortedError(self._expiry_reason)
-        if self.stranger and self.stranger.size and self.incoming.pending:
-            self.stranger.on_data(self.incoming.pending)
-        return super().read(*arguments)
+        unread_bytes = self._incoming.pending
+        try:
+            return self._live_state().read(*arguments)
+        finally:
+            if self._stranger and self._stranger.size:  # buffers keep their largest size, so all input counts
+                self._stranger.on_input(unread_bytes - self._incoming.pending, is_in_handshake=False)
+
+    def write(self, data: bytes) -> Any:
+        """Encrypt data. uvloop keeps this method, so it must not be the one of the state that `free` releases."""
+        return self._live_state().write(data)
 
     def _note_expiry(self, chain: list[dict[str, Any]]) -> None:
         first = min(chain, key=lambda certificate: ssl.cert_time_to_seconds(certificate["notAfter"]))
@@ -186,7 +221,7 @@ class TlsConnection(ssl.SSLObject):
         self._expiry_reason = f"the certificate '{subject_of(first)}' expired on {first['notAfter']}"
 
     def _watch_expiry(self) -> None:
-        if self.connected is None or self.connected.fileno() < 0:
+        if self._connected is None or self._connected.fileno() < 0:
             return
         remaining_s = self.expires_at - time()
         if remaining_s <= 0:
@@ -202,12 +237,12 @@ class TlsConnection(ssl.SSLObject):
 
     def _expire(self) -> None:
         """Log the expiry, and shut the socket down. The event loop then closes the connection."""
-        if self.connected is None or self._has_expired:
+        if self._connected is None or self._has_expired:
             return
         self._has_expired = True
         with suppress(OSError):  # the other side has closed the connection first
-            self.warn_expired(self.connected.getpeername()[:2], reason=self._expiry_reason)
-            self.connected.shutdown(socket.SHUT_RDWR)
+            self._warn_expired(self._connected.getpeername()[:2], reason=self._expiry_reason)
+            self._connected.shutdown(socket.SHUT_RDWR)
 
 
 def subject_of(certificate: dict[str, Any]) -> str:
@@ -241,8 +276,6 @@ class SingleUseContext(ssl.SSLContext):
     new context for each connection, there is never a session to resume. Borrowing avoids parsing the files each time.
     """
 
-    sslobject_class = TlsConnection
-
     def __init__(
         self,
         protocol: Any,
@@ -258,21 +291,15 @@ class SingleUseContext(ssl.SSLContext):
         self.minimum_version = loaded.minimum_version
         self.verify_mode = loaded.verify_mode
         self.verify_flags = loaded.verify_flags
-        if protocol == ssl.PROTOCOL_TLS_SERVER:  # no other connection could read the tickets
-            self.options |= ssl.OP_NO_TICKET
+        if protocol == ssl.PROTOCOL_TLS_SERVER:
+            self.options |= ssl.OP_NO_RENEGOTIATION  # a further handshake would escape the limits
+            self.options |= ssl.OP_NO_TICKET  # no other connection could read the tickets
             self.num_tickets = 0
 
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *arguments: Any, **options: Any) -> Any:
-        connection = cast("TlsConnection", super().wrap_bio(incoming, outgoing, *arguments, **options))
-        connection.context = self._loaded
-        connection.connected = self._connected
-        connection.stranger = self._stranger
-        connection.incoming = incoming
-        connection.outgoing = outgoing
-        connection.warn_expired = self._warn_expired
-        if self._stranger:
-            self._stranger.free_tls = connection.free
-        return connection
+        state = super().wrap_bio(incoming, outgoing, *arguments, **options)
+        state.context = self._loaded
+        return TlsConnection(state, incoming, outgoing, self._connected, self._stranger, self._warn_expired)
 
 
 def seconds_until_expiry(writer: asyncio.StreamWriter) -> float:

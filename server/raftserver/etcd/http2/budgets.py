@@ -40,14 +40,14 @@ class BudgetExceededError(ConnectionFailure):
 
 # Memory
 
-MAX_RUNNING_HANDSHAKES = 1024
+MAX_RUNNING_HANDSHAKES = 400
 """The most TLS handshakes that may run at once."""
 
-MAX_RUNNING_HANDSHAKE_BYTES = 96 * MIB
-"""Once the running handshakes may take this much memory, further ones wait."""
+MAX_RUNNING_HANDSHAKE_BYTES = 2 * MIB
+"""Once the running handshakes count this much towards MAX_STRANGER_BYTES, further ones wait."""
 
-MAX_STRANGER_BYTES = 120 * MIB
-"""The memory limit for running handshakes, and for connections without a certificate that have sent no request yet."""
+MAX_STRANGER_BYTES = 2560 * KIB
+"""The limit for the input of running handshakes, and of connections without a certificate or a first request."""
 
 MAX_WAITING_HANDSHAKES = 8192
 """The most connections that may wait for a TLS handshake. A further one evicts the oldest of the busiest host."""

@@ -15,7 +15,7 @@ from raftserver.common.net.accepted_connections import attach
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
 from raftserver.common.net.handshakes import HandshakeQueue
 from raftserver.common.net.listener import Address, Listener, descriptor_limit, max_unidentified
-from raftserver.common.net.strangers import Stranger, StrangerMemory
+from raftserver.common.net.strangers import Stranger, StrangerBudget
 from raftserver.common.net.tls import HandshakeLog, RenewingContext, drop_tracebacks
 from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2.budgets import SharedBudgets
@@ -54,7 +54,7 @@ class Connections:
         self._tls: RenewingContext | None = None
         self._handshakes: set[asyncio.Task[Any]] = set()
         self._warn_refused = RateLimitedWarning("a connection was refused: there are too many")
-        self._strangers = StrangerMemory(budgets.MAX_STRANGER_BYTES)
+        self._strangers = StrangerBudget(budgets.MAX_STRANGER_BYTES)
         self._queue = HandshakeQueue(
             budgets.MAX_RUNNING_HANDSHAKES,
             budgets.MAX_WAITING_HANDSHAKES,

@@ -29,7 +29,7 @@ from raftserver.common.net.accepted_connections import attach
 from raftserver.common.net.certificate_expiry import ExpiryMonitor
 from raftserver.common.net.error_logging import RateLimitedWarning, report_failure
 from raftserver.common.net.listener import Address, Listener, max_unidentified, oldest_of_busiest_host
-from raftserver.common.net.strangers import Stranger, StrangerMemory
+from raftserver.common.net.strangers import Stranger, StrangerBudget
 from raftserver.common.net.threads import to_thread
 from raftserver.common.net.tls import (
     HandshakeLog,
@@ -57,8 +57,8 @@ from raftserver.node.transport.dialer import (
 from raftserver.node.transport.snapshot_transfer import SnapshotReceiver, send_snapshot
 from raftserver.node.transport.tls import require_certificate_for
 
-MAX_HANDSHAKE_MEMORY_BYTES = 24 << 20
-"""The memory limit for the TLS state of all unidentified connections at the peer port."""
+MAX_STRANGER_BYTES = 512 << 10
+"""The limit for the input of all unidentified TLS connections at the peer port."""
 
 MIN_CAPACITY_WAIT_S = 0.001
 """The first delay before a connection checks again whether a full inbox has room. It is short, because a small inbox
@@ -110,7 +110,7 @@ class Acceptor:
         self._serve = serve
         self._tls = tls
         self._handshake_log = HandshakeLog("peer")
-        self._strangers = StrangerMemory(MAX_HANDSHAKE_MEMORY_BYTES)
+        self._strangers = StrangerBudget(MAX_STRANGER_BYTES)
         self._listener = listener(self._accept, "cannot accept connections from other servers")
         self.start = self._listener.start
         self._open: dict[asyncio.Task[None], Stranger] = {}  # ordered, so that simulations repeat

@@ -17,15 +17,14 @@ from typing import Any
 
 import pytest
 
-from raftserver.common.net import handshake_cost, handshakes, tls
+from raftserver.common.net import handshakes, strangers, tls
 from raftserver.common.net.accepted_connections import FIRST_BUFFER_BYTES, FrugalTlsProtocol
-from raftserver.common.net.handshake_cost import HANDSHAKE_BYTES, IDLE_BYTES
-from raftserver.common.net.strangers import Stranger, StrangerMemory
+from raftserver.common.net.strangers import HANDSHAKE_BYTES, IDLE_BYTES, Stranger, StrangerBudget
 from raftserver.etcd.http2 import budgets
 from raftserver.etcd.http2.frames import PREFACE
 from raftserver.etcd.proto import rpc_pb2 as rpc
 from raftserver.node.transport import dialer, protocol, tcp
-from tests.server.common.net.test_handshake_cost import hello_with_empty_names, ordinary_hello
+from tests.server.common.net.test_handshake_limits import hello_with_empty_names, ordinary_hello
 from tests.server.common.net.tls_faults import Certificates, Run
 from tests.server.etcd.api_server import eventually, served
 from tests.server.etcd.wire.test_client_port import START, call
@@ -312,14 +311,14 @@ def test_oversized_handshakes_are_limited_by_their_memory(
 ) -> None:
     monkeypatch.setattr(budgets, "MAX_RUNNING_HANDSHAKES", 100)
     monkeypatch.setattr(tcp, "max_unidentified", lambda: 100)
-    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 10 * HANDSHAKE_BYTES)
-    monkeypatch.setattr(tcp, "MAX_HANDSHAKE_MEMORY_BYTES", 10 * HANDSHAKE_BYTES)
+    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 5 * HANDSHAKE_BYTES)
+    monkeypatch.setattr(tcp, "MAX_STRANGER_BYTES", 5 * HANDSHAKE_BYTES)
     files = certificates["valid"]
     record, length = b"\x16\x03\x03\x00\x04", (100_000).to_bytes(3)
     data = {
         "announced hello": record + b"\x01" + length,
         "announced certificate": ordinary_hello(files) + record + b"\x0b" + length,
-        "large hello": hello_with_empty_names(files, 8_000),
+        "large hello": hello_with_empty_names(files, 6_000),
     }[kind]
 
     async def scenario() -> None:
@@ -338,9 +337,10 @@ def test_oversized_handshakes_are_limited_by_their_memory(
 def test_only_idle_clients_without_a_certificate_count_as_strangers(
     is_verified: bool, kept: int, certificates: Certificates, in_memory: InMemory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(handshake_cost, "HANDSHAKE_BYTES", 0)  # so that a running handshake displaces nobody
-    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 7 * IDLE_BYTES - 1)
+    monkeypatch.setattr(strangers, "HANDSHAKE_BYTES", 0)  # so that a running handshake displaces nobody
     files = certificates["valid"]
+    idle_bytes = IDLE_BYTES + len(ordinary_hello(files, ssl.TLSVersion.TLSv1_3))
+    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 7 * idle_bytes - 1)
 
     async def scenario() -> None:
         async with client_port(files if is_verified else files._replace(trusted_ca=None)) as port:
@@ -356,8 +356,8 @@ def test_a_stranger_is_charged_for_a_large_hello_also_after_its_handshake(
     listening: Port, certificates: Certificates, in_memory: InMemory, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(tcp, "max_unidentified", lambda: 100)
-    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 20 * IDLE_BYTES)
-    monkeypatch.setattr(tcp, "MAX_HANDSHAKE_MEMORY_BYTES", 20 * IDLE_BYTES)
+    monkeypatch.setattr(budgets, "MAX_STRANGER_BYTES", 15 * IDLE_BYTES)
+    monkeypatch.setattr(tcp, "MAX_STRANGER_BYTES", 15 * IDLE_BYTES)
     files = certificates["valid"]
     context = files.load(ssl.PROTOCOL_TLS_CLIENT)
     context.set_alpn_protocols(["h2"] * 1_500)  # Python cannot send names of authorities, and the charge is the same
@@ -374,19 +374,21 @@ def test_a_stranger_is_charged_for_a_large_hello_also_after_its_handshake(
 
 
 def test_a_burst_of_large_hellos_is_bounded_within_one_turn_of_the_event_loop(certificates: Certificates) -> None:
-    hello = hello_with_empty_names(certificates["valid"], 8_000)
+    hello = hello_with_empty_names(certificates["valid"], 6_000)
     context = certificates["valid"].context(ssl.PROTOCOL_TLS_SERVER)
-    memory = StrangerMemory(2 << 20)
+    budget = StrangerBudget(3 * (HANDSHAKE_BYTES + len(hello)))
     connections = []
+    states = []
     with ExitStack() as stack:
         for _ in range(10):
-            stranger = Stranger(memory, stack.enter_context(socket.socket()), FLOODING_HOST)
+            stranger = Stranger(budget, stack.enter_context(socket.socket()), FLOODING_HOST)
             incoming = ssl.MemoryBIO()
             incoming.write(hello)
             connections.append(context.for_socket(None, stranger).wrap_bio(incoming, ssl.MemoryBIO(), server_side=True))
             with pytest.raises(ssl.SSLWantReadError):
                 connections[-1].do_handshake()
-    assert [isinstance(one._sslobj, tls.FreedState) for one in connections] == [True] * 7 + [False] * 3
+            states.append(weakref.ref(connections[-1]._state))
+    assert [state() is None for state in states] == [True] * 7 + [False] * 3
 
 
 def test_many_hellos_may_arrive_in_parts(certificates: Certificates) -> None:

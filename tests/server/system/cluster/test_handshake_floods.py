@@ -5,6 +5,7 @@ import re
 import resource
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 from collections import deque
@@ -17,7 +18,7 @@ import pytest
 
 from raftserver.common.net.tls import TlsFiles
 from tests.server.certificates import Authority
-from tests.server.common.net.test_handshake_cost import hello_with_empty_names, ordinary_hello, records
+from tests.server.common.net.test_handshake_limits import field, hello_with_empty_names, ordinary_hello, records
 from tests.server.common.net.test_tls_memory import LOCALHOST, connect, reset_on_close, secure
 from tests.server.node.transport.test_tcp import free_ports
 from tests.support.sizes import sized
@@ -31,6 +32,22 @@ FLOODING_HOSTS = ("127.0.0.2", "127.0.0.3")
 """One for each port, because the kernel is slow to find a free local port once most are taken."""
 
 
+def der(tag: int, content: bytes) -> bytes:
+    return bytes([tag, 0x82]) + field(content)
+
+
+def padded_certificates(files: TlsFiles) -> bytes:
+    """Return the message of TLS 1.2 with a trusted certificate, which is public, and a costly one up to the limit."""
+    algorithm = bytes.fromhex("300506032b6570")  # Ed25519
+    issuer = der(0x30, der(0x31, bytes.fromhex("30050601000c00") * 4_400))  # empty attributes
+    validity = der(0x30, 2 * b"\x17\x0d250101000000Z")
+    key = der(0x30, algorithm + der(0x03, bytes(33)))
+    signed = der(0x30, b"\x02\x01\x01" + algorithm + issuer + validity + der(0x30, b"") + key)
+    chain = [ssl.PEM_cert_to_DER_cert(files.cert.read_text()), der(0x30, signed + algorithm + der(0x03, bytes(65)))]
+    entries = b"".join(field(certificate, width=3) for certificate in chain)
+    return records(b"\x0b" + field(field(entries, width=3), width=3))
+
+
 def stranger_data(kind: str, files: TlsFiles) -> bytes:
     return {
         "failed": b"GET / HTTP/1.1\r\n\r\n",
@@ -40,6 +57,8 @@ def stranger_data(kind: str, files: TlsFiles) -> bytes:
         "oversized hello": records(b"\x01" + (131_000).to_bytes(3) + bytes(20_000)),
         "oversized certificate": ordinary_hello(files) + records(b"\x0b" + (102_000).to_bytes(3)),
         "many names": hello_with_empty_names(files, 15_500),
+        "the most names": hello_with_empty_names(files, 6_600),
+        "the most certificates": ordinary_hello(files) + padded_certificates(files),
     }[kind]
 
 
@@ -51,6 +70,8 @@ KINDS = [
     "oversized hello",
     "oversized certificate",
     "many names",
+    "the most names",
+    "the most certificates",
 ]
 
 
@@ -123,7 +144,7 @@ def test_a_flood_of_handshakes(
     server.assert_small(", ".join(kinds))
 
 
-@pytest.mark.parametrize("size", sized([15_500], plus=[1_900, 60_000]))
+@pytest.mark.parametrize("size", sized([6_600, 15_500], plus=[1_900, 60_000]))
 def test_large_hellos_that_end_at_the_same_moment(
     size: int, server: FloodedServer, strangers: deque[socket.socket]
 ) -> None:
