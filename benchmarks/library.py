@@ -48,7 +48,8 @@ def main() -> None:
     seconds = parser.parse_args().seconds
     pysyncobj = python_command(COUNTERS / "with_pysyncobj.py")
     commands = {
-        "raftserver, with fsync": [sys.executable, str(COUNTERS / "with_raftserver.py")],
+        "raftserver, with fsync": [sys.executable, str(COUNTERS / "with_raftserver.py"), "plain"],
+        "the same, with request ids": [sys.executable, str(COUNTERS / "with_raftserver.py"), "ids"],
         "PySyncObj, no fsync": [*pysyncobj, "batched"],
         "the same, without batches": [*pysyncobj, "eager"],
     }

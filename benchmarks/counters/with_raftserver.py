@@ -1,8 +1,12 @@
-"""One node of a replicated counter, for benchmarks.library. Arguments: its number, a directory, and all ports."""
+"""One node of a replicated counter, for benchmarks.library.
+
+Arguments: "ids" or "plain", for commands with or without request ids; the node's number; a directory; and all ports.
+"""
 
 import asyncio
 import sys
 import time
+import uuid
 
 from raftserver.node import Node
 
@@ -23,14 +27,14 @@ class Counter:
         self.value = int(snapshot)
 
 
-async def main(number: str, directory: str, *ports: str) -> None:
+async def main(mode: str, number: str, directory: str, *ports: str) -> None:
     """For each line "clients seconds", the leader prints its commands a second; the others print 0."""
     peers = {str(at): f"http://127.0.0.1:{port}" for at, port in enumerate(ports)}
 
     async def client(end: float) -> int:
         done = 0
         while time.monotonic() < end and node.leadership.is_leader:
-            await node.propose(1)
+            await node.propose(1, request_id=str(uuid.uuid4()) if mode == "ids" else None)
             done += 1
         return done
 

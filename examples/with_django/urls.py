@@ -38,8 +38,8 @@ def balances(request: HttpRequest) -> HttpResponse:
 
 
 def failure_response(error: RequestFailedError) -> HttpResponse:
-    status = {Reason.INVALID_COMMAND: 400, Reason.ALREADY_APPLIED: 409}.get(error.reason, 503)
-    return JsonResponse({"error": str(error)}, status=status)
+    statuses = {Reason.INVALID_COMMAND: 400, Reason.ALREADY_APPLIED: 409, Reason.REUSED_REQUEST_ID: 422}
+    return JsonResponse({"error": str(error)}, status=statuses.get(error.reason, 503))
 
 
 def live(request: HttpRequest) -> HttpResponse:

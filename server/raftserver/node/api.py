@@ -324,16 +324,20 @@ class Node(Generic[Machine]):
             command: The command, which must be of the type that the state machine's `apply` method accepts.
             request_id: A unique string of at most 128 bytes, such as a UUID, which makes it safe to retry the command
                 on any node (Raft thesis, section 6.3). If the cluster has already applied a command with this id, the
-                call returns the original result instead of applying the command again. The cluster remembers only the
-                most recent ids; `Limits.request_ids` sets how many.
+                call returns the original result instead of applying the command again. An id is remembered for at least
+                five request timeouts, and for as long as it is among the last `Limits.request_ids`.
 
         Raises:
-            RequestRefusedError: This call had no effect, for example because the command is of the wrong type.
+            RequestRefusedError: This call had no effect, for example because the command is of the wrong type, or
+                because another command has used its `request_id`. An earlier attempt's outcome remains unknown.
             OutcomeUnknownError: The command may or may not have been applied. Retry with the same `request_id`, or call
                 `read` on this node to find out.
             AlreadyAppliedError: This `request_id` was already applied, but its result was not stored.
         """
-        result = await self.driver.propose(command, request_id)
+        outcome = self.driver.propose(command, request_id)
+        if outcome.done():  # a retry that this node answers alone does not show that the node is ready
+            return outcome.result()
+        result = await outcome
         self.readiness.on_served()
         return result
 

@@ -19,7 +19,7 @@ from raftserver.node.bootstrap import peer_urls
 from raftserver.node.configuration import initial_members
 from raftserver.node.driver.driver import Driver
 from raftserver.node.errors import DiskError, Reason, RequestRefusedError, StateMachineError
-from raftserver.node.records import Sessions
+from raftserver.node.records import SessionsWithDigests
 from raftserver.node.replica import encoded_header, split_snapshot
 from raftserver.node.storage.data_dir import RESTORED_INDEX, Members
 from raftserver.node.storage.files import SYSTEM_CALLS, TEMPORARY_SUFFIX, File, Files, SystemCalls
@@ -140,8 +140,8 @@ def restore_backup(
             header, state = split_snapshot(verified_snapshot(backup))
         except MalformedInputError as error:
             raise DiskError(f"{file} is damaged: {error}") from error
-        new_header = encoded_header(Sessions(RESTORED_INDEX, (), requests=header.requests))
-        restore_directory(Path(data_dir), chain((new_header,), state), members_of, system)
+        new_header = SessionsWithDigests(RESTORED_INDEX, (), requests=header.requests, digests=header.digests)
+        restore_directory(Path(data_dir), chain((encoded_header(new_header.as_stored()),), state), members_of, system)
 
 
 def verified_snapshot(backup: File) -> Iterator[bytes]:

@@ -65,6 +65,7 @@ class Reason(enum.Enum):
 
     # The request had no effect
     INVALID_COMMAND = "invalid command"
+    REUSED_REQUEST_ID = "another command was applied with this request id"
     TOO_MANY_REQUESTS = "too many requests are waiting"
     WRONG_LOOP = "the node belongs to another event loop"
     DIVERGED = "the node's copy of the state has diverged"
@@ -102,7 +103,11 @@ class RequestFailedError(RaftError):
 
 
 class RequestRefusedError(RequestFailedError):
-    """The request was refused. It has not taken effect and never will."""
+    """This call was refused. It has not taken effect and never will, although an earlier attempt may have."""
+
+
+class ReusedIdError(RequestRefusedError):
+    """The refusal of a reused request id. Its own class tells it apart from an error that a state machine returns."""
 
 
 class OutcomeUnknownError(RequestFailedError):

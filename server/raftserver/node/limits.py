@@ -35,7 +35,9 @@ class Limits(NamedTuple):
     - `proposed_batches`: how many batches this node may propose before it must wait for one to be applied.
     - `waiting_requests`: how many writes may be queued. The same limit applies separately to reads.
     - `waiting_bytes`: the maximum total size of the queued writes.
-    - `request_ids`: how many request ids the cluster remembers, to recognize retries. Use the same value on all nodes.
+    - `request_ids`: how many of the latest request ids the cluster remembers at any age, to recognize retries.
+    - `extra_request_ids`: how many more ids it may keep, so that each is remembered for five request timeouts. Beyond
+      that, commands with new ids wait. Use the same values for both limits on all nodes.
 
     Replication:
 
@@ -74,3 +76,4 @@ class Limits(NamedTuple):
     retained_bytes: int = 256 << 20
     request_ids: int = 100_000
     unapplied_bytes: int = 128 << 20
+    extra_request_ids: int = 2_000_000

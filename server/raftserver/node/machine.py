@@ -284,7 +284,7 @@ class CommandEncoder:
     """Encodes commands of a given type, and refuses any command that would not reach the state machine unchanged."""
 
     def __init__(self, command_type: Any) -> None:
-        self._decode = msgspec.msgpack.Decoder(command_type).decode
+        self.decode = msgspec.msgpack.Decoder(command_type).decode
         self._type = schema_of(command_type)
 
     def encode(self, command: object) -> msgspec.Raw:
@@ -297,7 +297,7 @@ class CommandEncoder:
             if len(encoded) > MAX_COMMAND_BYTES:
                 raise refusal(command, f"it has {len(encoded):,} bytes: expected at most {MAX_COMMAND_BYTES:,}")
             require_shallow(encoded)
-            decoded = self._decode(encoded)
+            decoded = self.decode(encoded)
         except RecursionError:
             raise refusal(command, f"it is nested too deeply: expected at most {MAX_DEPTH} levels") from None
         except (msgspec.MsgspecError, TypeError, ValueError, OverflowError) as error:

@@ -47,6 +47,11 @@ class Batch(NodeRecord, Generic[Command], frozen=True):
     commands: tuple[Command, ...]
 
 
+LEADER_SETS_WINDOW = -1
+"""A key of `request_ids` that is no command's position, and says that the sender lets the leader change the `window`.
+Version 0.3.0 ignores this key, but would stop at a new field, and would not recognize a changed batch as its own."""
+
+
 class BatchWithIds(Batch[Command], Generic[Command], frozen=True, tag="Batch"):
     """A batch that also carries request ids, keyed by command position. Any `Batch` can be decoded as this type.
 
@@ -55,6 +60,10 @@ class BatchWithIds(Batch[Command], Generic[Command], frozen=True, tag="Batch"):
 
     request_ids: dict[int, str] = {}
     window: Annotated[int, msgspec.Meta(ge=0)] = 0
+
+    @property
+    def id_count(self) -> int:
+        return len(self.request_ids) - (LEADER_SETS_WINDOW in self.request_ids)
 
     def as_sent(self) -> Batch[Command]:
         return self if self.request_ids else Batch(self.origin, self.incarnation, self.sequence, self.commands)
@@ -97,6 +106,15 @@ class Sessions(NodeRecord, frozen=True):
     last_change: int = 0
     cluster_id: int | None = None
     requests: tuple[tuple[str, bytes | None], ...] = ()
+
+
+class SessionsWithDigests(Sessions, frozen=True, tag="Sessions"):
+    """A header with a digest of each command in `requests`. Any `Sessions` can be decoded as this type."""
+
+    digests: bytes = b""
+
+    def as_stored(self) -> Sessions:
+        return self if any(self.digests) else Sessions(*msgspec.structs.astuple(self)[:-1])
 
 
 # The comparison of replicas: see `raftserver.node.driver.replica_comparison`
@@ -174,6 +192,7 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
         seen_peers: The servers that have ever connected to the sender, and may therefore have a state.
         learner_rate: If the sender leads and a future voter lags, the bytes and the entries that this learner receives
             per second. The receiver throttles its writes accordingly.
+        request_timeout: The sender's `Timing.request_timeout`, from which follows how long request ids must be kept.
     """
 
     replica: tuple[int, int]
@@ -188,6 +207,7 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
     disputes: tuple[ReplicaDispute, ...] = ()
     seen_peers: frozenset[int] = frozenset()
     learner_rate: tuple[float, float] | None = None
+    request_timeout: float = 0.0
 
 
 decode_comparison_point = decoder(ComparisonPoint, "invalid comparison point")
@@ -196,4 +216,4 @@ decode_envelope_with_ids = decoder(BatchWithIds[msgspec.Raw], "invalid batch")
 decode_cluster_id = decoder(ClusterId, "invalid cluster id")
 decode_member_change = decoder(MemberChange, "invalid membership change")
 decode_voters_change = decoder(VotersChange, "invalid change of the voters")
-decode_sessions = decoder(Sessions, "invalid snapshot: expected a Sessions record first")
+decode_sessions = decoder(SessionsWithDigests, "invalid snapshot: expected a Sessions record first")

@@ -7,7 +7,6 @@ client sends a command twice, the duplicate is recognized by its request id, if 
 
 import reprlib
 from asyncio import CancelledError
-from collections import OrderedDict
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cached_property
@@ -18,11 +17,11 @@ from msgspec import inspect as schema
 from msgspec.structs import replace
 
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
-from raftserver.common.codec import ENCODER, decoder, require_shallow
+from raftserver.common.codec import ENCODER, decoder
 from raftserver.common.time_slicing import Steps, result_of, split
 from raftserver.node.checksums import ResultChecksum
 from raftserver.node.disk_machine import OnDisk
-from raftserver.node.errors import AlreadyAppliedError, DiskError, Reason, RequestRefusedError, StateMachineError
+from raftserver.node.errors import DiskError, StateMachineError
 from raftserver.node.machine import (
     InOneStep,
     SteppedMachine,
@@ -40,6 +39,7 @@ from raftserver.node.records import (
     ChecksumKind,
     Member,
     Sessions,
+    SessionsWithDigests,
     decode_cluster_id,
     decode_comparison_point,
     decode_envelope,
@@ -47,6 +47,7 @@ from raftserver.node.records import (
     decode_member_change,
     decode_sessions,
 )
+from raftserver.node.request_ids import AppliedRequests
 
 MAX_INCARNATION_INCREASE = 2**32
 """The largest increase of a server's incarnation between two batches. Other batches are ignored, because an invalid one
@@ -65,55 +66,6 @@ ENVELOPE_SCHEMA = schema_of(BatchWithIds[msgspec.Raw])
 
 NewMachine = Callable[[], Any]
 """A factory that returns a `StateMachine` or a `SteppedMachine` in its initial state."""
-
-MAX_REQUEST_ID_BYTES = 128
-
-MAX_RESULT_BYTES = 1 << 10
-"""The largest encoded result that is stored for retries. Every node keeps these results in memory and in snapshots."""
-
-
-def valid_request_id(request_id: object) -> str:
-    """Return a request id as a plain string. Raises RequestRefusedError unless it can be stored."""
-    with suppress(UnicodeError):
-        if isinstance(request_id, str) and 0 < len(request_id.encode()) <= MAX_REQUEST_ID_BYTES:
-            return request_id.encode().decode()  # msgspec does not encode subclasses
-    raise RequestRefusedError(
-        Reason.INVALID_COMMAND, f"request_id {request_id!r:.60}: expected a string of 1 to {MAX_REQUEST_ID_BYTES} bytes"
-    )
-
-
-class AppliedRequests:
-    """The latest request ids with their results, so that a retry is not applied again (thesis 6.3).
-
-    Results are kept encoded, so a node that got a snapshot gives the same answers.
-
-    Attributes:
-        results: The encoded results by request id, oldest first. A result is stored as None if it is too large, is
-            nested too deeply, or would not decode to the same value.
-    """
-
-    def __init__(self, result_type: Any) -> None:
-        self.results: OrderedDict[str, bytes | None] = OrderedDict()
-        self._decode = msgspec.msgpack.Decoder(result_type).decode
-
-    def add(self, request_id: str, result: object, window: int) -> None:
-        """Keep a result, and forget all but the last `window` requests."""
-        self.results[request_id] = None
-        with suppress(Exception):  # a result may be any object, and its comparison may raise, too
-            encoded = ENCODER.encode(result)
-            if len(encoded) <= MAX_RESULT_BYTES and self._decode(encoded) == result:
-                require_shallow(encoded)
-                self.results[request_id] = encoded
-        while len(self.results) > window:
-            self.results.popitem(last=False)
-
-    def answer_to_retry(self, request_id: str) -> Any:
-        """Return the stored result of an applied request, or an AlreadyAppliedError if the result was not stored."""
-        encoded = self.results[request_id]
-        if encoded is not None:
-            with suppress(Exception):  # another version of the machine may have written it
-                return self._decode(encoded)
-        return AlreadyAppliedError(Reason.ALREADY_APPLIED, f"request_id {request_id!r}")
 
 
 class Applied(NamedTuple):
@@ -147,7 +99,7 @@ class Replica:
         """The index of the last log entry that changed `members`."""
         self.cluster_id: int | None = None
         """The cluster's random id. None until it is applied, and in clusters that an earlier version bootstrapped."""
-        self.requests = AppliedRequests(result_type_of(self.machine))
+        self.requests = AppliedRequests(self.stepped.command_type, result_type_of(self.machine))
         self.offers_hash = callable(getattr(self.machine, "state_hash", None))
         self.comparison_version = str(getattr(self.machine, "comparison_version", ""))
         self.has_unchecked_commands = False
@@ -282,9 +234,11 @@ class Replica:
         results = []
         for position, command in enumerate(batch.commands):
             request_id = batch.request_ids.get(position)
-            if request_id is not None and request_id in self.requests.results:
-                results.append(self.requests.answer_to_retry(request_id))
-                continue
+            if request_id is not None:
+                if record := self.requests.records.get(request_id):
+                    results.append(self.requests.answer(request_id, record, command))
+                    continue
+                digest = self.requests.digest(command)  # before the machine can change the command
             try:
                 # The retry of a request may come to any node, so all of them need the result.
                 result = yield from self.stepped.apply_in_steps(command, is_awaited or request_id is not None)
@@ -292,7 +246,7 @@ class Replica:
                 doing = f"apply {reprlib.repr(command)} in entry {self.applied_index + 1}"
                 raise failure(self.machine, doing, error) from error
             if request_id is not None:
-                self.requests.add(request_id, result, batch.window)
+                self.requests.add(request_id, digest, result, batch.window)
             if self._compares_results and type(result) in self.results.plain_types:
                 self.results.batch.append(result)
             elif self._compares_results:
@@ -319,10 +273,11 @@ class Replica:
         """Return the encoded state in pieces, which stay valid if the replica changes. Requires `may_snapshot`."""
         sessions = tuple((origin, *number) for origin, number in self.sessions.items())
         members = tuple(self.members.values())
-        requests = tuple(self.requests.results.items())
-        header = Sessions(self.applied_index, sessions, members, self.last_change, self.cluster_id, requests)
+        header = self.requests.saving(
+            Sessions(self.applied_index, sessions, members, self.last_change, self.cluster_id)
+        )
         with snapshot_errors(self.machine):
-            return joined(self.machine, encoded_header(header), self.stepped.snapshot_in_pieces())
+            return joined(self.machine, header, self.stepped.snapshot_in_pieces())
 
 
 @contextmanager
@@ -336,9 +291,9 @@ def snapshot_errors(machine: object) -> Iterator[None]:
         raise failure(machine, "snapshot", error) from error
 
 
-def joined(machine: object, header: bytes, pieces: Iterator[bytes]) -> Generator[bytes, None, None]:
+def joined(machine: object, header: Callable[[], Sessions], pieces: Iterator[bytes]) -> Generator[bytes, None, None]:
     try:
-        yield header
+        yield encoded_header(header())
         with snapshot_errors(machine):
             yield from pieces
     finally:
@@ -351,7 +306,7 @@ def encoded_header(header: Sessions) -> bytes:
     return len(record).to_bytes(LENGTH_BYTES) + record
 
 
-def split_snapshot(pieces: Iterable[bytes]) -> tuple[Sessions, Iterator[bytes]]:
+def split_snapshot(pieces: Iterable[bytes]) -> tuple[SessionsWithDigests, Iterator[bytes]]:
     """Return the header of a snapshot, and the pieces of its state machine. Raises MalformedInputError."""
     length, rest = split(pieces, LENGTH_BYTES)
     record, rest = split(rest, int.from_bytes(length))
@@ -378,6 +333,6 @@ def from_snapshot(pieces: Iterable[bytes], new_machine: NewMachine) -> Replica:
     replica.members = {member.number: member for member in first.members}
     replica.last_change = first.last_change
     replica.cluster_id = first.cluster_id
-    replica.requests.results.update(first.requests)
+    replica.requests.load(first)
     replica.results.skip()  # the snapshot may contain commands since the last comparison point
     return replica

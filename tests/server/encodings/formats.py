@@ -23,6 +23,7 @@ from raftserver.node.disk_machine import MachineThread, OnDisk
 from raftserver.node.machine import CommandEncoder
 from raftserver.node.records import BatchWithIds, Checksum, ChecksumKind, ReplicaDispute, ReplicaDivergence
 from raftserver.node.replica import Replica
+from raftserver.node.request_ids import NO_DIGEST
 from raftserver.node.storage import data_dir, wal
 from raftserver.node.storage.files import SYSTEM_CALLS, Files, SystemCalls
 from raftserver.node.transport import protocol
@@ -38,9 +39,19 @@ DIVERGENCE = ReplicaDivergence(1, ChecksumKind.STATE, "outvoted")
 
 
 def make_replica() -> Replica:
+    """Return a replica whose request id has no digest, as after a snapshot of version 0.3.0."""
     replica = Replica(Items)
-    replica.apply(1, ENCODER.encode(BatchWithIds(0, 1, 1, ("x", "y"), {0: "request"}, 10)))
+    replica.apply(1, ENCODER.encode(BatchWithIds(0, 1, 1, ("x", "y"))))
+    replica.requests.add("request", NO_DIGEST, None, window=10)
     return replica
+
+
+def snapshot_digests() -> bytes:
+    """Return a snapshot with digests. If they changed, an upgraded node would refuse retries as other commands."""
+    replica = Replica(Items)
+    commands = ("x", {"b": 1, "a": [2.5]}, {2: "b", 1: ["a"]})
+    replica.apply(1, ENCODER.encode(BatchWithIds(0, 1, 1, commands, dict(enumerate("abc")), 10)))
+    return b"".join(replica.to_snapshot())
 
 
 def make_store() -> StoreMachine:
@@ -72,6 +83,7 @@ def record_log_contents() -> dict[str, str]:
         **encode_records(*kinds, Write),
         "store commands": describe_type(type_info(Write)),
         "user commands": show(encode_user_commands()),
+        "snapshot with digests": show(snapshot_digests()),
         "snapshot of a disk machine": show(snapshot_disk_machine()),
     }
 
@@ -131,7 +143,9 @@ async def fill_data_directory(directory: Path) -> None:
 
 def record_library_backup(directory: Path) -> dict[str, str]:
     write_backup(Files(SYSTEM_CALLS), directory / "backup", make_replica().to_snapshot())
-    return encode_records(records.Sessions) | {"file backup": show((directory / "backup").read_bytes())}
+    return encode_records(records.Sessions, records.SessionsWithDigests) | {
+        "file backup": show((directory / "backup").read_bytes())
+    }
 
 
 def record_store_snapshot(_: Path) -> dict[str, str]:

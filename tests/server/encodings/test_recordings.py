@@ -104,7 +104,7 @@ def extract_files(recording: Path, directory: Path) -> None:
 
 def check_snapshot(disk: DataDir) -> None:
     replica = from_snapshot(disk.read_snapshot(disk.durable.log.snapshot.content), Items)
-    assert (replica.machine.items, list(replica.requests.results)) == (["x", "y"], ["request"])
+    assert (replica.machine.items, list(replica.requests.records)) == (["x", "y"], ["request"])
 
 
 @for_each_version("data-directory")

@@ -274,12 +274,9 @@ async def test_a_retry_gets_the_first_result_at_any_node_also_after_a_snapshot(c
 
 
 @with_cluster("a")
-async def test_request_ids_are_remembered_within_the_window(cluster: Cluster) -> None:
-    async with await cluster.start("a", limits=Limits(request_ids=3)) as node:
-        assert [await node.propose(Add(1), request_id=id) for id in "abcabcd"] == [1, 2, 3, 1, 2, 3, 4]
-    node = await cluster.start("a")  # the log, not the options, tells which ones were forgotten
-    assert [await node.propose(Add(1), request_id=id) for id in "ba"] == [2, 5]
-    assert await node.propose(Add(1), request_id=type("Id", (str,), {})("a")) == 5
+async def test_a_request_id_is_any_short_string(cluster: Cluster) -> None:
+    node = await cluster.start("a")
+    assert [await node.propose(Add(1), request_id=id) for id in ("a", type("Id", (str,), {})("a"))] == [1, 1]
     for invalid in ("", 7, b"bytes", "x" * 129, "\ud800"):
         with pytest.raises(RequestRefusedError, match="expected a string of 1 to 128 bytes"):
             await node.propose(Add(1), request_id=invalid)

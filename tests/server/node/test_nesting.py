@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from raftserver.common.codec import ENCODER, MAX_DEPTH, require_shallow
 from raftserver.node import RequestRefusedError
 from raftserver.node.machine import CommandEncoder
-from raftserver.node.replica import AppliedRequests
+from raftserver.node.request_ids import NO_DIGEST, AppliedRequests
 
 
 @dataclass
@@ -50,10 +50,10 @@ def test_a_command_may_be_exactly_as_deep_as_the_limit(command_type: Any, comman
 
 
 def test_a_deeper_result_is_not_kept_for_a_retry() -> None:
-    applied = AppliedRequests(Any)
+    applied = AppliedRequests(Any, Any)
     for depth in (MAX_DEPTH, MAX_DEPTH + 1):
-        applied.add(str(depth), nested(lambda inner: [inner], depth), window=2)
-    assert [result is not None for result in applied.results.values()] == [True, False]
+        applied.add(str(depth), NO_DIGEST, nested(lambda inner: [inner], depth), window=2)
+    assert [record != NO_DIGEST for record in applied.records.values()] == [True, False]
 
 
 LOOKS_NESTED = b"\x91"

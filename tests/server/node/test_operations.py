@@ -11,7 +11,14 @@ from prometheus_client import CollectorRegistry
 
 from examples.replicated_sqlite import Database
 from raftserver.etcd.server.process import in_etcd_words
-from raftserver.node import ConfigurationError, DiskError, Node, OutcomeUnknownError, restore_backup
+from raftserver.node import (
+    ConfigurationError,
+    DiskError,
+    Node,
+    OutcomeUnknownError,
+    RequestRefusedError,
+    restore_backup,
+)
 from raftserver.node.metrics import NodeCollector
 from tests.conftest import ROOT
 from tests.server.node.test_api import Add, Cluster, Superstitious, until, with_cluster
@@ -73,6 +80,8 @@ async def test_a_backup_begins_a_new_cluster_that_knows_the_request_ids(cluster:
     restore_as(cluster, "cde", cluster.directory / "backup")
     c, d = [await cluster.start(name) for name in "cd"]
     assert await c.propose(Add(5), request_id="five") == 5
+    with pytest.raises(RequestRefusedError, match="another command was applied with this request id"):
+        await c.propose(Add(6), request_id="five")
     assert await d.propose(Add(1)) == 6
     assert c.cluster_id != a.cluster_id
 

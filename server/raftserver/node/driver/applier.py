@@ -95,6 +95,8 @@ class Applier:
             return f"snapshots fail, and the node will stop when its log is full: {self._snapshotter.error}"
         if self.is_overloaded:
             return f"new entries wait for {'a snapshot' if self.is_log_full else 'the state machine'}"
+        if self.replica.requests.young >= self._limits.request_ids + self._limits.extra_request_ids:
+            return "commands with new request ids wait until older ids expire; see `Limits.extra_request_ids`"
         return self.hash_error and f"state_hash fails, so this node's state is not compared: {self.hash_error}"
 
     @property

@@ -34,8 +34,9 @@ from raftserver.node.driver.interfaces import Disk, Transport
 from raftserver.node.driver.learner_throttle import CatchUpThrottle
 from raftserver.node.driver.message_checks import MessageFilter, adds_writes, is_stale_transfer, require_no_lost_entries
 from raftserver.node.driver.pending_changes import PendingChanges, change_in
-from raftserver.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
+from raftserver.node.driver.pending_requests import PendingReads, PendingWrites, answer, first_read_id
 from raftserver.node.driver.replica_comparison import ReplicaComparison
+from raftserver.node.driver.request_window import RequestWindow
 from raftserver.node.driver.shared_entries import with_plain_entries, with_shared_entries
 from raftserver.node.driver.snapshotter import Snapshotter, replica_from_disk, state_from_disk
 from raftserver.node.driver.timers import LoopTimers
@@ -53,7 +54,8 @@ from raftserver.node.limits import Limits, Timing
 from raftserver.node.machine import CommandEncoder
 from raftserver.node.membership import MembershipView, is_current, membership_view_of, needless_guests
 from raftserver.node.records import ClusterId, Member, ReplicaReport
-from raftserver.node.replica import NO_BATCH, NewMachine, Replica, valid_request_id
+from raftserver.node.replica import NO_BATCH, NewMachine, Replica
+from raftserver.node.request_ids import valid_request_id
 
 RECONNECT_ELECTION_TIMEOUTS = 2
 """For how many election timeouts a leader keeps the log entries that a disconnected follower still needs."""
@@ -136,6 +138,7 @@ class Driver:
         # The state machine
         self._snapshotter = Snapshotter(disk, timing, limits, replica)
         self.applier = self._new_applier(replica)
+        self._window = RequestWindow(self.applier, timing, limits)
         self.comparison = ReplicaComparison(server, self.applier, disk, transport, timing)
         self.membership_view = self._view_of(self.state.log.configuration_at(self.state.commit_index))
 
@@ -167,10 +170,16 @@ class Driver:
     def propose(self, command: object, request_id: str | None = None) -> asyncio.Future[Any]:
         """Replicate a command; the future gets its result when this server has applied it: see `Node.propose`."""
         self.require_serving()
+        encoded = self._commands.encode(command)
         if request_id is not None:
             request_id = valid_request_id(request_id)
+            requests = self.applier.replica.requests
+            if record := requests.records.get(request_id):  # a full queue must not refuse a command that is applied
+                future: asyncio.Future[Any] = self._loop.create_future()
+                answer(future, requests.answer(request_id, record, self._commands.decode(encoded)))
+                return future
         self._wakeup.set()
-        return self._writes.add(self._commands.encode(command), request_id)
+        return self._writes.add(encoded, request_id)
 
     async def confirm_read(self, is_health_check: bool = False) -> None:
         """Wait until this server has applied all writes acknowledged before the call (ReadIndex, thesis 6.4).
@@ -305,6 +314,7 @@ class Driver:
     def receive_report(self, sender: int, report: ReplicaReport) -> None:
         require_no_lost_entries(self.state, sender, report)
         self.comparison.on_report(sender, report)
+        self._window.peer_timeouts[sender] = report.request_timeout
         if sender == self.state.leader_id:
             self.throttle.on_leader_report(report.learner_rate, self.state.log)
 
@@ -470,6 +480,7 @@ class Driver:
                 return
             if self._is_stale_change(input) or is_stale_transfer(input, before.log, self.raft.first_configuration):
                 return
+            input = self._window.adjusted(input, before)
             step = self.raft.step(before, input)
             self.require(before, step)
         except core.MalformedInputError as error:
@@ -522,7 +533,7 @@ class Driver:
             self._step(core.ReadRequest(request_id))
 
     def _propose_next_batch(self) -> None:
-        if content := self._writes.next_batch(self.throttle.admit):
+        if content := self._writes.next_batch(self.throttle.admit, self.replica.requests):
             self._propose(content)
         self._batch_timer.set(self._writes.next_batch_at)
         if self.is_leader and not self.throttle.holds_writes and (point := self.comparison.next_point()):
@@ -583,6 +594,7 @@ class Driver:
 
     def tick(self) -> None:
         """Handle timeouts; called about once a heartbeat interval."""
+        self._window.on_tick(self._loop.time(), self.membership_view.members)
         self._writes.expire()
         self._reads.expire()
         self.disk.sync_commit()

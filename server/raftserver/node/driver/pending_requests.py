@@ -12,10 +12,11 @@ import msgspec
 
 from raftimpl.message_filter import ReadIds
 from raftserver.common.codec import ENCODER
-from raftserver.node.errors import AlreadyAppliedError, OutcomeUnknownError, Reason, RequestRefusedError
+from raftserver.node.errors import AlreadyAppliedError, OutcomeUnknownError, Reason, RequestRefusedError, ReusedIdError
 from raftserver.node.limits import Limits, Timing
-from raftserver.node.records import BatchWithIds
+from raftserver.node.records import LEADER_SETS_WINDOW, BatchWithIds
 from raftserver.node.replica import MAX_INCARNATION_INCREASE, Applied, BatchNumber
+from raftserver.node.request_ids import AppliedRequests
 
 
 class ClientWrite(NamedTuple):
@@ -34,12 +35,15 @@ class ClientWrite(NamedTuple):
 class ProposedBatch(NamedTuple):
     """A batch that has been proposed but not yet applied. `content` is the content of its log entry.
 
+    The leader may change the window of request ids at the end of the content, but not the `fixed_start` before it.
     The `on_decided` callbacks run when the batch is applied, or when it can no longer be applied.
     """
 
     sequence: int
     writes: tuple[ClientWrite, ...]
     content: bytes
+    fixed_start: bytes
+    id_count: int
     on_decided: list[Callable[[], None]]
 
     @property
@@ -114,32 +118,44 @@ class PendingWrites:
             return None
         return self._last_batch_at + self._timing.batch_interval if self.proposed else -math.inf
 
-    def next_batch(self, admit: Callable[[int, float], bool]) -> bytes | None:
+    def next_batch(self, admit: Callable[[int, float], bool], applied: AppliedRequests) -> bytes | None:
         """Return the content of the next entry to propose; None if there is none now.
 
         `admit` receives each write's size and the seconds that it has waited. A write that is not admitted keeps its
-        place in the queue. Later writes may overtake it, because all queued writes are concurrent.
+        place in the queue. Later writes may overtake it, because all queued writes are concurrent. A write with
+        a new request id waits in the same way while the `applied` requests have no room for it.
         """
         due = self.next_batch_at
         if due is None or due > self._loop.time():
             return None
         self._expire_queued()  # after a pause of the process, the timer may not have run yet
         writes: list[ClientWrite] = []
-        held = self._fill_batch(writes, admit, start=0)
+        kept_ids = applied.young + sum(batch.id_count for batch in self.proposed)
+        room = self._limits.request_ids + self._limits.extra_request_ids - kept_ids
+        latest_deadline = self._loop.time() + self._timing.request_timeout
+
+        def take(write: ClientWrite) -> bool:
+            nonlocal room
+            needs_room = write.request_id is not None and (room > 0 or write.request_id not in applied.records)
+            if (needs_room and room <= 0) or not admit(write.size, latest_deadline - write.deadline):
+                return False
+            room -= needs_room
+            return True
+
+        held = self._fill_batch(writes, take, start=0)
         if held == self._limits.batch_requests:
             # Trying every write each time would be too slow, but a new small one, such as a lease renewal, must pass.
-            self._fill_batch(writes, admit, start=max(held, len(self._queued) - held))
+            self._fill_batch(writes, take, start=max(held, len(self._queued) - held))
         if not writes:
             self._is_held = held > 0
             return None
         self._last_batch_at = self._loop.time()
-        return self._add_batch(writes)
+        return self._add_batch(writes, kept_ids)
 
-    def _fill_batch(self, writes: list[ClientWrite], admit: Callable[[int, float], bool], start: int) -> int:
+    def _fill_batch(self, writes: list[ClientWrite], take: Callable[[ClientWrite], bool], start: int) -> int:
         """Move admitted writes from position `start` of the queue to `writes`. Return how many were held instead."""
         held: list[ClientWrite] = []
         size = sum(write.size for write in writes)
-        latest_deadline = self._loop.time() + self._timing.request_timeout
         self._queued.rotate(-start)
         for _ in range(len(self._queued) - start):
             if max(len(writes), len(held)) >= self._limits.batch_requests or size >= self._limits.batch_bytes:
@@ -147,7 +163,7 @@ class PendingWrites:
             write = self._pop()
             if write.future.done():  # it was abandoned
                 continue
-            if admit(write.size, latest_deadline - write.deadline):
+            if take(write):
                 writes.append(write)
                 size += write.size
             else:
@@ -156,13 +172,17 @@ class PendingWrites:
         self._queued.rotate(start)
         return len(held)
 
-    def _add_batch(self, writes: list[ClientWrite]) -> bytes:
+    def _add_batch(self, writes: list[ClientWrite], kept_ids: int = 0) -> bytes:
         self._sequence += 1
         commands = tuple(write.command for write in writes)
         ids = {position: write.request_id for position, write in enumerate(writes) if write.request_id is not None}
-        batch = BatchWithIds(self.origin, self._incarnation, self._sequence, commands, ids, self._limits.request_ids)
+        window = max(self._limits.request_ids, kept_ids + len(ids))  # a leader of version 0.3.0 keeps this estimate
+        if ids:
+            ids[LEADER_SETS_WINDOW] = ""
+        batch = BatchWithIds(self.origin, self._incarnation, self._sequence, commands, ids, window)
         content = ENCODER.encode(batch.as_sent())
-        self.proposed.append(ProposedBatch(self._sequence, tuple(writes), content, []))
+        fixed_start = content.removesuffix(ENCODER.encode(window)) if ids else content
+        self.proposed.append(ProposedBatch(self._sequence, tuple(writes), content, fixed_start, batch.id_count, []))
         self._proposed_count += len(writes)
         return content
 
@@ -186,7 +206,7 @@ class PendingWrites:
     def on_committed(self, content: bytes | None) -> bool:
         """Note that a log entry is committed; return whether clients of this server wait for its results."""
         for batch in self.proposed:
-            if batch.content == content:
+            if content and content.startswith(batch.fixed_start):
                 self._committed_sequence = max(self._committed_sequence, batch.sequence)
                 return True
         return False
@@ -196,14 +216,10 @@ class PendingWrites:
         if applied.origin != self.origin or applied.is_repeated:
             return
         overtaken = self._take_up_to((applied.incarnation, applied.sequence))
-        if overtaken and overtaken[-1].content == content:
+        if overtaken and content and content.startswith(overtaken[-1].fixed_start):
             for write, result in zip(overtaken.pop().writes, applied.results, strict=True):
-                if write.future.done():
-                    continue
-                if isinstance(result, AlreadyAppliedError):
-                    write.future.set_exception(result)
-                else:
-                    write.future.set_result(result)
+                if not write.future.done():
+                    answer(write.future, result)
         if overtaken:
             self._put_back([write for batch in overtaken for write in batch.writes])
             # The writes that the throttle holds may be older than these, and must expire first.
@@ -340,6 +356,13 @@ class PendingReads(ReadIds):
     def refuse_all(self, reason: Reason, detail: str) -> None:
         refuse((read.future for read in self._waiting), reason, detail)
         self._waiting.clear()
+
+
+def answer(future: Future[Any], result: object) -> None:
+    if isinstance(result, (AlreadyAppliedError, ReusedIdError)):
+        future.set_exception(result)
+    else:
+        future.set_result(result)
 
 
 def refuse(futures: Iterable[Future[Any]], reason: Reason, detail: str = "") -> None:

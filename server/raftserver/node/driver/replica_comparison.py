@@ -208,6 +208,7 @@ class ReplicaComparison:
             disputes=self._disk.disputes,
             seen_peers=self._disk.seen_peers,
             learner_rate=self._learner_rate,
+            request_timeout=self._timing.request_timeout,
         )
         self._transport.send_report(peer, report)
         self._informed.add(peer)

@@ -10,9 +10,11 @@ from raftserver.node.driver.pending_requests import PendingWrites
 from raftserver.node.errors import OutcomeUnknownError
 from raftserver.node.limits import Limits, Timing
 from raftserver.node.replica import NO_BATCH
+from raftserver.node.request_ids import AppliedRequests
 
 SMALL = Raw(ENCODER.encode("renew a lease"))
 LARGE = Raw(ENCODER.encode(bytes(1000)))
+NO_IDS = AppliedRequests(str, None)
 TIMING = Timing(batch_interval=0)
 
 
@@ -31,8 +33,8 @@ def test_a_small_write_overtakes_any_number_of_held_ones_and_they_keep_their_ord
         large = [writes.add(LARGE) for _ in range(count)]
         small = writes.add(SMALL)
         large.append(writes.add(LARGE))
-        assert writes.next_batch(admit_small)
-        while writes.next_batch(lambda *_: True):
+        assert writes.next_batch(admit_small, NO_IDS)
+        while writes.next_batch(lambda *_: True, NO_IDS):
             pass
         assert [write.future for batch in writes.proposed for write in batch.writes] == [small, *large]
 
@@ -42,9 +44,9 @@ def test_a_held_write_expires_on_time_when_a_newer_write_returns_to_the_queue() 
     held = writes.add(LARGE)
     loop.time = lambda: 1.0
     lost = writes.add(SMALL)
-    writes.next_batch(admit_small)
+    writes.next_batch(admit_small, NO_IDS)
     writes.add(SMALL)
-    content = writes.next_batch(admit_small)
+    content = writes.next_batch(admit_small, NO_IDS)
     sequence = writes.proposed[-1].sequence
     writes.on_applied(Mock(origin=0, incarnation=1, sequence=sequence, is_repeated=False, results=[None]), content)
 

@@ -1,0 +1,89 @@
+"""Decide how many request ids the replicas keep, so that none is forgotten while a client may still retry it.
+
+Replicas have no common clock, so each batch states a `window`: the number of ids to keep. Only the leader knows how
+many ids precede a batch in the log, so it sets the window when it appends the batch. The table stays bounded because
+each node holds back its own new ids while there is no room for them.
+"""
+
+from collections import deque
+from collections.abc import Collection
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftserver.common.codec import ENCODER
+from raftserver.node.driver.applier import Applier
+from raftserver.node.limits import Limits, Timing
+from raftserver.node.records import LEADER_SETS_WINDOW, decode_envelope_with_ids
+
+RETENTION_REQUEST_TIMEOUTS = 5
+"""For how many request timeouts an id is young. A client learns of an unknown outcome only after the first one."""
+
+MAX_FORGOTTEN_IDS = 10_000
+"""About how many ids one batch may forget. Forgetting millions at the end of a burst would block every node."""
+
+KEEP_ALL = 2**62
+
+
+class RequestWindow:
+    """One server's part in choosing the window.
+
+    Attributes:
+        peer_timeouts: The request timeout that each peer has reported. The longest timeout in the cluster counts.
+    """
+
+    def __init__(self, applier: Applier, timing: Timing, limits: Limits) -> None:
+        self.peer_timeouts: dict[int, float] = {}
+        self._applier = applier
+        self._timing = timing
+        self._limits = limits
+        self._term = 0  # the following counts describe the log of this term's leader, which only grows
+        self._counted_index = 0
+        self._unapplied: deque[tuple[int, int]] = deque()  # the index of each entry with ids, and their number
+        self._unapplied_ids = 0
+
+    def on_tick(self, now: float, members: Collection[int]) -> None:
+        timeouts = [self._timing.request_timeout, *(self.peer_timeouts.get(member, 0.0) for member in members)]
+        self._applier.replica.requests.age(now, RETENTION_REQUEST_TIMEOUTS * max(timeouts))
+
+    def adjusted(self, input: core.Input, state: core.ServerState) -> core.Input:
+        """Return an input with the right window in its batch, if this server is about to append that batch."""
+        if state.role is core.Role.LEADER:
+            match input:
+                case core.ClientRequest(command=bytes(content), change=None):
+                    return replace(input, command=self._with_window(content, state))
+                case core.Receive(message=core.ForwardedRequest(command=bytes(content), change=None) as message):
+                    return replace(input, message=replace(message, command=self._with_window(content, state)))
+        return input
+
+    def _with_window(self, content: bytes, state: core.ServerState) -> bytes:
+        try:
+            batch = decode_envelope_with_ids(content)
+        except core.MalformedInputError:  # another kind of record
+            return content
+        if LEADER_SETS_WINDOW not in batch.request_ids:
+            return content
+        replica = self._applier.replica
+        if replica.applied_index < state.log.first_index - 1:  # a snapshot with any number of ids is being installed
+            return ENCODER.encode(replace(batch, window=KEEP_ALL))
+        # A disk machine's thread may be adding ids meanwhile, but their entry still counts as unapplied.
+        needed = replica.requests.young + self._count_unapplied_ids(state, replica.applied_index) + batch.id_count
+        window = max(needed, self._limits.request_ids, len(replica.requests.records) - MAX_FORGOTTEN_IDS)
+        return ENCODER.encode(replace(batch, window=window))
+
+    def _count_unapplied_ids(self, state: core.ServerState, applied_index: int) -> int:
+        if self._term != state.current_term:
+            self._term = state.current_term
+            self._counted_index = 0
+            self._unapplied.clear()
+            self._unapplied_ids = 0
+        for index in range(max(self._counted_index, applied_index) + 1, state.log.last_index + 1):
+            with suppress(core.MalformedInputError):
+                count = decode_envelope_with_ids(state.log.entry_at(index).command or b"").id_count
+                self._unapplied.append((index, count))
+                self._unapplied_ids += count
+        self._counted_index = state.log.last_index
+        while self._unapplied and self._unapplied[0][0] <= applied_index:
+            self._unapplied_ids -= self._unapplied.popleft()[1]
+        return self._unapplied_ids

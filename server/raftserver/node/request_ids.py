@@ -1,0 +1,177 @@
+"""The replicated table of request ids, with which a retried command is applied only once (thesis, section 6.3).
+
+Whether a command is applied depends only on the log: the table keeps as many ids as each batch says, and a command with
+a known id is skipped. `raftserver.node.driver.request_window` chooses that number, so that no young id is forgotten.
+"""
+
+import dataclasses
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from hashlib import blake2b
+from typing import Any
+
+import msgspec
+from msgspec import inspect as schema
+
+from raftimpl.core.types import MalformedInputError
+from raftserver.common.codec import ENCODER, MAX_DEPTH, require_shallow
+from raftserver.node.checksums import SORTING_ENCODER
+from raftserver.node.errors import AlreadyAppliedError, Reason, RequestRefusedError, ReusedIdError
+from raftserver.node.machine import schema_of
+from raftserver.node.records import Sessions, SessionsWithDigests
+
+MAX_REQUEST_ID_BYTES = 128
+
+MAX_RESULT_BYTES = 1 << 10
+"""The largest encoded result that is stored for retries. Every node keeps these results in memory and in snapshots."""
+
+DIGEST_BYTES = 8
+
+NO_DIGEST = bytes(DIGEST_BYTES)
+"""The digest of a command that is not known, as in a snapshot of version 0.3.0. Any command counts as its retry."""
+
+
+def valid_request_id(request_id: object) -> str:
+    """Return a request id as a plain string. Raises RequestRefusedError unless it can be stored."""
+    try:
+        if isinstance(request_id, str) and 0 < len(encoded := request_id.encode()) <= MAX_REQUEST_ID_BYTES:
+            return encoded.decode()  # msgspec does not encode subclasses
+    except UnicodeError:
+        pass
+    raise RequestRefusedError(
+        Reason.INVALID_COMMAND, f"request_id {request_id!r:.60}: expected a string of 1 to {MAX_REQUEST_ID_BYTES} bytes"
+    )
+
+
+class AppliedRequests:
+    """The latest request ids, each with a digest of its command and with its result.
+
+    Results are kept encoded, so a node that got a snapshot gives the same answers. A result is not kept if it is too
+    large, is nested too deeply, or would not decode to the same value.
+
+    Attributes:
+        records: By request id, oldest first, the digest followed by the result. One object for both saves memory.
+    """
+
+    def __init__(self, command_type: Any, result_type: Any) -> None:
+        self.records: dict[str, bytes] = {}
+        self._order: deque[str] = deque()  # an OrderedDict would need a third more memory
+        self._decode = msgspec.msgpack.Decoder(result_type).decode
+        # msgspec orders the members of a set with `<`, which for two sets only means "is a subset".
+        has_nested_sets = any(any(sets_in(outer.item_type)) for outer in sets_in(schema_of(command_type)))
+        self._encode_command = encode_unordered if has_nested_sets else SORTING_ENCODER.encode
+
+        # Ages are not replicated. They count from when this node applied or loaded an id, so they are never too high.
+        self._added = 0
+        self._added_by: deque[tuple[float, int]] = deque()  # recent times, each with the value of `_added` then
+        self._aged = 0  # how many of the added ids are no longer young
+
+    def digest(self, command: object) -> bytes:
+        """Return a hash of a decoded command. Another process may retry it with its sets and dicts in another order."""
+        try:
+            try:
+                encoded = self._encode_command(command)
+            except TypeError:  # msgspec cannot sort every dict or set
+                encoded = encode_unordered(command)
+        except Exception:  # `__post_init__` may have stored any object in the command
+            return NO_DIGEST
+        return blake2b(encoded, digest_size=DIGEST_BYTES).digest()
+
+    def add(self, request_id: str, digest: bytes, result: object, window: int) -> None:
+        """Record a new request, and forget all but the last `window` requests."""
+        record = digest
+        try:
+            encoded = ENCODER.encode(result)
+            if len(encoded) <= MAX_RESULT_BYTES and self._decode(encoded) == result:
+                if len(encoded) > MAX_DEPTH:
+                    require_shallow(encoded)
+                record += encoded
+        except Exception:  # a result may be any object, and its comparison may raise, too
+            record = digest
+        self.records[request_id] = record
+        self._order.append(request_id)
+        self._added += 1
+        while len(self._order) > window:
+            del self.records[self._order.popleft()]
+
+    def answer(self, request_id: str, record: bytes, command: object) -> Any:
+        """Return the answer to a command whose id has a record: the first result, or the error to raise instead."""
+        if not record.startswith((NO_DIGEST, self.digest(command))):
+            return ReusedIdError(Reason.REUSED_REQUEST_ID, f"request_id {request_id!r}")
+        with suppress(Exception):  # there is no result, or another version of the machine has written it
+            return self._decode(record[DIGEST_BYTES:])
+        return AlreadyAppliedError(Reason.ALREADY_APPLIED, f"request_id {request_id!r}")
+
+    @property
+    def young(self) -> int:
+        """How many of the latest ids must not be forgotten yet."""
+        return min(len(self.records), self._added - self._aged)
+
+    def age(self, now: float, retention_s: float) -> None:
+        """Let time pass: an id is young until `retention_s` after the first call that has seen it."""
+        if self._added > (self._added_by[-1][1] if self._added_by else self._aged):
+            self._added_by.append((now, self._added))
+        while self._added_by and self._added_by[0][0] <= now - retention_s:
+            _, self._aged = self._added_by.popleft()
+
+    def saving(self, header: Sessions) -> Callable[[], Sessions]:
+        """Return a slow function, for any thread to call, that adds the current ids to a snapshot's header."""
+        ids = list(self.records)
+        records = list(self.records.values())
+
+        def complete() -> Sessions:
+            results = (record[DIGEST_BYTES:] or None for record in records)
+            with_ids = msgspec.structs.replace(header, requests=tuple(zip(ids, results, strict=True)))
+            digests = bytearray()
+            for record in records:
+                digests += record[:DIGEST_BYTES]
+            return SessionsWithDigests(*msgspec.structs.astuple(with_ids), bytes(digests)).as_stored()
+
+        return complete
+
+    def load(self, header: SessionsWithDigests) -> None:
+        """Fill an empty table from a snapshot's header. Raises MalformedInputError."""
+        digests = header.digests or NO_DIGEST * len(header.requests)
+        if len(digests) != DIGEST_BYTES * len(header.requests):
+            raise MalformedInputError(
+                f"invalid snapshot: {len(digests)} bytes of digests for {len(header.requests)} ids"
+            )
+        for start, (request_id, result) in zip(range(0, len(digests), DIGEST_BYTES), header.requests, strict=True):
+            self.records[request_id] = digests[start : start + DIGEST_BYTES] + (result or b"")
+        self._order.extend(self.records)
+        self._added = len(self.records)
+
+
+def encode_unordered(value: Any) -> bytes:
+    """Encode a value so that the order within its dicts and sets does not matter."""
+    parts: Any
+    if isinstance(value, dict):
+        parts = sorted(map(encode_unordered, value.items()))
+    elif isinstance(value, set | frozenset):
+        parts = sorted(map(encode_unordered, value))
+    elif isinstance(value, list | tuple):
+        parts = list(map(encode_unordered, value))
+    elif isinstance(value, msgspec.Struct):
+        parts = [value.__struct_config__.tag, *map(encode_unordered, msgspec.structs.astuple(value))]
+    elif dataclasses.is_dataclass(value) or hasattr(value, "__attrs_attrs__"):
+        fields = getattr(value, "__attrs_attrs__", None) or dataclasses.fields(value)
+        parts = [encode_unordered(getattr(value, field.name)) for field in fields]
+    else:
+        return b"" if value is msgspec.UNSET else ENCODER.encode(value)
+    return ENCODER.encode((isinstance(value, dict), parts))
+
+
+def sets_in(kind: schema.Type) -> Iterator[schema.SetType | schema.FrozenSetType]:
+    """Yield the set types within the description of a type, which may be recursive."""
+    seen = set()
+    parts: list[object] = [kind]
+    while parts:
+        part = parts.pop()
+        if isinstance(part, schema.SetType | schema.FrozenSetType):
+            yield part
+        if isinstance(part, tuple):
+            parts += part
+        elif isinstance(part, schema.Type | schema.Field) and id(part) not in seen:
+            seen.add(id(part))
+            parts += msgspec.structs.astuple(part)
