@@ -502,7 +502,7 @@ def require_no_data(files: Files, path: Path) -> None:
             " without it",
             "If a salvage or a restore was interrupted, remove the directory and run it again",
         )
-    files.sync_parents(path / WAL)
+    files.sync_parents(path)
 
 
 def create_directory(files: Files, path: Path, members: Members, hard: wal.WalHardState = wal.EMPTY_STATE) -> None:

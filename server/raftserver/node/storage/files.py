@@ -55,8 +55,8 @@ TEMPORARY_SUFFIX = ".new"
 DESCRIPTOR_RETRY_S = 0.05
 """The pause between two attempts to open a file while no descriptor is free."""
 
-UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
-"""The errnos which mean that a file system lacks F_FULLFSYNC, as network drives do. Other errors may mean data loss."""
+UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS, errno.ENOTTY, errno.EINVAL)
+"""The errnos which mean that a file system lacks a kind of sync. Other errors may mean data loss."""
 
 ADVICE = {
     errno.ENOSPC: "free some space on this disk, then start again; no acknowledged write is lost",
@@ -346,15 +346,17 @@ class Files:
             self.system.mkdir(str(path), 0o700)
 
     def sync_parents(self, path: Path) -> None:
-        """Make the names of a directory and of all its parents durable.
+        """Make the names in a directory and in all its parents durable.
 
-        Unreadable parents are skipped: this user cannot have created anything in them.
+        Parents in which this user cannot have created anything are skipped: unreadable ones, and those on a file system
+        that cannot sync, which must be another one than the directory's.
         """
+        self.sync_directory(path)
         for directory in path.parents:
             try:
                 self.sync_directory(directory)
             except DiskError as error:
-                if not isinstance(error.__cause__, PermissionError):
+                if getattr(error.__cause__, "errno", 0) not in (errno.EACCES, errno.EPERM, errno.EROFS, *UNSUPPORTED):
                     raise
 
     def sync_directory(self, path: Path) -> None:

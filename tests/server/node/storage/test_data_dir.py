@@ -21,7 +21,7 @@ from raftimpl.core.types import DurableState, Entry, InvariantViolationError, Ma
 from raftserver.node.driver.interfaces import Disk
 from raftserver.node.errors import DiskError, MissingSnapshotError
 from raftserver.node.storage.data_dir import MAX_INCARNATIONS, DataDir, Incarnations
-from raftserver.node.storage.files import Files
+from raftserver.node.storage.files import Files, SystemCalls
 from raftserver.torture.simulated.power_loss_filesystem import MemoryFileSystem
 from tests.server.node.replicas import load_replica
 from tests.server.node.storage.directories import opened
@@ -667,3 +667,30 @@ def test_a_refusal_changes_nothing(tmp_path: Path) -> None:
 
 def contents(path: Path) -> dict[Path, bytes]:
     return {file: file.read_bytes() for file in path.rglob("*") if file.is_file() and file.name != "lock"}
+
+
+class FailingSync(SystemCalls):
+    """The real system calls, except that one directory cannot be synced."""
+
+    def __init__(self, directory: Path, code: int) -> None:
+        self._directory = directory
+        self._code = code
+
+    def fsync(self, descriptor: int) -> None:
+        if self._directory.exists() and os.path.samestat(os.fstat(descriptor), self._directory.stat()):
+            raise OSError(self._code, os.strerror(self._code))
+        super().fsync(descriptor)
+
+
+@pytest.mark.parametrize("code", [errno.EINVAL, errno.EROFS, errno.ENOTSUP])
+def test_a_directory_further_up_may_be_on_a_file_system_without_fsync(tmp_path: Path, code: int) -> None:
+    opened(tmp_path / "disk/data", system=FailingSync(tmp_path, code)).close()
+
+
+@pytest.mark.parametrize(
+    ("failing", "code"),
+    [("disk/data", errno.EINVAL), ("disk/data/wal", errno.EINVAL), ("disk", errno.EIO), ("", errno.ENOSPC)],
+)
+def test_other_failed_syncs_of_directories_are_fatal(tmp_path: Path, failing: str, code: int) -> None:
+    with pytest.raises(DiskError, match=f"cannot sync {tmp_path / failing}: "):
+        opened(tmp_path / "disk/data", system=FailingSync(tmp_path / failing, code))
