@@ -1,5 +1,6 @@
 """Upgrades of servers, data directories and backups. The old code comes from the repository's history."""
 
+import json
 import os
 import re
 import shutil
@@ -23,7 +24,7 @@ from raftserver.node.storage.data_dir import DISPUTED, DIVERGED
 from tests.conftest import ROOT
 from tests.server.certificates import Authority
 from tests.server.system.cluster.processes import MAX_WAIT_S, GatewayError, Running, running
-from tests.server.system.library.programs import PATIENT, answer, starting
+from tests.server.system.library.programs import PATIENT, Process, answer, starting
 from tests.support.sizes import sized
 
 Name = TypeVar("Name")
@@ -40,6 +41,11 @@ FIRST_RELEASE = "704abdf8"
 SECOND_RELEASE = "b9be5b17"
 """Version 0.2.0, the last one in which each question to the leader needed a connection of its own."""
 
+THIRD_RELEASE = "ebf8ebb2"
+"""Version 0.3.0, the last one that kept a fixed number of request ids, without digests of their commands."""
+
+WITH_OWN_SERVER = (SECOND_RELEASE, THIRD_RELEASE)
+
 COMPARISON_S = 3
 """How long each mix of versions takes writes. Nodes compare their checksums about once per second."""
 
@@ -51,7 +57,7 @@ def metrics_of(cluster: Running, server: int) -> str:
 
 def extract_commit(commit: str, directory: Path) -> str:
     """Write the code of a commit to a directory, and return the PYTHONPATH that selects it."""
-    has_server = commit == SECOND_RELEASE
+    has_server = commit in WITH_OWN_SERVER
     packages = ("spec", "impl", "checker", *["server"] * has_server)
     archive = directory / "code.tar"
     command = ["git", "-C", ROOT, "archive", "--output", archive, commit, *packages]
@@ -145,7 +151,7 @@ def alarms_in(directory: Path) -> list[Path]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("leader_first", sized([True], plus=[False]))
-@pytest.mark.parametrize("commit", sized([SECOND_RELEASE], plus=[BASELINE, COMPARING, FIRST_RELEASE]))
+@pytest.mark.parametrize("commit", sized([THIRD_RELEASE], plus=[BASELINE, COMPARING, FIRST_RELEASE, SECOND_RELEASE]))
 def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, commit: str, leader_first: bool) -> None:
     def put(server: int, number: int) -> bool:
         try:
@@ -155,7 +161,7 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, commit: str, leader_fir
         return True
 
     writer = Writer(put)
-    peer_tls = Authority(tmp_path).issue("peer") if commit == SECOND_RELEASE else None
+    peer_tls = Authority(tmp_path).issue("peer") if commit in WITH_OWN_SERVER else None
     with running_commit(commit, tmp_path, peer_tls) as cluster:
         writer.write_until_compared(range(3))
         lease = {"ID": cluster.client(0).call("lease/grant", {"TTL": 10_000})["ID"]}
@@ -193,7 +199,7 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, commit: str, leader_fir
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("commit", sized([FIRST_RELEASE], plus=[BASELINE, COMPARING]))
+@pytest.mark.parametrize("commit", sized([FIRST_RELEASE], plus=[BASELINE, COMPARING, THIRD_RELEASE]))
 def test_a_rolling_upgrade_of_the_sqlite_example_keeps_serving(tmp_path: Path, commit: str) -> None:
     def insert(name: str, number: int) -> bool:
         assert answer(nodes[name], f"insert into t values ({number})") == "[]"
@@ -204,7 +210,8 @@ def test_a_rolling_upgrade_of_the_sqlite_example_keeps_serving(tmp_path: Path, c
     example = "examples/replicated_sqlite.py"
     old = subprocess.check_output(["git", "-C", ROOT, "show", f"{commit}:{example}"], text=True)
     prelude = f"{PATIENT}; n.Limits.__new__.__defaults__ = n.Limits(snapshot_entries=10, catch_up_entries=2)"
-    with starting(old, tmp_path, prelude.replace("raftserver", "raftimpl")) as start:
+    old_prelude = prelude if commit in WITH_OWN_SERVER else prelude.replace("raftserver", "raftimpl")
+    with starting(old, tmp_path, old_prelude) as start:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("PYTHONPATH", old_path)
             nodes = {name: start(name) for name in "abc"}
@@ -226,3 +233,84 @@ def test_a_rolling_upgrade_of_the_sqlite_example_keeps_serving(tmp_path: Path, c
             rows = [(number,) for number in sorted(writer.acknowledged)]
             for node in nodes.values():
                 assert answer(node, "select n from t order by n") == str(rows)
+
+
+class LedgerNodes:
+    """Three processes of `ledger_node.py`, which begin with old code."""
+
+    def __init__(self, start: Callable[[str], Process], directory: Path) -> None:
+        self._start = start
+        self._directory = directory
+        self._old_path = extract_commit(THIRD_RELEASE, directory)
+        self._nodes: dict[str, Process] = {}
+        self._numbers = count()
+        for name in "abc":
+            self.start(name, is_old=True)
+
+    def start(self, name: str, is_old: bool) -> None:
+        with pytest.MonkeyPatch.context() as patch:
+            if is_old:
+                patch.setenv("PYTHONPATH", self._old_path)
+            self._nodes[name] = self._start(name)
+
+    def is_old(self, name: str) -> bool:
+        return runs_old_code(self._nodes[name].pid, self._directory)
+
+    def ask(self, name: str, line: str) -> Any:
+        deadline = time.monotonic() + MAX_WAIT_S
+        while (found := json.loads(answer(self._nodes[name], line))) in ("TIMED_OUT", "TRANSFER_TIMED_OUT"):
+            assert time.monotonic() < deadline
+        return found
+
+    def lead(self, leader: str) -> None:
+        deadline = time.monotonic() + MAX_WAIT_S
+        while {self.ask(name, f"lead {leader}") for name in self._nodes} != {leader}:
+            assert time.monotonic() < deadline
+
+    def write(self) -> None:
+        """Write at all nodes at once, and retry each command at the next node. Reuse ids of many ages, too."""
+
+        def write_at(name: str, command: str) -> int:
+            return self.ask(name, f"propose {command} {command}")
+
+        names = sorted(self._nodes)
+        with ThreadPoolExecutor(len(names)) as threads:
+            for age in range(0, 120, 8):
+                commands = [f"c{next(self._numbers)}" for _ in names]
+                positions = list(threads.map(write_at, names, commands))
+                assert list(threads.map(write_at, names[1:] + names[:1], commands)) == positions
+                self.ask(names[age // 8 % len(names)], f"propose c{int(commands[0][1:]) - age} reused")
+
+    def restart(self, name: str, is_old: bool) -> None:
+        """Stop a node until it needs a snapshot."""
+        self._nodes.pop(name).communicate()
+        self.write()
+        self.start(name, is_old)
+
+    def assert_equal(self) -> None:
+        first, *others = (self.ask(name, "state") for name in self._nodes)
+        assert others == [first, first]
+        written = [command for command in first[0] if command != "reused"]
+        assert sorted(written) == sorted(f"c{number}" for number in range(len(written)))
+        assert not alarms_in(self._directory)
+
+
+@pytest.mark.slow
+def test_old_and_new_nodes_apply_and_forget_the_same_request_ids(tmp_path: Path) -> None:
+    """Each version leads, follows, and installs snapshots of the other."""
+    with starting(Path(__file__).with_name("ledger_node.py").read_text(), tmp_path, prelude="") as start:
+        nodes = LedgerNodes(start, tmp_path)
+        nodes.write()
+        for leader, restarted, is_old in (("c", "a", False), ("a", "c", True), ("c", "b", False), ("b", "c", False)):
+            nodes.lead(leader)
+            nodes.restart(restarted, is_old)
+            nodes.assert_equal()
+            assert nodes.is_old(restarted) == is_old
+            nodes.write()
+            nodes.assert_equal()
+        position = nodes.ask("a", "propose id first")
+        for number in range(20):  # more than the old version kept
+            nodes.ask("b", f"propose later{number} later")
+        for name in "abc":
+            assert nodes.ask(name, "propose id first") == position
+            assert nodes.ask(name, "propose id second") == "REUSED_REQUEST_ID"
