@@ -18,9 +18,15 @@ from raftserver.cli.serve import SERVER, ServeOptions
 from raftserver.etcd.server import backups
 from raftserver.etcd.server.backups import read_backup
 from raftserver.etcd.server.config.options import data_dir_of, options_of
+from raftserver.etcd.store.store import REVISION_BUMP
 from raftserver.report.snapshot import backup_document, backup_table
 
 BACKUP = o.OptionGroup("The backup")
+
+BUMPED = """\
+raised the revision to {} and compacted all earlier ones, so that
+clients read everything again; --bump-revision 0 keeps them. If clients have seen
+a later revision, as after an earlier restore, use a larger --bump-revision."""
 
 FILE = o.argument("FILE", "A backup file from `etcdctl snapshot save`.")
 
@@ -57,19 +63,19 @@ def restore(
     initial_advertise_peer_urls: str | None = ServeOptions.initial_advertise_peer_urls,
     skip_hash_check: bool = BACKUP.flag("Accept a backup that has no integrity hash.", "--skip-hash-check"),
     bump_revision: int = BACKUP.option(
-        "N", "Add N to the store's revision, so that clients never see the revision go backwards.", default=0
+        "N",
+        "Add N to the store's revision, and mark all earlier revisions as compacted, so that clients with a cache read "
+        "everything again. 0 keeps the backup's revisions and history, but a resumed watch may then miss writes.",
+        default=REVISION_BUMP,
     ),
-    mark_compacted: bool = BACKUP.flag(
-        "After --bump-revision has raised the store's revision, mark all earlier revisions as compacted. The two "
-        "options must be used together.",
-        "--mark-compacted",
-    ),
+    mark_compacted: bool = BACKUP.flag("Accepted as in etcd: --bump-revision implies it.", "--mark-compacted"),
 ) -> int:
     """Restore a backup into a new data directory, for one server of a new cluster.
 
     Run this command once for each server, with the same backup file but a different --name. Then start each server with
-    `raftserver serve`, passing the name, data directory and cluster options that you used here. Keys, revisions and
-    leases come from the backup, and each lease starts again with its full time to live.
+    `raftserver serve`, passing the name, data directory and cluster options that you used here. Keys and leases
+    come from the backup, and each lease starts again with its full time to live. The new cluster skips the revisions
+    that the old one may have used after the backup.
 
     Exit codes:
       0  restored
@@ -81,8 +87,8 @@ def restore(
         --initial-cluster s0=http://a:2380,s1=http://b:2380,s2=http://c:2380
     """
     o.require_range("--bump-revision", bump_revision, 0)
-    if mark_compacted != (bump_revision > 0):
-        raise UsageError("--bump-revision and --mark-compacted must be given together")
+    if mark_compacted and not bump_revision:
+        raise UsageError("--mark-compacted contradicts --bump-revision 0, which keeps the history")
     values = {
         "name": name,
         "data-dir": data_dir,
@@ -94,9 +100,10 @@ def restore(
     with open_backup(file) as backup:
         options = options_of(given, "options")
         store, _ = backups.restore(backup, options, skip_hash_check, bump_revision)
-    typer.echo(
-        f"restored revision {store.revision} for server {options.name} into the directory {data_dir_of(options)}"
-    )
+    saved = store.revision - bump_revision
+    typer.echo(f"restored revision {saved} for server {options.name} into the directory {data_dir_of(options)}")
+    if bump_revision:
+        typer.echo(BUMPED.format(store.revision))
     return SUCCESS
 
 

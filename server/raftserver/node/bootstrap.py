@@ -282,6 +282,8 @@ async def force_new_cluster(
     me = frozenset({own.number})
     directory.begin_force(own.generation)  # before a disk machine stores commands that may never be committed
     replica = replica_from_disk(directory, log.last_index, new_machine)
+    if on_forced := getattr(replica.stepped, "on_forced_new_cluster", None):  # the store's; not in the public API
+        on_forced()
     replica.applied_index = log.last_index + 1
     replica.last_change = replica.applied_index
     listed = own.me if is_moved else replica.members.get(own.number, own.me)

@@ -10,9 +10,8 @@ from raftimpl.core.types import MalformedInputError
 from raftserver.etcd.server.config.options import ServerOptions, data_dir_of, members_of
 from raftserver.etcd.services.cluster_and_maintenance import PAGE_BYTES
 from raftserver.etcd.store.machine import StoreMachine
-from raftserver.etcd.store.mvcc import Contents
 from raftserver.etcd.store.snapshots import FORMAT, End, SnapshotRecord, decode_frames, from_records
-from raftserver.etcd.store.store import Store
+from raftserver.etcd.store.store import REVISION_BUMP, Store
 from raftserver.node.errors import ConfigurationError
 from raftserver.node.replica import Replica
 from raftserver.node.storage.data_dir import RESTORED_INDEX, Members
@@ -31,11 +30,10 @@ BBOLT_MAGIC_OFFSET = 16
 MAX_REVISION = 2**62
 
 
-def read_backup(file: BinaryIO, skip_hash_check: bool = False, bump_revision: int = 0) -> Store:
-    """Return the store in a backup, with its revision increased by `bump_revision`.
+def read_backup(file: BinaryIO, skip_hash_check: bool = False) -> Store:
+    """Return the store in a backup.
 
-    The whole file is verified before it is decoded. Raises OSError, MalformedInputError for an invalid file, and
-    ConfigurationError for an invalid `bump_revision`.
+    The whole file is verified before it is decoded. Raises OSError, and MalformedInputError for an invalid file.
     """
     size = file.seek(0, os.SEEK_END)
     has_hash = size % PAGE_BYTES == HASH_BYTES
@@ -66,10 +64,9 @@ def read_backup(file: BinaryIO, skip_hash_check: bool = False, bump_revision: in
         if found.digest() != file.read(HASH_BYTES):
             raise MalformedInputError(f"{file.name} is damaged: its content does not match the SHA-256 at its end")
     try:
-        contents = from_records(without_padding(decode_frames(pieces(file, end))))
+        return Store(from_records(without_padding(decode_frames(pieces(file, end)))))
     except MalformedInputError as error:
         raise MalformedInputError(f"{file.name} is damaged: {error}") from error
-    return Store(with_later_revision(contents, bump_revision) if bump_revision else contents)
 
 
 def pieces(file: BinaryIO, end: int) -> Iterator[bytes]:
@@ -86,39 +83,26 @@ def without_padding(records: Iterator[SnapshotRecord]) -> Iterator[SnapshotRecor
             return
 
 
-def with_later_revision(contents: Contents, increase: int) -> Contents:
-    """Return the same keys and leases at a later revision, compacted there.
-
-    Clients that have seen later revisions of the old cluster then notice that they must read everything again.
-    """
-    if not 0 < increase <= MAX_REVISION - contents.revision:
-        raise ConfigurationError(
-            f"invalid --bump-revision {increase}: expected 1 to {MAX_REVISION - contents.revision}"
-        )
-    later = Contents(contents.revision + increase)
-    later.compact_revision = later.revision
-    later.leases = contents.leases
-    for key in contents.keys:
-        later.restore(contents.current[key])
-    return later
-
-
 def restore(
     file: BinaryIO,
     options: ServerOptions,
     skip_hash_check: bool = False,
-    bump_revision: int = 0,
+    bump_revision: int = REVISION_BUMP,
     system: SystemCalls = SYSTEM_CALLS,
 ) -> tuple[Store, Members]:
     """Create the data directory of one server of a new cluster that begins with the store in a backup.
 
     Nothing else of the old cluster remains: neither its log nor its sessions. All servers of the new cluster must be
-    restored in the same way. Raises the errors of `read_backup`, ConfigurationError for invalid options, and DiskError
-    if the directory already contains data.
+    restored in the same way. A `bump_revision` of 0 keeps the backup's revisions. Raises the errors of `read_backup`,
+    ConfigurationError for invalid options, and DiskError if the directory already contains data.
     """
     members_of(options)  # raises for invalid options
+    store = read_backup(file, skip_hash_check)
+    most = MAX_REVISION - store.revision
+    if not 0 <= bump_revision <= most:
+        raise ConfigurationError(f"invalid --bump-revision {bump_revision}: expected 0 to {most}")
     replica = Replica(StoreMachine)
-    replica.machine.store = read_backup(file, skip_hash_check, bump_revision)
+    replica.machine.store = store.at_later_revision(bump_revision) if bump_revision else store
     replica.applied_index = RESTORED_INDEX
     members = restore_directory(data_dir_of(options), replica.to_snapshot(), partial(members_of, options), system)
     return replica.machine.store, members

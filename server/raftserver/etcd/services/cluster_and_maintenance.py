@@ -130,7 +130,7 @@ class MaintenanceService:
     async def status(self, _: rpc.StatusRequest) -> rpc.StatusResponse:
         """Return the status of the server, even without a leader."""
         measured = self._backend.measurements()
-        size = self._backend.store.size
+        size = max(1, self._backend.store.size)  # etcdctl 3.6 divides by it
         leader = self._backend.leader
         alarms = [f"memberID:{alarm.memberID} alarm:{rpc.AlarmType.Name(alarm.alarm)} " for alarm in self._alarms()]
         alarms += [f"raftproof: the data of member {member:x} differs" for member in measured.differing_members]

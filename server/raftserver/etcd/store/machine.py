@@ -7,7 +7,7 @@ from raftserver.common.time_slicing import Steps
 from raftserver.etcd.store.errors import RequestError
 from raftserver.etcd.store.requests import LeaseResponse, Response, Write
 from raftserver.etcd.store.snapshots import decode_frames, from_records
-from raftserver.etcd.store.store import Store
+from raftserver.etcd.store.store import REVISION_BUMP, Store
 
 
 class StoreMachine:
@@ -40,6 +40,10 @@ class StoreMachine:
 
     def state_hash(self) -> Iterator[bytes]:
         return self.store.to_snapshot().compared_pieces()
+
+    def on_forced_new_cluster(self) -> None:
+        """Skip the revisions that the lost servers may have shown to clients."""
+        self.store = self.store.at_later_revision(REVISION_BUMP)
 
     def tidy_in_steps(self) -> Steps[None] | None:
         return self.store.collect_garbage() if self.store.has_garbage else None

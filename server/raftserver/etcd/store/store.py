@@ -14,6 +14,9 @@ from raftserver.etcd.store.requests import KeyEvent, Range, RangeResponse, Respo
 from raftserver.etcd.store.snapshots import StoreSnapshot
 from raftserver.etcd.store.validation import added_bytes, check, is_read_only
 
+REVISION_BUMP = 10**12
+"""How many revisions a recovered cluster skips: years of writes at full speed, yet exact as a number in JavaScript."""
+
 
 class Store:
     """All versions of all keys since the last compaction, and the leases."""
@@ -137,6 +140,18 @@ class Store:
     def hash(self, revision: int = 0) -> int:
         """Return the hash of all keys up to a revision, as `StoreSnapshot.hash` does."""
         return result_of(self.to_snapshot().hash(revision))
+
+    def at_later_revision(self, increase: int) -> "Store":
+        """Move the keys and leases to a new store, which is at a later revision and compacted there.
+
+        Clients that have seen lost revisions then notice that they must read everything again.
+        """
+        later = Contents(self.revision + increase)
+        later.compact_revision = later.revision
+        later.leases = self._contents.leases
+        for key in self._contents.keys:
+            later.restore(self._contents.current[key])
+        return Store(later)
 
     def to_snapshot(self) -> StoreSnapshot:
         """Return the current state, to be encoded while the store changes. Takes about 0.1 us per key."""

@@ -25,10 +25,11 @@ from raftserver.etcd.server.config.options import ServerOptions
 from raftserver.etcd.server.node_backend import NodeBackend
 from raftserver.etcd.server.process import Build, StartedServer
 from raftserver.etcd.services.cluster_and_maintenance import MaintenanceService
-from raftserver.etcd.store.requests import Put
-from raftserver.etcd.store.store import Store
+from raftserver.etcd.store.requests import Put, Range
+from raftserver.etcd.store.store import REVISION_BUMP, Store
 from raftserver.torture.checks import POLL_INTERVAL_S, TortureViolation, missing_writes
 from raftserver.torture.lasting_cuts import cut_text, draw_cut, find_outage
+from raftserver.torture.requests import written_keys
 from raftserver.torture.simulated.etcd_host import (
     NAMES,
     TIMING,
@@ -272,9 +273,10 @@ class DisasterChecks:
         if not backups:
             return ""
         images = []
+        bump_revision = self._random.choice((0, REVISION_BUMP))
         for options in initial_member_options(self._random.randint(1, 3)):
             system = MemoryFileSystem()
-            restore(io.BytesIO(backups[-1].content), options, system=system)
+            restore(io.BytesIO(backups[-1].content), options, bump_revision=bump_revision, system=system)
             images.append(ServerImage(options, system.root))
         self._counts["restored clusters"] += 1
         async with self._running("a restore", images) as servers:
@@ -360,4 +362,13 @@ def lost_in_backup(backup: Backup) -> str:
 
 
 def first_lost(acknowledged: Sequence[CompletedOperation], store: Store) -> str:
-    return next((violation.text for violation in missing_writes(acknowledged, store)), "")
+    if store.compact_revision < REVISION_BUMP:
+        return next((violation.text for violation in missing_writes(acknowledged, store)), "")
+    # A recovery drops the history, so only the last revision and the latest version of each key can be checked.
+    for write in acknowledged:
+        for key, value in written_keys(write.operation, write.result).items():
+            kvs = store.read(Range(key.encode())).kvs  # type: ignore[union-attr]
+            is_wrong = any(kv.mod_revision <= write.revision and kv.value.decode() != value for kv in kvs)
+            if is_wrong or write.revision > store.compact_revision - REVISION_BUMP:
+                return f"the acknowledged write of {key} at revision {write.revision} is lost"
+    return ""

@@ -115,7 +115,7 @@ def test_a_later_revision_hides_the_old_ones(backup: Path, tmp_path: Path) -> No
 
 @pytest.mark.parametrize("increase", [-1, 2**62])
 def test_an_invalid_later_revision(backup: Path, tmp_path: Path, increase: int) -> None:
-    with pytest.raises(ConfigurationError, match=f"invalid --bump-revision {increase}: expected 1 to 46116"):
+    with pytest.raises(ConfigurationError, match=f"invalid --bump-revision {increase}: expected 0 to 46116"):
         restored(backup, options_for(tmp_path), bump_revision=increase)
     assert not (tmp_path / "s1").exists()
 
@@ -255,12 +255,30 @@ main(["snapshot", "status", {str(backup)!r}])
     assert done.stderr.splitlines()[1:] == [f"raftserver: cannot read {backup}: Permission denied"]
 
 
+@pytest.mark.parametrize(
+    ("options", "increase"),
+    [([], 10**12), (["--bump-revision", "5", "--mark-compacted"], 5), (["--bump-revision", "0"], 0)],
+)
+def test_every_restored_member_skips_the_same_revisions(
+    backup: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], options: list[str], increase: int
+) -> None:
+    for name in ("s1", "s2"):
+        member = ["--name", name, "--data-dir", str(tmp_path / name), "--initial-cluster", THREE]
+        assert main(["snapshot", "restore", str(backup), *member, *options]) == 0
+        assert (f"raised the revision to {6 + increase} and compacted" in capsys.readouterr().out) == bool(increase)
+        [snapshot] = (tmp_path / name / "snapshots").iterdir()
+        store = load_replica(snapshot.name.encode(), [snapshot.read_bytes()]).machine.store
+        assert (store.revision, store.compact_revision) == (6 + increase, 6 + increase if increase else 3)
+
+
 def test_restore_refuses_a_directory_with_data(
     backup: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     command = ["restore", backup, "--data-dir", tmp_path / "data"]
     assert main(["snapshot", *map(str, command)]) == 0
-    assert capsys.readouterr().out == (f"restored revision 6 for server default into the directory {tmp_path}/data\n")
+    assert capsys.readouterr().out.startswith(
+        f"restored revision 6 for server default into the directory {tmp_path}/data\n"
+    )
     before = (tmp_path / "data" / "identity").read_bytes()
     assert "data already contains the data of a server: expected an empty or a new directory" in run(capsys, *command)
     assert (tmp_path / "data" / "identity").read_bytes() == before
@@ -274,8 +292,7 @@ def test_restore_refuses_a_directory_with_data(
     ("options", "text"),
     [
         (["--name", "s4", "--initial-cluster", THREE], "invalid --name s4: expected a server in --initial-cluster"),
-        (["--bump-revision", "5"], "--bump-revision and --mark-compacted must be given together"),
-        (["--mark-compacted"], "--bump-revision and --mark-compacted must be given together"),
+        (["--bump-revision", "0", "--mark-compacted"], "--mark-compacted contradicts --bump-revision 0"),
     ],
 )
 def test_invalid_options(

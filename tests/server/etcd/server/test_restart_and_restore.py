@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 from msgspec.structs import replace
@@ -12,6 +13,7 @@ from msgspec.structs import replace
 from raftserver.cli.main import main
 from raftserver.etcd.proto import rpc_pb2 as rpc
 from raftserver.etcd.services.cluster_and_maintenance import MaintenanceService
+from raftserver.etcd.store.errors import RequestError
 from raftserver.node.errors import DiskError, RemovedError
 from raftserver.node.storage.commit_file import encode_index
 from raftserver.node.storage.files import Files
@@ -22,7 +24,7 @@ from raftserver.torture.simulated.slow_failing_disk import VirtualDisk
 from raftserver.torture.workload import RefusedError
 from tests.server.etcd.server.machines import Machines, on_machines, until
 from tests.server.node.storage.directories import opened
-from tests.server.system.cluster.processes import running
+from tests.server.system.cluster.processes import encoded, running
 from tests.support.sizes import sized
 
 
@@ -106,6 +108,20 @@ async def test_a_survivor_keeps_writes_whose_commit_it_has_not_learned(cluster: 
     await cluster.grow("s0", through=1)
     await cluster.put(2)
     assert b"last" in cluster.stored_keys(2)
+
+
+@on_machines
+async def test_a_survivor_that_was_behind_does_not_reuse_revisions(cluster: Machines) -> None:
+    await cluster.bootstrap(3)
+    await cluster.put(2, b"kept")
+    cluster.isolate(2)
+    await cluster.put(0, b"lost")
+    seen = cluster.node(0).replica.machine.store.revision
+    cluster.kill(0, 1, 2)
+    await force(cluster, 2)
+    assert {b"kept", b"lost"} & set(cluster.stored_keys(2)) == {b"kept"}
+    with pytest.raises(RequestError, match="compacted"):
+        cluster.node(2).replica.machine.store.changes(seen + 1, 1)
 
 
 @on_machines
@@ -308,6 +324,24 @@ def test_a_mount_point_is_used_and_restored_with_the_data_dir_alone(tmp_path: Pa
         assert cluster.client(0).get("name") == "x"
         [member] = cluster.client(0).call("cluster/member/list", {})["members"]
         assert (member["name"], member["peerURLs"]) == ("s0", ["http://{}:{}".format(*cluster.peer_address(0))])
+
+
+@pytest.mark.slow
+def test_a_watch_that_resumes_after_a_default_restore_is_cancelled(tmp_path: Path) -> None:
+    with running(tmp_path, servers=1) as cluster:
+        assert int(cluster.client(0).status()["dbSize"]) > 0, "etcdctl 3.6 divides by the size of an empty store"
+        (tmp_path / "backup.db").write_bytes(cluster.client(0).snapshot())
+        seen = cluster.client(0).put("name", "lost")
+        cluster.kill(0)
+        shutil.rmtree(tmp_path / "s0")
+        assert main(["snapshot", "restore", str(tmp_path / "backup.db"), "--data-dir", str(tmp_path / "s0")]) == 0
+        cluster.restart(0)
+        cluster.wait_until_ready()
+        assert min(cluster.client(0).put("name", value) for value in "ab") > seen
+        request = json.dumps({"create_request": {"key": encoded("name"), "start_revision": seen + 1}}).encode()
+        with urlopen(f"{cluster.client(0).url}/v3/watch", request, timeout=30) as stream:
+            _created, answer = (json.loads(stream.readline())["result"] for _ in range(2))
+        assert answer.get("canceled")
 
 
 @on_machines

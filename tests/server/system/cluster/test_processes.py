@@ -217,7 +217,7 @@ def test_a_cluster_is_restored_from_a_backup(tmp_path: Path) -> None:
     initial = ",".join(f"s{number}=http://127.0.0.1:{number + 1}" for number in range(3))
     for name in ("s0", "s1", "s2"):
         options = ["--name", name, "--data-dir", str(new / name), "--initial-cluster", initial]
-        assert main(["snapshot", "restore", str(backup), *options]) == 0
+        assert main(["snapshot", "restore", str(backup), *options, "--bump-revision", "0"]) == 0
     (new / "s2").rename(tmp_path / "restored")
     (old / "s2").rename(new / "s2")
     with running(new, absent=1) as cluster:
