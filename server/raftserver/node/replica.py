@@ -273,11 +273,9 @@ class Replica:
         """Return the encoded state in pieces, which stay valid if the replica changes. Requires `may_snapshot`."""
         sessions = tuple((origin, *number) for origin, number in self.sessions.items())
         members = tuple(self.members.values())
-        header = self.requests.saving(
-            Sessions(self.applied_index, sessions, members, self.last_change, self.cluster_id)
-        )
+        header = SessionsWithDigests(self.applied_index, sessions, members, self.last_change, self.cluster_id)
         with snapshot_errors(self.machine):
-            return joined(self.machine, header, self.stepped.snapshot_in_pieces())
+            return joined(self.machine, self.requests.saving(header), self.stepped.snapshot_in_pieces())
 
 
 @contextmanager

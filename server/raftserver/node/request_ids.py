@@ -9,10 +9,12 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from hashlib import blake2b
+from operator import itemgetter
 from typing import Any
 
 import msgspec
 from msgspec import inspect as schema
+from msgspec.structs import astuple, replace
 
 from raftimpl.core.types import MalformedInputError
 from raftserver.common.codec import ENCODER, MAX_DEPTH, require_shallow
@@ -30,6 +32,11 @@ DIGEST_BYTES = 8
 
 NO_DIGEST = bytes(DIGEST_BYTES)
 """The digest of a command that is not known, as in a snapshot of version 0.3.0. Any command counts as its retry."""
+
+IDS_PER_STEP = 500
+
+digest_in = itemgetter(slice(DIGEST_BYTES))
+result_in = itemgetter(slice(DIGEST_BYTES, None))
 
 
 def valid_request_id(request_id: object) -> str:
@@ -100,7 +107,7 @@ class AppliedRequests:
         if not record.startswith((NO_DIGEST, self.digest(command))):
             return ReusedIdError(Reason.REUSED_REQUEST_ID, f"request_id {request_id!r}")
         with suppress(Exception):  # there is no result, or another version of the machine has written it
-            return self._decode(record[DIGEST_BYTES:])
+            return self._decode(result_in(record))
         return AlreadyAppliedError(Reason.ALREADY_APPLIED, f"request_id {request_id!r}")
 
     @property
@@ -115,18 +122,21 @@ class AppliedRequests:
         while self._added_by and self._added_by[0][0] <= now - retention_s:
             _, self._aged = self._added_by.popleft()
 
-    def saving(self, header: Sessions) -> Callable[[], Sessions]:
+    def saving(self, header: SessionsWithDigests) -> Callable[[], Sessions]:
         """Return a slow function, for any thread to call, that adds the current ids to a snapshot's header."""
         ids = list(self.records)
         records = list(self.records.values())
 
         def complete() -> Sessions:
-            results = (record[DIGEST_BYTES:] or None for record in records)
-            with_ids = msgspec.structs.replace(header, requests=tuple(zip(ids, results, strict=True)))
+            # Encoding millions of ids in one call would hold the GIL for a second, and double their memory.
+            encoded = bytearray(array_header(len(ids)))
             digests = bytearray()
-            for record in records:
-                digests += record[:DIGEST_BYTES]
-            return SessionsWithDigests(*msgspec.structs.astuple(with_ids), bytes(digests)).as_stored()
+            for start in range(0, len(ids), IDS_PER_STEP):
+                step = slice(start, start + IDS_PER_STEP)
+                pairs = list(zip(ids[step], map(result_in, records[step]), strict=True))
+                encoded += ENCODER.encode(pairs).removeprefix(array_header(len(pairs)))
+                digests += b"".join(map(digest_in, records[step]))
+            return replace(header, requests=msgspec.Raw(encoded), digests=digests).as_stored()
 
         return complete
 
@@ -143,6 +153,11 @@ class AppliedRequests:
         self._added = len(self.records)
 
 
+def array_header(length: int) -> bytes:
+    """Return the bytes with which a MessagePack array begins. Each None in it takes one more byte."""
+    return ENCODER.encode([None] * length).removesuffix(b"\xc0" * length)
+
+
 def encode_unordered(value: Any) -> bytes:
     """Encode a value so that the order within its dicts and sets does not matter."""
     parts: Any
@@ -153,7 +168,7 @@ def encode_unordered(value: Any) -> bytes:
     elif isinstance(value, list | tuple):
         parts = list(map(encode_unordered, value))
     elif isinstance(value, msgspec.Struct):
-        parts = [value.__struct_config__.tag, *map(encode_unordered, msgspec.structs.astuple(value))]
+        parts = [value.__struct_config__.tag, *map(encode_unordered, astuple(value))]
     elif dataclasses.is_dataclass(value) or hasattr(value, "__attrs_attrs__"):
         fields = getattr(value, "__attrs_attrs__", None) or dataclasses.fields(value)
         parts = [encode_unordered(getattr(value, field.name)) for field in fields]
@@ -174,4 +189,4 @@ def sets_in(kind: schema.Type) -> Iterator[schema.SetType | schema.FrozenSetType
             parts += part
         elif isinstance(part, schema.Type | schema.Field) and id(part) not in seen:
             seen.add(id(part))
-            parts += msgspec.structs.astuple(part)
+            parts += astuple(part)

@@ -259,6 +259,15 @@ async def test_under_faults_no_replica_forgets_a_young_id(hosts: Hosts, seed: in
         assert (await host.items(), known_ids(host)) == (items, known_ids(hosts[0]))
 
 
+@pytest.mark.parametrize("size", [0, 1, 16, 0xC0, 500, 1_001])
+def test_a_snapshot_contains_all_records_in_order(size: int) -> None:
+    replica = Replica(Items)
+    for number in range(size):
+        replica.requests.add(str(-number), replica.requests.digest(number), number or object(), window=size)
+    restored = from_snapshot(replica.to_snapshot(), Items)
+    assert list(restored.requests.records.items()) == list(replica.requests.records.items())
+
+
 # Entries and snapshots of version 0.3.0
 
 
