@@ -46,6 +46,9 @@ class SearchOptions:
     confirming_systems: tuple[System, ...] = ()
     """The exact systems in which to confirm an alarm from a relaxed search. They are tried in order."""
 
+    witness_system: System | None = None
+    """The system in which to confirm the `sometimes` properties of a relaxed search, instead of the explored one."""
+
 
 class Engine(Protocol):
     """One search of one system, built as `SomeSearch(system, properties, options)`. Call `run` once, then read it.

@@ -9,7 +9,8 @@ Read `process` first, which runs one server, and then `system`, which joins the 
   by name.
 - Variants of the core's rules: `mutants` contains known bugs, and `rules_loader` loads your own.
 - `stages` takes a check from its bounds to its verdict. Its callers are the `suite` of small explorations with its
-  `coverage`, `mutant_checks`, and the table of `fault_tolerance`.
+  `coverage`, `mutant_checks`, and the table of `fault_tolerance`. `longer_runs` tells which findings exceed the
+  user's bounds.
 - Single runs: `walk_runner` takes random events at the rates in `walk_setup`, and `macro_steps` takes whole elections
   and writes.
 """

@@ -5,8 +5,8 @@ would change, so `TermHistory` records the same facts as sets. No violation is l
 is still allowed, and if it violates a property, then its sorted version violates the same property.
 
 The adapted model also allows some additional behaviours. It does not count crashes, heartbeats, compactions, transfers
-or quorum timeouts, because counting them would need more states. Unless their bound is 0, it therefore covers any
-number of these events. `TermConstraint._may_write` explains how writes are limited.
+or quorum timeouts unless it is told to, because counting them needs more states. If their bound is not 0, it therefore
+covers any number of these events. `TermConstraint._may_write` explains how writes are limited.
 """
 
 from collections import Counter
@@ -65,9 +65,9 @@ def obstacles_to_terms(bounds: Bounds, property_names: Collection[str]) -> list[
     return [*(f"the option {name!r}" for name in options), *(f"the property {name!r}" for name in sorted(unsuitable))]
 
 
-def without_counts(bounds: Bounds) -> Bounds:
-    """Return the bounds that a term-by-term check covers: each `UNCOUNTED` bound above 0 becomes unlimited."""
-    unlimited: dict[str, Any] = {name: MAX_COUNT for name in UNCOUNTED if getattr(bounds, name)}
+def without_counts(bounds: Bounds, kept: Collection[str]) -> Bounds:
+    """Return the bounds that a term-by-term check covers: `UNCOUNTED` bounds above 0 are unlimited, unless `kept`."""
+    unlimited: dict[str, Any] = {name: MAX_COUNT for name in UNCOUNTED if getattr(bounds, name) and name not in kept}
     return replace(bounds, **unlimited)
 
 
@@ -88,10 +88,11 @@ def reduction_to(fallback: Bounds, unlimited: Collection[str], reason: GiveUpRea
     return ReducedBounds(reason, listed(requested), listed(checked))
 
 
-def by_terms(system: System, bounds: Bounds, case: Sequence[int] = ()) -> System:
+def by_terms(system: System, bounds: Bounds, case: Sequence[int] = (), kept: Collection[str] = ()) -> System:
     """Adapt a `raft_system` to the term-by-term search, by giving it a clock and a `TermConstraint`.
 
     If a `case` is given, it lists the terms in which the writes must occur, followed by those of membership changes.
+    The `UNCOUNTED` bounds that are named in `kept` keep their numbers.
     """
     has_majorities = not (bounds.changes or bounds.has_custom_quorums)
     voting = Voting(
@@ -102,7 +103,7 @@ def by_terms(system: System, bounds: Bounds, case: Sequence[int] = ()) -> System
     )
     return replace(
         system,
-        constraint=TermConstraint(bounds, case),
+        constraint=TermConstraint(bounds, case, kept),
         permute=system.permute and permute_by_terms,
         abstraction_key=lambda _, node: log_of(node),
         clock=Clock(
@@ -134,6 +135,8 @@ class TermLabel(core.Value, frozen=True):
     changes: tuple[int, ...] = ()
     elected_in: int | None = None
     applied: AppliedEntries = frozenset()
+    counted: tuple[str, ...] = ()
+    """The name of the bound that counts this step, if the constraint keeps to the number of that bound."""
 
 
 IRRELEVANT = TermLabel()
@@ -150,6 +153,8 @@ class TermHistory(core.Value, frozen=True):
     0 precedes them and stands for all earlier terms, each of which was checked while it was the latest."""
     applied: AppliedEntries = frozenset()
     """The applied entries. Only the earliest term of each is kept, because it demands the most of later leaders."""
+    counted: tuple[str, ...] = ()
+    """The `TermLabel.counted` of all steps so far, sorted so that the order of the steps makes no difference."""
 
     @property
     def committed(self) -> tuple[Committed, ...]:
@@ -161,11 +166,12 @@ class TermHistory(core.Value, frozen=True):
 
 
 class TermConstraint(LabelledConstraint):
-    """Limits terms, writes and changes, and records a `TermHistory`."""
+    """Limits terms, writes, changes and the events of the `kept` bounds, and records a `TermHistory`."""
 
-    def __init__(self, bounds: Bounds, case: Sequence[int]) -> None:
+    def __init__(self, bounds: Bounds, case: Sequence[int], kept: Collection[str]) -> None:
         self.initial = TermHistory()
         self._bounds = bounds
+        self._kept = [name for name in UNCOUNTED if name in kept]
         self._exact = BoundsConstraint(bounds)
         self._numbers = {command(number): number for number in range(1, bounds.writes + 1)}
         self._fixed_terms = dict(enumerate(case[: bounds.writes], 1))
@@ -189,6 +195,7 @@ class TermConstraint(LabelledConstraint):
             changes=(term if self._terms_of_changes else 0,) * exact.changes,
             elected_in=exact.elected[0] if exact.elected else None,
             applied=frozenset((at.index, at.committed.entry, at.committed.term) for at in exact.applied),
+            counted=tuple(name for name in self._kept if getattr(exact, name)),
         )
         return None if label == IRRELEVANT else label
 
@@ -200,11 +207,14 @@ class TermConstraint(LabelledConstraint):
             return FORBID
         if label.write and not self._may_write(history, *label.write):
             return FORBID
+        if any(history.counted.count(name) >= getattr(self._bounds, name) for name in label.counted):
+            return FORBID
         return TermHistory(
             writes=history.writes | {label.write} if label.write else history.writes,
             changes=changes,
             elected=history.elected if label.elected_in is None else with_election(history.elected, label.elected_in),
             applied=with_earliest_terms(history.applied | label.applied),
+            counted=tuple(sorted(history.counted + label.counted)),
         )
 
     def _may_write(self, history: TermHistory, number: int, term: int) -> bool:

@@ -1,7 +1,7 @@
 """Run random walks of a cluster, with one task per walk."""
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
@@ -9,6 +9,7 @@ from itertools import chain
 from raftproof.checking.engine import SimulatedProperty, Simulation, simulate
 from raftproof.checking.engine.simulation.walks import joined, refuse_unless_valid
 from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.longer_runs import LongerRun, headline_with, longer_run_of
 from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
 from raftproof.checking.raft.property_selection import select_properties
@@ -24,8 +25,28 @@ from raftproof.common.resource_limits import (
     SearchLimits,
     SearchProgress,
 )
+from raftproof.common.verdict import Conclusion
 from raftproof.common.worker_pool import Tasks
 from raftproof.model import Property, PropertyKind
+
+
+@dataclass(frozen=True)
+class RaftSimulation(Simulation):
+    """The result of `raftproof simulate` for Raft."""
+
+    longer_run: LongerRun | None = None
+    """A violation that needs more than the bounds that the user has named. It does not decide the verdict."""
+
+    @property
+    def conclusion(self) -> Conclusion:
+        conclusion = super().conclusion
+        if self.longer_run and self.limit and not conclusion.open_conditions:
+            return conclusion.with_open("the search within the bounds was cut short")
+        return conclusion
+
+    @property
+    def headline(self) -> str:
+        return headline_with(self.longer_run, self, super().headline)
 
 
 @dataclass(frozen=True)
@@ -40,6 +61,8 @@ class RaftWalks:
     steps: int
     """The maximum number of steps in a walk."""
     max_seconds: float | None
+    named: tuple[str, ...] = ()
+    """The names of the bounds that the user has set, which a counterexample must not exceed."""
 
     def properties(self) -> list[Property]:
         return select_properties(raft_properties(self.bounds, variant_named(self.variant)), self.only)
@@ -55,19 +78,30 @@ class RaftWalks:
         tasks: Tasks,
         progress: Callable[[SearchProgress], None],
         recorder: WalkRecorder | None,
-    ) -> Simulation:
+    ) -> RaftSimulation:
         """Walk. After a deviation, try its continuations, and then walk again without the refinement."""
         budget = Budget(SearchLimits(max_seconds=self.max_seconds), None)
-        result = self._run_walks(seed, walks, tasks, progress, recorder)
+        first = self._run_walks(seed, walks, tasks, progress, recorder)
+        rules = variant_named(self.variant)
         names = [checked.name for checked in self.properties() if checked.kind is PropertyKind.ALWAYS]
 
         def walk_again(seconds: float | None) -> Simulation:
             others = replace(self, only=[name for name in names if name != REFINEMENT_NAME], max_seconds=seconds)
             return others._run_walks(seed, walks, tasks, progress, None)
 
-        if has_deviation_to_follow(result):
-            result = follow_deviation(result, variant_named(self.variant), names, budget, walk_again, SimulatedProperty)
-        return with_best_headline(result, names, SimulatedProperty)
+        def follow(kept: Collection[str]) -> Simulation:
+            result = first
+            if has_deviation_to_follow(first):
+                result = follow_deviation(first, rules, names, kept, budget, walk_again, SimulatedProperty)
+            if result.deviation:  # a simulation counts as violated if it names a walk
+                result = replace(result, walk=None, walk_seed=None, found_after=None)
+            return with_best_headline(result, names, SimulatedProperty)
+
+        result = follow(kept=())
+        longer_run = longer_run_of(result, self.bounds, self.named, rules)
+        if longer_run:
+            result = follow(self.named)
+        return RaftSimulation(**vars(result), longer_run=None if result.verdict == "violated" else longer_run)
 
     def _run_walks(
         self,

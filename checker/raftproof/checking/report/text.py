@@ -56,7 +56,7 @@ def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = 
 
 
 def verdict_paragraph(result: Result | Simulation) -> Paragraph:
-    return Paragraph(headline_of(result), rest="  ")
+    return Paragraph(result.headline, rest="  ")
 
 
 def headline_of(result: Result | Simulation) -> str:

@@ -96,11 +96,13 @@ def check(options: CheckOptions) -> int:
 
     --crashes, --heartbeats, --compactions, --transfers and --quorum-timeouts take a number or `any`. The command
     refuses `any` with options that need a search that counts events, such as --reads, --forwarding, --candidates, --cut
-    or --mode. A number asks only for that many events, but the quickest search may cover more. The report then says so,
-    and a counterexample that exceeds your number is still a violation.
+    or --mode. A number asks only for that many events, but the quickest search may cover more. The report then says so.
 
     If a server takes a step that the specification forbids, the search continues, to find out whether that step can
-    lead to a property violation. This part of the search may exceed the bounds that you set.
+    lead to a property violation.
+
+    The verdict is always about the bounds that you set. If a violation needs more, the command searches again within
+    them, and mentions the longer run in its verdict. A counterexample may exceed the bounds that you leave unset.
 
     To check your own protocol, pass a Python file that defines SYSTEM and PROPERTIES; see `raftproof docs
     guides/protocols`.
@@ -245,7 +247,7 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) 
     if not options.graph:
         largest = new_check(bounds, options.variant, options.only, mode, options.symmetry)
         bounds = largest.as_requested(choose_quick_bounds(largest, named, options.only))
-    problem = CheckWithProgress(**vars(new_check(bounds, options.variant, options.only, mode, options.symmetry)))
+    problem = CheckWithProgress(**vars(new_check(bounds, options.variant, options.only, mode, options.symmetry, named)))
     bounds = problem.bounds
     rules = variant_named(options.variant)
     system = raft_system(bounds, rules)

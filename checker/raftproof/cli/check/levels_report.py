@@ -90,7 +90,7 @@ def levels_report(
     elif last.result.verdict == "inconclusive":
         known = f"So far, the properties hold for {level_words(largest)}." if largest else "No check was completed."
         report.add_section(Paragraph(known), *advice_lines(problem, levels, options))
-    elif larger and last.result.conclusion.is_positive:
+    elif larger and last.result.conclusion.is_positive and not last.result.longer_run:
         report.ending += [
             "The next larger check takes several times as long:",
             f"  {check_command(requested(larger), options)}",

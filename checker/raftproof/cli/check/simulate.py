@@ -74,7 +74,8 @@ def simulate(options: SimulateOptions) -> int:
     rerun with `raftproof replay`. The same seed gives the same walks.
 
     Bounds such as --writes apply to each walk separately. By default, the more --steps a walk has, the more terms,
-    writes, crashes and similar events it may contain.
+    writes, crashes and similar events it may contain. A violation that needs more than a bound that you set is only
+    mentioned in the verdict.
 
     If you pass a MODEL file, the walks explore that model instead of Raft. Random walks do not check liveness or
     deadlock.
@@ -109,7 +110,7 @@ def simulate(options: SimulateOptions) -> int:
     variant = variant_name(options.mutant, options.rules)
     variant_class = variant_named(variant)
     bounds = options.parse_bounds(**budgets(options.steps))
-    simulation = RaftWalks(bounds, variant, options.only, options.steps, options.max_seconds)
+    simulation = RaftWalks(bounds, variant, options.only, options.steps, options.max_seconds, (*options.named_bounds,))
     simulation.validate(seed, walks)
 
     source = f"raftproof {__version__} simulate, seed {seed}{variant_text(variant)}"

@@ -62,12 +62,9 @@ def test_any_is_refused_with_a_graph(capsys: Capture) -> None:
 
 
 @pytest.mark.slow
-def test_a_counterexample_says_that_it_has_more_terms_and_its_file_needs_numbers(
-    tmp_path: Path, capsys: Capture
-) -> None:
-    options = "--mutant vote-for-whoever-asks-first --servers 3 --terms 1 --writes 0 --crashes 0 --json -"
-    _, out, _ = run(["check", *options.split(), "--save", str(tmp_path)], capsys)
-    assert json.loads(out)["exceeds"] == ["2 terms instead of at most 1"]
+def test_the_file_of_a_counterexample_needs_numbers(tmp_path: Path, capsys: Capture) -> None:
+    options = "--mutant vote-for-whoever-asks-first --servers 3 --terms 2 --writes 0 --crashes 0"
+    assert run(["check", *options.split(), "--save", str(tmp_path)], capsys)[0] == 1
 
     (file,) = set(tmp_path.glob("*.json")) - set(tmp_path.glob("*.itf.json"))
     saved = json.loads(file.read_text())

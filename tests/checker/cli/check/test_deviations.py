@@ -87,13 +87,14 @@ def answer(command: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("network", sized(["duplicating"], plus=["fifo", "unordered"]))
-def test_the_harm_is_found_beyond_the_bounds_and_replays(network: str, tmp_path: Path, capsys: Capture) -> None:
-    options = f"--mutant read-without-confirming {SMALL} --servers 3 --reads 1 --network {network} --save {tmp_path}"
+def test_the_harm_is_found_beyond_the_open_bounds_and_replays(network: str, tmp_path: Path, capsys: Capture) -> None:
+    bounds = f"--servers 3 --writes 0 --crashes 0 --reads 1 --network {network}"
+    options = f"--mutant read-without-confirming {bounds} --workers 1 --save {tmp_path}"
     code, document = answer(f"check {options}", capsys)
     found = document["counterexample"]
     assert (code, found["property"]) == (1, "Linearizable Reads")
     assert "ConfirmRead" in found["cause"]["text"]
-    assert found["bounds"]["terms"] > 1
+    assert found["bounds"]["terms"] > document["levels"][-1]["bounds"]["terms"]
     assert run(["replay", str(tmp_path / "read-without-confirming-linearizable-reads.json")], capsys)[0] == 1
 
 

@@ -61,10 +61,10 @@ def test_an_alarm_is_confirmed_with_as_many_events_as_it_needs(tmp_path: Path, c
     rules = "--rules undecided:SecondCompactionForgetsMembers"
     bounds = "--servers 2 --terms 2 --writes 0 --crashes 0 --changes 1 --compactions 1"
     code, text, document = checked(f"{rules} {bounds} --save {tmp_path / 'found'}", tmp_path, capsys)
-    assert (code, document["bounds"]["compactions"]) == (1, 2)
-    assert "exceeds your bounds: it has 2 compactions instead of at most 1" in text
+    assert (code, document["longer_run"]["bounds"]["compactions"]) == (0, 2)
+    assert "HOLDS: only within the bounds; with 2 compactions," in text
     assert document["exceeds"] == ["2 compactions instead of at most 1"]
-    assert run(shlex.split(text.split("To repeat it: raftproof ")[1].split(" VIOLATED")[0]), capsys)[0] == 1
+    assert run(shlex.split(text.split("To repeat it: raftproof ")[1].split(" HOLDS")[0]), capsys)[0] == 1
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ import pytest
 from raftproof.checking.engine import Result
 from raftproof.checking.engine.case_split import Case, CaseSplit
 from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.coverage.result import with_coverage
 from raftproof.checking.raft.stages.pipeline import LevelResult, RaftCheck, plan_levels, result_without_statistics
 from raftproof.checking.report.commands.levels import level_words
 from raftproof.common.resource_limits import INTERRUPTED, SEARCH_CLOCK
@@ -99,7 +100,9 @@ def test_a_level_without_the_requested_property_is_skipped() -> None:
 )
 def test_only_a_search_by_terms_covers_any_number_of_crashes(by_epochs: bool, crashes: int, words: str) -> None:
     bounds = Bounds(crashes=crashes)
-    result = replace(result_without_statistics(bounds, INTERRUPTED, 0), by_epochs=by_epochs)
+    result = replace(
+        with_coverage(result_without_statistics(bounds, INTERRUPTED, 0), bounds, None), by_epochs=by_epochs
+    )
     assert level_words(LevelResult(bounds, result)).endswith(f", {words} crashes")
 
 

@@ -66,6 +66,7 @@ class AbstractionSearch:
 
         self._system = system
         self._confirming_systems = options.confirming_systems or (system,)
+        self._witness_system = options.witness_system or system
         self._max_events = options.max_events
         self._ticks = 0
         self._abstract_monitor = Monitor(properties)  # may record unreachable witnesses, unlike `self.monitor`
@@ -268,8 +269,8 @@ class AbstractionSearch:
         confirmed = self.monitor.witness_depth
         names = [name for name in self._abstract_monitor.witness_depth if name not in confirmed]
         wanted = {checked.name: checked for checked in self.monitor.properties if checked.name in names}
-        guided = GuidedSearch(self._system, list(wanted.values()), self._steps, self._naming)
-        replaying = Semantics(self._system)
+        guided = GuidedSearch(self._witness_system, list(wanted.values()), self._steps, self._naming)
+        replaying = Semantics(self._witness_system)
         for name in names:
             waypoint = self._witness_waypoints.get(name)
             distances = self._graph.distances_to(waypoint) if waypoint else {}

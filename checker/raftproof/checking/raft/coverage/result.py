@@ -9,6 +9,7 @@ from raftproof.checking.engine import Result, Simulation
 from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, Coverage, coverage_of, options_for, uncalled_rules
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
+from raftproof.checking.raft.longer_runs import LongerRun, headline_with
 from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.rules_loader import Variant, variant_named
 from raftproof.common.wording import counted, listed
@@ -40,9 +41,23 @@ class RaftResult(Result):
     unchecked_rules: tuple[str, ...] = ()
     """The names of the overridden rules that no explored step has called. They make the verdict "vacuous"."""
 
-    exceeds: tuple[str, ...] = ()
-    """The events of which the counterexample or deviation needs more than you asked for, such as "2 crashes instead of
-    at most 1". A counterexample is a violation all the same."""
+    longer_run: LongerRun | None = None
+    """A violation or a deviation that needs more than the bounds that you gave. It does not decide the verdict."""
+
+    @property
+    def exceeds(self) -> tuple[str, ...]:
+        """What the `longer_run` needs beyond your bounds, such as "2 crashes instead of at most 1"."""
+        return tuple(map(str, self.longer_run.excesses)) if self.longer_run else ()
+
+    @property
+    def headline(self) -> str:
+        """The verdict and its reason in one line, which also mentions the `longer_run`."""
+        return headline_with(self.longer_run, self, super().headline)
+
+    @property
+    def covers_any_number(self) -> bool:
+        """Whether the search has allowed any number of crashes and similar events, wherever the bounds allow one."""
+        return self.by_epochs and self.longer_run is None
 
     @property
     def _vacuity(self) -> str:

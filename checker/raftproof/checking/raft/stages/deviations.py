@@ -113,11 +113,12 @@ def tolerating(checked: Property, known: Collection[KnownDeviation], bounds: Bou
     return replace(checked, function=is_allowed_or_known)
 
 
-def enlarged(bounds: Bounds) -> Bounds:
-    """Return larger bounds for the continuations, in which any server may be elected and all links work."""
+def enlarged(bounds: Bounds, kept: Collection[str]) -> Bounds:
+    """Return larger bounds for the continuations, with free elections and all links. The `kept` bounds stay."""
     more = MORE_EVENTS | {name: count for name, count in MORE_IF_ANY.items() if getattr(bounds, name)}
     counts: dict[str, Any] = {name: min(getattr(bounds, name) + count, MAX_COUNT) for name, count in more.items()}
-    return replace(bounds, candidates={}, cut=(), **counts)
+    larger: dict[str, Any] = counts | {"candidates": {}, "cut": ()}
+    return replace(bounds, **{name: value for name, value in larger.items() if name not in kept})
 
 
 def tightened(bounds: Bounds, variant: type[Raft], events: Sequence[Event]) -> Bounds:
@@ -143,6 +144,7 @@ def follow_deviation(
     first: R,
     variant: type[Raft],
     names: Collection[str],
+    kept: Collection[str],
     budget: Budget,
     search_others: Callable[[float | None], R],
     property_result: Callable[[str, PropertyKind, Any], Any],
@@ -156,6 +158,7 @@ def follow_deviation(
         first: The result whose counterexample is the deviation.
         variant: The rules that have deviated.
         names: The names of the checked properties.
+        kept: The names of the bounds that the continuations must not exceed.
         budget: The time and the memory for everything that remains.
         search_others: Repeats the search without the refinement property, within a number of seconds.
         property_result: The class of the items in `first.properties`.
@@ -163,7 +166,7 @@ def follow_deviation(
     deviation = first.counterexample
     assert deviation is not None
     try:
-        found = consequence_of(deviation, Bounds.from_dict(first.bounds), variant, names, budget)
+        found = consequence_of(deviation, Bounds.from_dict(first.bounds), variant, names, kept, budget)
     except (LimitError, KeyboardInterrupt) as error:
         limit = error.limit if isinstance(error, LimitError) else INTERRUPTED
         return replace(first, counterexample=None, deviation=deviation, limit=limit, properties=())
@@ -185,13 +188,18 @@ def in_remaining_time(search: Callable[[float | None], R], budget: Budget) -> R:
 
 
 def consequence_of(
-    deviation: Counterexample, bounds: Bounds, variant: type[Raft], names: Collection[str], budget: Budget
+    deviation: Counterexample,
+    bounds: Bounds,
+    variant: type[Raft],
+    names: Collection[str],
+    kept: Collection[str],
+    budget: Budget,
 ) -> Consequence | None:
     """Search for a violation of one of the named properties after a deviation. Raises LimitError.
 
     The result is shrunk, and is the same in every run. None proves nothing.
     """
-    larger = enlarged(bounds)
+    larger = enlarged(bounds, kept)
     # A clause of the contract or a stale configuration would also end the search before any harm is done.
     skipped = {REFINEMENT_NAME, DERIVED_STATE_FOLLOWS_THE_LOG.name, *(clause.name for clause in CLAUSES)}
     of_bounds = {checked.name for checked in raft_properties(bounds, variant) if checked.kind is PropertyKind.ALWAYS}

@@ -8,6 +8,7 @@ stage calls the next one, and the functions below are in the same order:
 
 1. **Levels** (`run_levels`). If the user has left some bounds unset, smaller bounds are explored first. Each set of
    bounds is a *level*. The check ends when it finds a violation, or reaches any limit other than the depth limit.
+   If a finding exceeds a bound that the user has named, the level is explored again within the named bounds.
 2. **Cases** (`run_cases`). A large level is divided into independent parts, which run on workers. Each *case* fixes the
    terms in which some events occur. A case that runs out of memory is divided again.
 3. **Deviations** (`check_case`). If the search finds a step that the specification forbids, `follow_deviation` looks
@@ -39,11 +40,12 @@ from raftproof.checking.engine.modes import SearchAttempt
 from raftproof.checking.engine.result import blank_result
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.symmetry import AsymmetryError
-from raftproof.checking.raft.bounds import ANY, DECLARATIONS, UNCOUNTED, Bounds
+from raftproof.checking.raft.bounds import ANY, UNCOUNTED, Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, covered_by, differs_from_raft
 from raftproof.checking.raft.coverage.result import RaftResult, with_coverage
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.liveness.recovery import RECOVERY, RecoveryMonitor
+from raftproof.checking.raft.longer_runs import LongerRun, longer_run_of
 from raftproof.checking.raft.process import ProcessWithRefusals, RaftProcess, has_fixed_members
 from raftproof.checking.raft.properties import on_request, raft_properties
 from raftproof.checking.raft.properties.reachability import reachability_of_changes
@@ -76,7 +78,7 @@ from raftproof.common.resource_limits import (
     SearchLimits,
     SearchProgress,
 )
-from raftproof.common.wording import counted, listed
+from raftproof.common.wording import listed
 from raftproof.common.worker_pool import Tasks, WorkerLostError
 from raftproof.model import Network, Property, System
 from raftspec.properties import CATALOGUE
@@ -124,6 +126,9 @@ class RaftCheck:
             allow more crashes than the check.
         unlimited: The names of the bounds for which the check asks for any number. Their numbers in `bounds` apply only
             if the term-by-term search gives up, and the verdict is then at best inconclusive.
+        named: The names of the bounds that the user has set, except those in `unlimited`. The verdict is about these.
+        keeps_to_named: Whether no search may exceed the `named` bounds. That takes more states, so it is needed only
+            after a finding has exceeded them.
     """
 
     bounds: Bounds
@@ -139,6 +144,13 @@ class RaftCheck:
     custom_properties: tuple[Property, ...] = ()
     may_go_by_terms: bool = True
     unlimited: tuple[str, ...] = ()
+    named: tuple[str, ...] = ()
+    keeps_to_named: bool = False
+
+    @property
+    def kept(self) -> tuple[str, ...]:
+        """The names of the bounds that no search may exceed."""
+        return self.named if self.keeps_to_named else ()
 
     @property
     def route(self) -> Route:
@@ -146,7 +158,7 @@ class RaftCheck:
         # That search reorders steps and keeps another history, which a user's predicate could notice.
         is_free = self.may_go_by_terms and not (self.mode or self.tour or self.custom_properties)
         if is_free and suits_terms(self.bounds, self.properties):
-            return Route(by_terms=True, widest=without_counts(self.bounds))
+            return Route(by_terms=True, widest=without_counts(self.bounds, self.kept))
         return Route(by_terms=False, widest=self.bounds)
 
     def as_requested(self, bounds: Bounds) -> Bounds:
@@ -196,12 +208,13 @@ def new_check(
     only: Sequence[str | Property] = (),
     mode: Mode | None = None,
     symmetry: bool = True,
+    named: Collection[str] = (),
 ) -> RaftCheck:
     """Return a check of the properties in `only`, which are names or user-defined. By default, it covers all of safety.
 
     Two more requirements keep a check from holding vacuously. The search must reach every situation that the bounds
     allow, and a `variant` must differ from the standard rules in some step. Raises UsageError for an unknown variant or
-    property, and for a bound of "any" that the check cannot cover.
+    property, and for a bound of "any" that the check cannot cover. `named` lists the bounds that the user has set.
     """
     unlimited = bounds.unlimited
     bounds = bounds.with_numbers()
@@ -222,7 +235,7 @@ def new_check(
     problem = RaftCheck(bounds, variant, tuple(names), mode, symmetry, code, custom_properties=own, unlimited=unlimited)
     if unlimited and not problem.route.by_terms:
         raise refusal_of_any(problem)
-    return problem
+    return replace(problem, named=tuple(sorted({*named} - {*unlimited})))
 
 
 def refusal_of_any(problem: RaftCheck) -> UsageError:
@@ -249,7 +262,11 @@ def check_raft(
     max_seconds: float | None = None,
     **changed_bounds: Any,
 ) -> RaftResult:
-    """Explore every behaviour of a Raft cluster, as `raftproof check` does if it is given all these bounds.
+    """Explore every behaviour of a Raft cluster within some bounds, like `raftproof check`.
+
+    The verdict is about the bounds that you give: every field of `bounds`, and each keyword. A violation that needs
+    more is only mentioned, as `RaftResult.longer_run`. If you pass only keywords, a counterexample may exceed the
+    defaults of the other bounds.
 
     Args:
         bounds: The size of the cluster, and the events that may occur. The default is `Bounds()`.
@@ -264,8 +281,7 @@ def check_raft(
 
     Returns:
         The verdict, the statistics, and what was not covered. The verdict is "vacuous" if a method that `rules`
-        overrides never ran. A counterexample may need larger bounds than those that you gave, so use `Result.bounds` to
-        execute it again.
+        overrides never ran. To execute a counterexample again, use `Result.bounds`.
 
     Raises:
         UsageError: An argument is invalid, a property is unknown or does not apply within the bounds, or a bound is
@@ -285,8 +301,9 @@ def check_raft(
         if name not in known:
             similar = [*known, "properties", "max_states", "max_seconds"]
             raise unknown_name("argument", name, similar, "expected a field of Bounds, such as servers")
+    named = known if bounds else changed_bounds
     bounds = replace(bounds or Bounds(), **changed_bounds)
-    problem = new_check(bounds, None if rules is Raft else rules, tuple(properties))
+    problem = new_check(bounds, None if rules is Raft else rules, tuple(properties), named=named)
     (level,) = run_levels([problem], Resources(SearchLimits(max_states=max_states, max_seconds=max_seconds)))
     return level.result
 
@@ -327,7 +344,7 @@ class CheckObserver:
         return nullcontext()
 
     def on_note(self, text: str) -> None:
-        """Receive a progress message about the cases, such as the outcome of one that has finished."""
+        """Receive a progress message, such as the outcome of a case that has finished."""
 
     def on_level(self, level: LevelResult) -> None:
         """Receive the result of a level that has just ended."""
@@ -354,19 +371,34 @@ def run_levels(
     observer = observer or CheckObserver()
     budget = Budget(resources.limits, None)
     levels: list[LevelResult] = []
+    longer_run: LongerRun | None = None
+    spent_states = 0
+
+    def explore(level: RaftCheck, is_last: bool) -> Result:
+        nonlocal spent_states
+        run = partial(run_cases, replace(level, keeps_to_named=longer_run is not None), resources, observer, is_last)
+        result = within_remaining_limits(run, level.bounds, resources.limits, budget, spent_states)
+        spent_states += result.states
+        return result
+
     for problem in plan:
         previous = levels[-1].result if levels else None
         is_last = problem is plan[-1]
         if previous is not None and (previous.deviation or previous.limit) and not is_last:
             continue  # no larger level can hold, so all that remains is to search the full bounds for a violation
-        explore = partial(run_cases, problem, resources, observer, is_last)
-        earlier_states = sum(level.result.states for level in levels)
-        result = within_remaining_limits(explore, problem.bounds, resources.limits, budget, earlier_states)
+        result = explore(problem, is_last)
+        if found := longer_run_of(result, problem.bounds, problem.named, variant_named(problem.variant)):
+            longer_run = found
+            if result.limit == INTERRUPTED:
+                result = result_without_statistics(problem.bounds, INTERRUPTED, result.seconds)
+            else:
+                observer.on_note(f"{found.clause}; searching again within the bounds")
+                result = explore(problem, is_last)
         if previous is not None and previous.deviation and not (result.counterexample or result.deviation):
             bounds = bounds_containing(previous.deviation, problem)
             result = replace(result, deviation=previous.deviation, bounds=bounds.to_dict())
         covered = with_coverage(result, problem.bounds, problem.variant)
-        levels.append(LevelResult(problem.bounds, compared_with_request(covered, plan[-1])))
+        levels.append(LevelResult(problem.bounds, as_answer(covered, plan[-1], longer_run)))
         observer.on_level(levels[-1])
         # Unlike time, depth is not used up: larger bounds may have a violation within the same number of steps.
         if result.counterexample or (result.limit and not result.has_reached(LimitKind.DEPTH)):
@@ -374,18 +406,11 @@ def run_levels(
     return levels
 
 
-def compared_with_request(result: RaftResult, problem: RaftCheck) -> RaftResult:
-    """Record the numbers that a finding exceeds. Without a finding, put "any" back into the bounds that cover it."""
-    if result.counterexample or result.deviation:
-        excesses = tuple(
-            f"{counted(result.bounds[name], *declared.words)} instead of at most {getattr(problem.bounds, name)}"
-            for name, declared in DECLARATIONS.items()
-            if isinstance(declared.words, tuple)  # the bound is a count
-            and name not in problem.unlimited
-            and result.bounds[name] > getattr(problem.bounds, name)
-        )
-        return replace(result, exceeds=excesses)
-    if result.narrowings:
+def as_answer(result: RaftResult, problem: RaftCheck, longer_run: LongerRun | None) -> RaftResult:
+    """Add the longer run to a result. Without a finding, put "any" back into the bounds that cover it."""
+    if longer_run and longer_run.adds_to(result):
+        result = replace(result, longer_run=longer_run)
+    if result.counterexample or result.deviation or result.narrowings:
         return result
     return replace(result, bounds=result.bounds | dict.fromkeys(problem.unlimited, ANY))
 
@@ -469,7 +494,7 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
     result = first = problem.search(case, **options)
     if has_deviation_to_follow(first):
         rules = variant_named(problem.variant)
-        result = follow_deviation(first, rules, problem.properties, budget, search_others, PropertyResult)
+        result = follow_deviation(first, rules, problem.properties, problem.kept, budget, search_others, PropertyResult)
         refinement = [
             replace(checked, verdict="deviates") for checked in first.properties if checked.name == REFINEMENT_NAME
         ]
@@ -562,7 +587,9 @@ def search_by_terms(
         # The exact counts give simpler counterexamples, so an alarm is first confirmed with them.
         uncounted = [] if widest == problem.bounds else [replace(system, constraint=BoundsConstraint(widest))]
         confirming = replace(search_options, confirming_systems=(system, *uncounted))
-        return SearchAttempt("abstraction", by_terms(system, problem.bounds, case), confirming)
+        if widest != without_counts(problem.bounds, problem.named):  # a situation must occur within the named bounds
+            confirming = replace(confirming, witness_system=by_terms(system, problem.bounds, case, problem.named))
+        return SearchAttempt("abstraction", by_terms(system, problem.bounds, case, problem.kept), confirming)
 
     # All searches share their processes, because the audit watches the attributes of those objects.
     exact = replace(system, constraint=BoundsConstraint(narrower), permute=None) if problem.fallback else system

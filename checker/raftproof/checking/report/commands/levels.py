@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from raftproof.checking.raft.bounds import ANY
 from raftproof.checking.raft.liveness.continuations import lifting_text
 from raftproof.checking.raft.rules_loader import variant_text
 from raftproof.checking.raft.stages.default_bounds import QUICK_S, estimate_seconds
@@ -39,7 +40,7 @@ def level_words(level: LevelResult) -> str:
 
 def growing_bounds(level: LevelResult) -> str:
     bounds = level.bounds
-    is_unlimited = level.result.by_epochs and bounds.crashes > 0
+    is_unlimited = (level.result.covers_any_number and bounds.crashes > 0) or level.result.bounds["crashes"] == ANY
     crashes = "any number of crashes" if is_unlimited else counted(bounds.crashes, "crash", "crashes")
     return f"{counted(bounds.terms, 'term')}, {counted(bounds.writes, 'write')}, {crashes}"
 

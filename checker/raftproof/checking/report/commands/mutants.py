@@ -54,7 +54,7 @@ def result_blocks(row: CheckedMutant) -> Iterator[Block]:
     else:
         action = f"the action {mutant.action}" if mutant.action else "no action"
         facts.append(f"Expected: it violates {mutant.violates or 'no property'}, and {action} of the specification.")
-    facts.append(f"Bounds: {mutant.bounds.as_options()}")
+    facts.append(f"Bounds: {row.bounds.as_options()}")
     facts.append(f"Explored {counted_states(result.states, result.is_abstract)} in {result.seconds:.1f} s.")
     yield Paragraph(result_summary(row) + (", as expected" if row.is_as_expected else ""), "", INDENT)
     yield Paragraph("\n".join(facts), INDENT)

@@ -18,10 +18,12 @@ from raftproof.checking.raft.liveness.recovery_survey import (
     MAX_EXPECTED_TIMEOUTS_WITH_PAUSES,
     SurveyCounts,
 )
+from raftproof.checking.raft.longer_runs import LongerRun
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import has_fixed_members
 from raftproof.checking.raft.properties import ABOUT_MAJORITIES
 from raftproof.checking.raft.rules_loader import Variant, command_for, split_name, variant_named, variant_text
+from raftproof.checking.raft.walk_runner import RaftSimulation
 from raftproof.checking.report import itf_document, result_document
 from raftproof.checking.report.counterexample_file import narrated, recorded
 from raftproof.checking.report.counterexample_text import counterexample_text, mermaid
@@ -71,7 +73,7 @@ class ReportOptions(NamedTuple):
 
 
 def result_report(
-    result: RaftResult | Simulation, bounds: Bounds | None, options: ReportOptions, suite_rows: Sequence[Block] = ()
+    result: RaftResult | RaftSimulation, bounds: Bounds | None, options: ReportOptions, suite_rows: Sequence[Block] = ()
 ) -> Report:
     """Return the report of a result, and save its counterexample. For the suite, `suite_rows` replace the bounds."""
     variant = options.variant
@@ -86,8 +88,6 @@ def result_report(
         document["lifted"] = lifted
     if isinstance(result, RaftResult):
         document |= {"not_covered": list(result.not_covered), "unchecked_rules": list(result.unchecked_rules)}
-        if result.exceeds:
-            document["exceeds"] = list(result.exceeds)
         if result.coverage:
             document["coverage"] = coverage_document(result.coverage, situations_of(result, bounds))
     rows = evidence_rows(result, bounds, options, suite_rows)
@@ -99,9 +99,40 @@ def result_report(
         )
         if result.deviation:
             report.document["deviation"] = saved.document
+        if result.deviation and not result.longer_run:
             report.add_section(Paragraph(NOT_PROVED))
-        report.add_section(*next_steps(saved.path, variant))
+        if saved.path or not result.longer_run:  # otherwise the same advice follows the longer run
+            report.add_section(*next_steps(saved.path, variant))
+    if result.longer_run:
+        add_longer_run(report, result.longer_run, options)
     return report
+
+
+def add_longer_run(report: Report, run: LongerRun, options: ReportOptions) -> None:
+    """Add a longer run to the text and the JSON document, and save it. A short positive report omits its steps."""
+    variant = options.variant
+    assert not isinstance(variant, type)
+    saved = recorded_and_saved(run.counterexample, run.bounds, variant, options.save)
+    report.document |= {"longer_run": saved.document, "exceeds": list(map(str, run.excesses))}
+    if options.verbose or not report.conclusion.is_positive:
+        narration = narrated(run.counterexample, run.bounds, variant)
+        report.add_section(*longer_run_blocks(run, narration, options.verbose))
+        report.add_section(*next_steps(saved.path, variant))
+    elif saved.path:
+        report.add_section(Paragraph(f"A longer run has {excess_text(run)}."), *next_steps(saved.path, variant))
+    else:
+        report.add_section(Paragraph(f"To see the run with {excess_text(run)}, add --verbose or --save DIR."))
+
+
+def longer_run_blocks(run: LongerRun, narration: Narration, verbose: bool) -> list[Block]:
+    return [
+        Paragraph(f"The following run exceeds your bounds: it has {excess_text(run)}."),
+        counterexample_text(run.counterexample, narration, verbose, run.only_deviates),
+    ]
+
+
+def excess_text(run: LongerRun) -> str:
+    return listed([str(excess) for excess in run.excesses])
 
 
 def raft_result_text(result: RaftResult, ghost: bool) -> str:
@@ -113,6 +144,9 @@ def raft_result_text(result: RaftResult, ghost: bool) -> str:
         source = next((checked.source for checked in result.properties if checked.name == found.violated), "")
         narration = RaftNarrator(bounds, result.variant, ghost=ghost).counterexample(found, source)
         sections.append([counterexample_text(found, narration, is_deviation=not result.counterexample)])
+    if run := result.longer_run:
+        narration = RaftNarrator(run.bounds, result.variant, ghost=ghost).counterexample(run.counterexample, "")
+        sections.append(longer_run_blocks(run, narration, verbose=False))
     return render(*sections)
 
 
@@ -175,11 +209,9 @@ def qualifying_rows(result: Result | Simulation, bounds: Bounds | None, options:
 
 
 def beyond_request_text(result: RaftResult, bounds: Bounds) -> str:
-    """Return how a finding or a verdict goes beyond the numbers that the user has asked for, or no text."""
-    if result.exceeds:
-        return f"this behaviour exceeds your bounds: it has {listed(result.exceeds)}"
+    """Return how a verdict goes beyond the numbers that the user has asked for, or no text."""
     events = [nouns[1] for name, nouns in UNCOUNTED.items() if getattr(bounds, name) not in (0, ANY)]
-    if events and result.by_epochs and result.verdict == "holds":
+    if events and result.covers_any_number and result.verdict == "holds":
         return f"the verdict also covers any number of {listed(events)}"
     return ""
 
