@@ -92,7 +92,7 @@ def parse_memory(text: str | None) -> int | None:
 def parse_candidates(text: str | None, names: Sequence[str]) -> dict[int, int]:
     """Parse --candidates into a map from each term to the index of the only server that may campaign in it."""
     example = f"1:{names[0]},2:{names[-1]}"
-    pairs = parse_list("--candidates", text, r"(\d{1,3})\s*:\s*(\w{1,9})", example) if text else []
+    pairs = parse_list("--candidates", text, r"(\d{1,99})\s*:\s*(\w{1,9})", example) if text else []
     candidates: dict[int, int] = {}
     for term, server in pairs:
         if int(term) in candidates:
@@ -141,7 +141,8 @@ def parse_server(option: str, name: str, names: Sequence[str]) -> int:
 
 
 def parse_weights(text: str) -> tuple[int, ...]:
-    return tuple(int(weight) for (weight,) in parse_list("--weights", text, r"(\d{1,9})", "3,1,1,1"))
+    weights = parse_list("--weights", text, r"(0|[1-9]\d{0,99})", "3,1,1,1")  # without leading zeros, as in 1,000
+    return tuple(int(weight) for (weight,) in weights)
 
 
 def parse_list(option: str, text: str, pattern: str, example: str) -> list[tuple[str, ...]]:

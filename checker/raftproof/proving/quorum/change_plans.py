@@ -317,7 +317,7 @@ class Planner:
                 loss
                 for loss in usual_losses(self._start)
                 if not any(
-                    inability(failures_of(self._search, deployment, loss)) for deployment in (self._start, self._end)
+                    any(failures_of(self._search, deployment, loss).values()) for deployment in (self._start, self._end)
                 )
             ]
         self.losses = tuple(dict.fromkeys(losses))
@@ -516,12 +516,12 @@ class Planner:
     def _all_flaws(self, deployment: Deployment) -> Iterator[Flaw]:
         for loss in self.losses or [Loss()]:
             failures = failures_of(self._search, deployment, loss)
-            if lacking := inability(failures):
+            if lacking := inability(deployment, failures):
                 text, failure = lacking
                 if failure.lost:
                     names = (*failure.zones, *failure.servers)
                     verb = "fails" if len(names) == 1 else "fail"
-                    text = f"if {listed(names)} {verb} next, {describe_effects(failures, failure)}"
+                    text = f"if {listed(names)} {verb} next, {describe_effects(deployment, failures, failure)}"
                 yield Flaw(text, failure)
         for overlap in overlaps_of(deployment):
             if split := split_quorums(self._search, overlap, deployment, deployment):

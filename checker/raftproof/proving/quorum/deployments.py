@@ -33,8 +33,14 @@ PATH = rf"{DOMAIN}(?:/{DOMAIN})*"
 NAME = r"(?:https?://)?[A-Za-z0-9\[:][A-Za-z0-9_.:\[\]-]{0,252}"
 """The pattern of a server's name, which may be a host name, an address, a URL or a hexadecimal id."""
 
-MISTYPED_COUNT = r"[0-9]{1,7}(?:[.:x][0-9]{1,3}){0,2}|[0-9](?:-[0-9])+"
-"""The pattern of a text such as 1000 or 2-2-1, which is far more likely a mistyped count than a server's name."""
+MISTYPED_COUNT = r"(?i)[0-9][0-9_]*(?:[.:x][0-9]{1,3}){0,2}(?:e-?[0-9]+|[km])?|[0-9](?:-[0-9])+|0x[0-9a-f]+|inf|nan"
+"""The pattern of a text such as 1000, 1e6 or 2-2-1, which is far more likely a mistyped count than a server's name."""
+
+NAME_AMONG_NAMES = r"[0-9a-f]{15,16}|inf|nan"
+"""The pattern of a text, such as an etcd member id, that is no mistyped count if other servers are given by name."""
+
+THOUSANDS = r"(?:^|[=+,])[1-9][0-9]{0,2}[+,]0[0-9]{2}(?:$|[+,])"
+"""The pattern of a count such as 1,000 in a list, which would otherwise be read as two zones or two servers."""
 
 Rule = QuorumRule | QuorumSystem
 """A quorum rule: a formula or function of n (the total weight of the voters), a `QuorumSystem`, or its expression."""
@@ -73,7 +79,8 @@ class Deployment:
             Omit this rule if the system has no such reads.
         write_rule: The quorum rule for writes, if you are checking a leaderless store such as Dynamo instead of Raft.
         weights: Each server's voting weight, 1 by default.
-        witnesses: Servers that vote and acknowledge, but store no data, and so never lead.
+        witnesses: Servers that vote and acknowledge, but store no data, and so never lead. A witness does not vote for
+            a server whose log is behind its own, so a cluster cannot rely on that vote after losing its leader.
         learners: Servers that do not count towards any quorum.
         down: Servers that have failed. They are still counted when quorum sizes are computed.
         members: Each server's etcd member ID and URLs, as shown by `etcdctl member list`. When raftproof plans a
@@ -206,6 +213,11 @@ class Deployment:
         """
         return {kind: self._system(rule) for kind, rule in self.rules.items()}
 
+    @property
+    def has_one_rule(self) -> bool:
+        """Whether elections and commits have the same quorums."""
+        return self.quorums.get("election") == self.quorums.get("commit")
+
     @cached_property
     def usable_quorums(self) -> dict[QuorumKind, QuorumSystem]:
         """The quorums with which the cluster can make progress.
@@ -327,21 +339,38 @@ def lists_numbered_servers(items: Sequence[str], known: Collection[str]) -> bool
     return any(1 < len(names) == len({*names}) and all(map(str.isdigit, names)) for names in lists)
 
 
+def has_mistyped_count(servers: str, items: Sequence[str], known: Collection[str]) -> bool:
+    """Return whether a zone's `servers`, such as "a+b", contain a name that is probably meant as a number of servers.
+
+    `items` are all zones of the list, and `known` the servers that exist already.
+    """
+    all_names = (name for item in items for name in item.rpartition("=")[2].split("+"))
+    has_names = not all(re.fullmatch(MISTYPED_COUNT, name) for name in all_names)
+    has_numbered_servers = lists_numbered_servers(items, known)
+
+    def is_name(name: str) -> bool:
+        is_id = (has_numbered_servers and name.isdigit()) or (has_names and re.fullmatch(NAME_AMONG_NAMES, name))
+        return bool(name in known or is_id or not re.fullmatch(MISTYPED_COUNT, name))
+
+    return not all(map(is_name, servers.split("+")))
+
+
 def zones_in(text: str, earlier: Zones) -> dict[str, Servers]:
     """Parse zones like `read_zones`, but keep the empty zones, because unnamed zones are matched by position."""
     items = re.sub(r"\s*([=+,])\s*", r"\1", text.strip()).split(",")
     if len(items) > MAX_SERVERS:
         raise UsageError(f"invalid zones: expected at most {MAX_SERVERS}, got {len(items):,}")
+    if re.search(THOUSANDS, ",".join(items)):
+        raise UsageError(f"invalid zones {text!r}: expected at most {MAX_SERVERS} servers, and no leading zeros")
     known = {server for servers in earlier.values() for server in servers}
     names = new_names({*re.findall(NAME, text), *known})
     has_numbered_servers = lists_numbered_servers(items, known)
     zones: dict[str, Servers] = {}
     for position, item in enumerate(items):
         found = re.fullmatch(rf"(?:({PATH})=)?(?:([0-9]{{1,3}})|({NAME}(?:\+{NAME})*))", item)
-        listed_names = {*found[3].split("+")} if found and found[3] else set()
-        unknown_names = {name for name in listed_names - known if not (has_numbered_servers and name.isdigit())}
-        if not found or any(re.fullmatch(MISTYPED_COUNT, name) for name in unknown_names):
-            raise UsageError(f"invalid zone {item!r} in {text!r}: expected a list such as 2,2,1 or east=a+b,west=c")
+        if not found or (found[3] and has_mistyped_count(found[3], items, known)):
+            expected = f"a list such as 2,2,1 or east=a+b,west=c, of at most {MAX_SERVERS} servers"
+            raise UsageError(f"invalid zone {item!r} in {text!r}: expected {expected}")
         name, size, servers = found.groups()
         if size and has_numbered_servers:
             size, servers = None, size

@@ -102,7 +102,8 @@ def read_loss(loss: Loss | str) -> Loss:
     counts = {f"{item[2]}s": int(item[1] or 1) for item in items if item}
     if len(counts) != len(items):
         raise UsageError(
-            f"invalid loss {loss!r}: expected a number, server, rack, zone or region, or a sum such as zone+2servers"
+            f"invalid loss {loss!r}: expected a number below 1000, server, rack, zone or region, or a sum such as "
+            "zone+2servers"
         )
     return Loss(**counts)
 

@@ -128,8 +128,10 @@ def smallest_deployment(
         [(), (), (3, 3, 3), (2, 2, 2, 1)]
     """
     losses = tuple(map(read_loss, [survive] if isinstance(survive, str | Loss) else survive))
-    if not losses or not 1 <= max_zones <= MAX_ZONES:
-        raise UsageError(f"invalid requirement: expected a loss to survive, and 1 to {MAX_ZONES} zones")
+    if not losses:
+        raise UsageError("invalid requirement: expected a loss to survive")
+    if not 1 <= max_zones <= MAX_ZONES:
+        raise UsageError(f"invalid maximum number of zones {max_zones}: expected 1 to {MAX_ZONES} zones")
     if any(loss.regions or loss.racks for loss in losses):
         raise UsageError(
             "invalid requirement: this search does not support regions or racks; expected zones and servers"

@@ -16,7 +16,7 @@ from raftproof.proving.quorum.domain_hierarchy import LEVELS, Failure, Level, Lo
 from raftproof.proving.quorum.overlaps import WITHOUT_ELECTIONS, Overlap, QuorumKind, required_overlaps
 from raftproof.proving.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.proving.quorum.smt_encoding import encode_disjoint_quorums, encode_failure
-from raftproof.proving.quorum.systems import QuorumSystem, any_of
+from raftproof.proving.quorum.systems import QuorumSystem, all_of, any_of
 from raftproof.proving.results import (
     ClusterCondition,
     ProofResult,
@@ -73,7 +73,8 @@ class DeploymentResult(ProofResult):
 
     An outage can cost the cluster any of three abilities: electing a leader ("elect"), committing entries ("commit")
     and keeping committed data ("durability"). If you defined read and write quorums, "read" and "write" are abilities
-    too.
+    too. An ability survives only if it does so whatever the logs contain. If elections and commits have different
+    quorums, "commit" says only that a commit quorum remains, so a cluster that has lost its leader needs "elect" too.
 
     The `verdict` is one of the following:
 
@@ -94,7 +95,8 @@ class DeploymentResult(ProofResult):
             the cluster can still commit after any two servers fail. The value is -1 if the ability is already lost,
             for example because you marked too many servers as down.
         availability: For each ability, such as "elect" or "commit", the probability that it works, given your failure
-            probabilities. The extra key "serve" gives the probability that all operations work at once.
+            probabilities. The extra key "serve" gives the probability that all operations work at once. With
+            witnesses, these are lower bounds, because a failure that may block an election counts as an outage.
         cluster_conditions: The reasons why the result may be false for the real cluster that the deployment describes.
     """
 
@@ -164,7 +166,6 @@ def assumptions_of(deployment: Deployment) -> Iterator[str]:
         yield WITHOUT_ELECTIONS
     if deployment.witnesses:
         yield "a witness stores no data and never leads, but counts towards a commit, unlike an arbiter"
-        yield "during an election, no witness is ahead of all the servers that store data"
     if deployment.learners:
         yield "a learner does not count as a copy of the data"
 
@@ -259,8 +260,7 @@ def required_losses(deployment: Deployment, survive: str | Loss | Iterable[Loss 
 
 def overlaps_of(*deployments: Deployment) -> list[Overlap]:
     """Return the overlaps that deployments with the same kinds of quorums require."""
-    systems = [deployment.quorums for deployment in deployments]
-    return required_overlaps(systems[0], all(quorums.get("election") == quorums.get("commit") for quorums in systems))
+    return required_overlaps(deployments[0].quorums, all(deployment.has_one_rule for deployment in deployments))
 
 
 def check_overlaps(search: QuorumSearch, deployment: Deployment) -> Iterator[tuple[TheoremResult, SplitQuorums | None]]:
@@ -295,6 +295,14 @@ def fatal_sets(deployment: Deployment) -> dict[Ability, QuorumSystem]:
     # A loss ends an ability exactly if it meets every quorum. Those sets are the quorums of the dual system, so the
     # same searches answer questions about quorums and about failures.
     fatal = {ABILITY_OF[kind]: system.dual() for kind, system in quorums.items()}
+    if deployment.witnesses and "election" in quorums:
+        # A lost leader may have sent its last entry only to the witnesses, which then vote for no other server (section
+        # 5.4.1). While every possible leader runs, one of them has the most up-to-date log.
+        needs_witnesses = quorums["election"].given(deployment.witnesses, False).dual()
+        blocked = all_of(any_of(*deployment.leaders), needs_witnesses)
+        fatal["elect"] = any_of(fatal["elect"], blocked)
+        if deployment.has_one_rule:
+            fatal["commit"] = fatal["elect"]
     # A write may be on just one quorum, and its witnesses have no copy.
     acknowledging = quorums["write" if "write" in quorums else "commit"]
     fatal["durability"] = acknowledging.given(deployment.witnesses, True)
@@ -309,24 +317,34 @@ def failures_of(search: QuorumSearch, deployment: Deployment, loss: Loss) -> Fai
     return {ability: found[system] for ability, system in fatal.items()}
 
 
-def inability(failures: Failures) -> tuple[str, Failure] | None:
+def inability(deployment: Deployment, failures: Failures) -> tuple[str, Failure] | None:
     """Return a description of the smallest failure, and that failure. Return None if the cluster survives."""
     smallest = min(filter(None, failures.values()), key=lambda failure: failure.size, default=None)
     if smallest is None:
         return None
     when = f"without {listed((*smallest.zones, *smallest.servers))}, " if smallest.lost else ""
-    return when + describe_effects(failures, smallest), smallest
+    return when + describe_effects(deployment, failures, smallest), smallest
 
 
-def describe_effects(failures: Failures, cause: Failure) -> str:
+def is_blocked_by_witness(deployment: Deployment, ability: Ability, failure: Failure) -> bool:
+    """Return whether a failure that ends an ability leaves a quorum for it, which happens only with witnesses."""
+    running = {*deployment.servers} - {*deployment.down, *failure.lost}
+    quorums = deployment.usable_quorums
+    return any(ABILITY_OF[kind] == ability and system.is_quorum(running) for kind, system in quorums.items())
+
+
+def describe_effects(deployment: Deployment, failures: Failures, cause: Failure) -> str:
     """Return a clause such as "the cluster has no quorum" about the abilities that one of the failures ends."""
     ended = [ability for ability, failure in failures.items() if failure == cause]
-    verbs = [ability for ability in ended if ability != "durability"]
+    blocked = [ability for ability in ended if is_blocked_by_witness(deployment, ability, cause)]
+    verbs = [ability for ability in ended if ability not in ("durability", *blocked)]
     effects = [f"cannot {listed(verbs, 'or')}"] if verbs else []
     if {*verbs} == failures.keys() - {"durability"}:
         effects = ["has no quorum"]
     if "durability" in ended:
         effects.append("may lose data")
+    if blocked and "elect" not in verbs:
+        effects.append("may elect no leader, because a witness can have the newest log")
     return f"the cluster {' and '.join(effects)}"
 
 
@@ -339,10 +357,10 @@ def check_survival(
         failures = failures_of(search, deployment, loss)
     seconds = time.perf_counter() - started
     meaning = "The remaining servers can form every kind of quorum, and store every acknowledged write."
-    detail, failure = inability(failures) or ("", None)
+    detail, failure = inability(deployment, failures) or ("", None)
     if failure and deployment.down:
         causes = listed((*deployment.down, *failure.zones, *failure.servers))
-        detail = f"without {causes}, {describe_effects(failures, failure)}"
+        detail = f"without {causes}, {describe_effects(deployment, failures, failure)}"
     return SurvivalResult(name, meaning, "", "refuted" if failure else "proved", seconds, detail), failures
 
 

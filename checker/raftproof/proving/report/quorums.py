@@ -39,17 +39,18 @@ from raftproof.proving.quorum.zone_survival import (
     INDEPENDENT_FAILURES,
     NO_SERVER_DOWN,
     ONE_GROUP,
+    Ability,
     DeploymentResult,
     SplitQuorums,
     SurvivalResult,
     down_text,
+    is_blocked_by_witness,
 )
 from raftproof.proving.report.demonstrations import Demonstration, demonstration_of_deployment, demonstration_of_rule
 from raftproof.proving.report.deployment_headline import (
     describe_deployment,
     describe_limit,
     inconclusive_headline,
-    is_limited_by_durability,
     verdict_paragraphs,
 )
 from raftproof.proving.report.document import SYMBOLS, proof_document
@@ -242,14 +243,19 @@ def deployment_report(result: DeploymentResult, verbose: bool) -> Report:
         assumptions=result.assumptions,
         demonstration=shown and shown.command,
     )
+
+    def is_meaningful(outcome: TheoremResult) -> bool:
+        # Disjoint quorums can lose data without any failure, so the report then promises to survive none.
+        return not (split and isinstance(outcome, SurvivalResult) and outcome.is_positive)
+
     advice = "Try fewer servers or simpler rules."
     report = Report(result.conclusion, document)
     for paragraph in verdict_paragraphs(result, describe_deployment(result), advice):
         report.add_section(Paragraph(paragraph))
     if verbose or not result.search_conclusion.is_positive:
-        report.add_section(*outcome_blocks(result.outcomes))
+        report.add_section(*outcome_blocks(filter(is_meaningful, result.outcomes)))
     report.add_section(*deployment_blocks(result.deployment, verbose))
-    if result.failures:
+    if result.failures and not split:
         report.add_section(*survival_blocks(result))
     if has_lost_quorum(result.deployment) and result.verdict != "vacuous":
         report.add_section(Paragraph("To regain a quorum, bring servers back, or see `raftproof docs server/recover`."))
@@ -263,8 +269,12 @@ def deployment_report(result: DeploymentResult, verbose: bool) -> Report:
 
 
 def has_lost_quorum(deployment: Deployment) -> bool:
-    running = {*deployment.voters} - {*deployment.down}
-    return bool(deployment.down) and not all(system.is_quorum(running) for system in deployment.usable_quorums.values())
+    return bool(deployment.down) and not has_quorums_after(deployment, ())
+
+
+def has_quorums_after(deployment: Deployment, lost: Sequence[str]) -> bool:
+    running = {*deployment.voters} - {*deployment.down, *lost}
+    return all(system.is_quorum(running) for system in deployment.usable_quorums.values())
 
 
 def deployment_blocks(deployment: Deployment, verbose: bool) -> Iterator[Block]:
@@ -292,7 +302,7 @@ def deployment_blocks(deployment: Deployment, verbose: bool) -> Iterator[Block]:
 
 def survival_blocks(result: DeploymentResult) -> Iterator[Block]:
     abilities = next(iter(result.failures.values()))
-    questions = ("is data durable?" if ability == "durability" else f"can it {ability}?" for ability in abilities)
+    questions = (question_about(ability, result.deployment) for ability in abilities)
     table = plain_table("after the loss of", *(Column(question, overflow="fold") for question in questions))
     for loss, failures in result.failures.items():
         table.add_row(str(loss), *answers(list(failures.values())))
@@ -305,14 +315,31 @@ def survival_blocks(result: DeploymentResult) -> Iterator[Block]:
     yield table_text(table)
     if any(failure and failure.lost for failures in result.failures.values() for failure in failures.values()):
         yield Paragraph('Each "no" is followed by an example of what would have to fail.')
-    if result.deployment.witnesses and is_limited_by_durability(result):
-        yield Paragraph("A witness stores no data, so data can be lost although a quorum remains.")
+    yield from map(Paragraph, witness_remarks(result))
     if limit := describe_limit(result):
         yield from ("", Paragraph(limit))
     if result.availability:
         serves = result.availability["serve"]
         outage = duration((1 - serves) * SECONDS_PER_YEAR)
-        yield Paragraph(f"Availability: {percentage(serves)}. Expected downtime: {outage} per year.")
+        least, most = ("at least ", "at most ") if result.deployment.witnesses else ("", "")
+        yield Paragraph(f"Availability: {least}{percentage(serves)}. Expected downtime: {most}{outage} per year.")
+
+
+def question_about(ability: Ability, deployment: Deployment) -> str:
+    """Return the title of a column of the survival table."""
+    if ability == "commit" and not deployment.has_one_rule:  # that quorum may remain where no leader can be elected
+        return "commit quorum?"
+    return "is data durable?" if ability == "durability" else f"can it {ability}?"
+
+
+def witness_remarks(result: DeploymentResult) -> Iterator[str]:
+    """Yield why the survival table says "no" although a quorum remains."""
+    deployment = result.deployment
+    rows = result.failures.values() if deployment.witnesses else ()
+    if any((failure := row.get("elect")) and is_blocked_by_witness(deployment, "elect", failure) for row in rows):
+        yield "A witness that alone has a lost leader's last entry can block the election."
+    if any((failure := row["durability"]) and has_quorums_after(deployment, failure.lost) for row in rows):
+        yield "A witness stores no data, so a quorum may lack acknowledged writes."
 
 
 def answers(failures: Sequence[Failure | None]) -> Iterator[str]:

@@ -45,7 +45,7 @@ def deployment_picture(result: DeploymentResult) -> str:
         return picture("Disjoint quorums", [Panel("Quorums need not overlap", str(split), deployment, split)], warning)
     panels: list[Panel] = []
     for loss, failures in result.failures.items():
-        text, failure = inability(failures) or ("all quorums remain, and no data is lost", None)
+        text, failure = inability(deployment, failures) or ("all quorums remain, and no data is lost", None)
         title = f"{'Does not survive' if failure else 'Survives'} the loss of {loss}"
         if failure is None or all(failure != panel.cause for panel in panels):
             panels.append(Panel(title, text, deployment, failure))

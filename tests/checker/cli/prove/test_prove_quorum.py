@@ -94,7 +94,9 @@ QUESTIONS = {
         ("--zones 2,2", 0, ["a zone no (lose z0) no (lose z0) yes"]),
         ("--zones 3,2", 0, ["a zone no (lose z0) no (lose z0) no (lose z0)"]),
     ],
-    "2-2 and a witness? (dragonboat #106)": [("--zones 2,2,1 --witness s4", 0, ["a zone yes yes no (lose z0)"])],
+    "2-2 and a witness? (dragonboat #106)": [
+        ("--zones 2,2,1 --witness s4", 0, ["a zone no (lose z0) no (lose z0) no (lose z0)"])
+    ],
     "Is 2f+1 a Byzantine quorum? (celo-blockchain #253)": [
         ("--rule 2*((n-1)//3)+1 --byzantine (n-1)//3", 1, ["also happens for cluster sizes 3, 5, 6"]),
         ("--rule '2*((n-1)//3)+1 if n>3 else n' --byzantine (n-1)//3", 1, ["of 5 servers", "which may be faulty"]),
@@ -197,6 +199,34 @@ def test_a_proof_and_its_limits_fit_the_screen(options: str, says: str, capsys: 
         assert text in " ".join(out.split())
 
 
+def report_of(options: str, capsys: pytest.CaptureFixture[str]) -> str:
+    return " ".join(run(options, capsys)[1].split())
+
+
+def test_no_election_is_promised_that_a_witness_can_block(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    picture = tmp_path / "witness.svg"
+    report = report_of(f"4 --witness s3 --server-failure 1% --picture {picture}", capsys)
+    assert "a server no (lose s0) no (lose s0) yes" in report
+    assert "last entry can block the election" in report
+    assert "Availability: at least" in report
+    for text in (report, picture.read_text()):
+        assert ("may elect" in text, "no quorum" in text) == (True, False)
+    plan = report_of("3 --to 4 --witness s3 --survive 1", capsys)
+    assert plan.startswith("REFUTED")
+    assert "if s0 fails next, the cluster may elect no leader" in plan
+
+
+def test_the_table_promises_no_commit_without_an_election(capsys: pytest.CaptureFixture[str]) -> None:
+    report = report_of("5 --election-rule 4 --commit-rule 2 --survive 2", capsys)
+    assert "can it elect? commit quorum? is data durable?" in report
+    assert "2 servers no (lose s0, s1) yes" in report
+
+
+def test_disjoint_quorums_are_not_said_to_keep_data(capsys: pytest.CaptureFixture[str]) -> None:
+    report = report_of("4 --rule 2 --verbose", capsys)
+    assert ("are disjoint" in report, "durable" in report, "survives" in report) == (True, False, False)
+
+
 def test_the_verdict_follows_a_long_script(capsys: pytest.CaptureFixture[str]) -> None:
     _, out = run_on_screen("prove quorum --servers 3 --to 5 --no-joint --verbose", capsys)
     assert "#!/bin/sh" in out
@@ -229,7 +259,15 @@ VERDICTS = {
     "--survive 2": "PROVED: the smallest deployment that survives the loss of 2 servers has 5 servers.",
     "--servers 10.0.0.1,10.0.0.2:2379,[::1]:2379,https://e.example:2379,8e9e05c52164694d": "PROVED: 5 servers",
     "--zones 1a=10.0.0.1,1b=fd00::2,1c=1234567890123456 --survive zone": "PROVED: 3 servers",
+    "--servers 1234567890e12345,8e9e05c52164694d,inf": "PROVED: 3 servers",
+    "--servers 100,200,10000000": "PROVED: 3 servers",
+    "--servers 001,002,003": "PROVED: 3 servers",
+    "--servers 4 --witness s3": "REFUTED: 4 servers tolerate no failures",  # the data is safe, but no leader is certain
+    "--servers 5 --witness s4": "PROVED: 5 servers tolerate 1 failure",
+    "--servers 3 --witness s2 --down s2 --survive 0": "PROVED: the quorums overlap",
 }
+
+NOT_COUNTS = ["1000", "10000000", "1" + "0" * 15, "9" * 30, "1e9", "1E3", "1_000", "1,000", "5k", "0xff", "inf"]
 
 
 @pytest.mark.parametrize(("options", "verdict"), VERDICTS.items(), ids=list(VERDICTS))
@@ -285,6 +323,13 @@ def test_the_verdict_counts_the_failures(options: str, verdict: str, capsys: pyt
         ("--zones 2,1 --zone-failure east=0.1", "unknown zone 'east'"),
         ("--rule n --survive zone", "give --zones"),
         ("--servers 1000", "invalid --servers '1000'"),
+        *((f"--servers {count}", "from 1 to 100") for count in NOT_COUNTS),
+        *((f"--servers 3 --to {count}", "from 1 to 100") for count in NOT_COUNTS),
+        *((f"--zones east=2,west={count}", "at most 100 servers") for count in NOT_COUNTS),
+        ("--weights 1,1,000", "invalid --weights"),
+        ("--weights 1,1,99999999999", "from 0 to 1,000,000"),
+        ("--servers 3 --survive 1000", "a number below 1000"),
+        ("--smallest --survive 1 --max-zones 21", "number of zones 21: expected 1 to 20"),
         ("--zones 2+2+1", "invalid zone '2+2+1'"),
         ("--servers 3 --to 3,2", "invalid --to '3,2'"),
         ("--zones 2-2-1", "invalid zone '2-2-1'"),

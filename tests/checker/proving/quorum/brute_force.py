@@ -70,7 +70,19 @@ class Case(NamedTuple):
         if ability == "durability":
             kind = "write" if "write" in self.quorums else "commit"
             return all(chosen & with_data - lost for chosen in subsets(everyone) if self.works(kind, chosen))
+        needs_election = ability == "elect" or (ability == "commit" and self.deployment.has_one_rule)
+        if needs_election and self.may_be_blocked(lost):
+            return False
         return self.works("election" if ability == "elect" else ability, everyone - lost)
+
+    def may_be_blocked(self, lost: Set) -> bool:
+        """Return whether a lost leader may have left some witnesses ahead, without whose votes nobody is elected."""
+        witnesses = self.deployment.witnesses
+        running = frozenset(self.deployment.servers) - lost
+        has_lost_leader = bool(lost - {*witnesses, *self.deployment.learners})
+        return has_lost_leader and any(
+            not self.works("election", running - ahead) for ahead in subsets(witnesses) if ahead
+        )
 
     def failures(self, loss: Loss) -> Iterator[tuple[int, Set]]:
         """Yield the number of causes and the lost servers."""

@@ -11,6 +11,8 @@ import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
 from raftproof.common.errors import UsageError
 from raftproof.proving import (
     Deployment,
@@ -102,6 +104,39 @@ def test_smallest_failures_and_resilience(case: Case, required: Loss) -> None:
                 assert (found.size[0], frozenset(found.lost)) in set(case.failures(loss))
                 assert frozenset(found.lost) in fatal
     assert (result.verdict == "proved") == (result.survives(required) and not result.counterexample)
+
+
+def elects(servers: int, witnesses: Set, lost: int, ahead: Set) -> bool:
+    """Run the real core: the leader `lost` sends its first entry only to `ahead` and fails. Can another server win?"""
+    raft = Raft(servers)
+    states = [raft.start(server) for server in range(servers)]
+
+    def give(server: int, input: core.Input) -> None:
+        states[server], outputs = raft.step(states[server], input)
+        for send in (output for output in outputs if isinstance(output, core.Send)):
+            is_entry = isinstance(send.message, core.AppendEntries)
+            is_dropped = (server == lost and is_entry and f"s{send.to}" not in ahead) or (is_down and send.to == lost)
+            if not is_dropped:
+                give(send.to, core.Receive(server, send.message))
+
+    is_down = False
+    give(lost, core.ElectionTimeout())
+    is_down = True
+    candidates = [server for server in range(servers) if server != lost and f"s{server}" not in witnesses]
+    for server in candidates:
+        give(server, core.ElectionTimeout())
+    return any(states[server].role is core.Role.LEADER for server in candidates)
+
+
+@pytest.mark.parametrize(("servers", "witnesses"), [(3, 0), (3, 1), (4, 1), (5, 1), (5, 2), (6, 1), (6, 2), (7, 2)])
+def test_an_election_is_promised_only_if_the_core_wins_it_whatever_the_witnesses_have(
+    servers: int, witnesses: int
+) -> None:
+    names = [f"s{server}" for server in range(servers)]
+    chosen = frozenset(names[servers - witnesses :])
+    result = check_deployment(Deployment(weights=dict.fromkeys(names, 1), witnesses=chosen))
+    always_elects = all(elects(servers, chosen, 0, ahead) for ahead in subsets(names[1:]))
+    assert (result.failures[Loss(servers=1)]["elect"] is None) == always_elects
 
 
 PROBABILITIES = st.fractions(0, 1, max_denominator=10)

@@ -12,7 +12,7 @@ from raftproof.cli.prove.quorum.member_and_node_lists import REGION_LABEL, USAGE
 from raftproof.common.errors import UsageError
 from raftproof.common.files import MAX_FILE_BYTES, read_file
 from raftproof.common.wording import listed, printable
-from raftproof.proving.quorum.deployments import read_zones, zones_in
+from raftproof.proving.quorum.deployments import MAX_SERVERS, read_zones, zones_in
 from raftproof.proving.quorum.domain_hierarchy import Zones, read_loss
 
 ONE_ZONE = "all"
@@ -29,7 +29,8 @@ def in_one_zone(option: str, text: str, earlier: Zones) -> Zones:
     try:
         return read_zones(f"{ONE_ZONE}={'+'.join(names_in(text))}", earlier)
     except UsageError:
-        raise UsageError(f"invalid {option} {text!r}: expected a number of servers, or names such as a,b,c") from None
+        expected = f"a number of servers from 1 to {MAX_SERVERS}, or names such as a,b,c"
+        raise UsageError(f"invalid {option} {text!r}: expected {expected}") from None
 
 
 def is_file_name(text: str) -> bool:
