@@ -86,6 +86,10 @@ def cluster_text(bounds: Bounds) -> str:
     return f"{counted(bounds.servers, 'server')} {'with' if bounds.pre_vote else 'without'} PreVote"
 
 
+class ServerRaisedError(UnfinishedError):
+    """The rules have raised an exception, so the table has no answer for this cluster size."""
+
+
 class Reached(NamedTuple):
     """The servers before the failure, and the entries that any of them has committed."""
 
@@ -138,6 +142,7 @@ class FailureRow:
     """The number of states after the failures from which the search found no way to commit a new write."""
     seconds: float
     cells: tuple[Cell, ...]
+    """The cells by number of failures. There are none if a safety violation has kept them from being computed."""
     violated: str | None = None
     """The safety property, if any, that is already violated before the failures, which makes the row meaningless."""
     is_vacuous: bool = False
@@ -149,8 +154,8 @@ class FailureRow:
 
     @property
     def survives(self) -> int | None:
-        """The greatest number of failures that the cluster always survives; None if not even 0."""
-        if self.cells[0].answer != "yes":
+        """The greatest number of failures that the cluster always survives; None if not even 0, or unknown."""
+        if not self.cells or self.cells[0].answer != "yes":
             return None
         unsure = (cell.failures for cell in self.cells if cell.answer != "yes")
         return next(unsure, len(self.cells)) - 1
@@ -173,10 +178,15 @@ class FailureTable(BaseResult):
     seconds: float
 
     @property
+    def rows_by_importance(self) -> list[FailureRow]:
+        """The rows, with those for a single server last, because changed rules are rarely meant for such a cluster."""
+        return sorted(self.rows, key=lambda row: row.bounds.servers == 1)
+
+    @property
     def wrong_cells(self) -> list[WrongCell]:
-        """The cells in which a majority cannot commit a write, or a minority can."""
+        """The cells in which a majority cannot commit a write, or a minority can, the most important first."""
         wrong = []
-        for row in self.rows:
+        for row in self.rows_by_importance:
             for cell in row.cells:
                 example = cell.impossible_example if row.should_survive(cell) else cell.possible_example
                 if example:
@@ -185,8 +195,8 @@ class FailureTable(BaseResult):
 
     @property
     def unsafe_row(self) -> FailureRow | None:
-        """The first row whose run violates a safety property."""
-        return next((row for row in self.rows if row.violated), None)
+        """The most important row whose run violates a safety property."""
+        return next((row for row in self.rows_by_importance if row.violated), None)
 
     @property
     def conclusion(self) -> Conclusion:
@@ -228,11 +238,12 @@ def explore_failures(
     try:
         with without_garbage_collection():
             for servers in sizes:
-                for pre_vote in pre_votes:
-                    builder.add_row(replace(runs[servers], pre_vote=pre_vote))
-                    on_row(builder.rows[-1])
-                    if FailureTable((builder.rows[-1],), None, 0).verdict == "violated":
-                        break  # a wrong row is slow to compute, and one is enough for this size
+                try:
+                    builder.add_rows(runs[servers], pre_votes, on_row)
+                except ServerRaisedError as raised:
+                    if servers > 1:
+                        raise
+                    limit = f"with 1 server, {raised}"  # rules that expect a peer may still suit larger clusters
     except UnfinishedError as unfinished:
         limit = str(unfinished)
     except KeyboardInterrupt:
@@ -330,15 +341,31 @@ class RowBuilder:
         self.budget = Budget(SearchLimits(max_seconds=max_seconds), None)
         self.rows: list[FailureRow] = []
 
+    def add_rows(self, bounds: Bounds, pre_votes: Sequence[bool], on_row: Callable[[FailureRow], None]) -> None:
+        """Add the rows of one cluster size."""
+        for pre_vote in pre_votes:
+            self.add_row(replace(bounds, pre_vote=pre_vote))
+            on_row(self.rows[-1])
+            if FailureTable((self.rows[-1],), None, 0).verdict == "violated":
+                break  # a wrong row is slow to compute, and one is enough for this size
+
     def add_row(self, bounds: Bounds) -> None:
         begun = self.budget.seconds
         self._note(f"exploring the states of {cluster_text(bounds)}")
         found = self._check_safety(bounds).counterexample
         try:
-            row = self._row(bounds, symmetry=True)
-        except AsymmetryError:
-            row = self._row(bounds, symmetry=False)
+            row = self._row_of_any_rules(bounds)
+        except UnfinishedError:
+            if found is None or found.error:
+                raise
+            row = FailureRow(bounds, states=0, vectors=0, hopeless=0, seconds=0, cells=())  # the violation stands
         self.rows.append(replace(row, seconds=self.budget.seconds - begun, violated=found.violated if found else None))
+
+    def _row_of_any_rules(self, bounds: Bounds) -> FailureRow:
+        try:
+            return self._row(bounds, symmetry=True)
+        except AsymmetryError:
+            return self._row(bounds, symmetry=False)
 
     def _row(self, bounds: Bounds, symmetry: bool) -> FailureRow:
         """Compute a row. With `symmetry`, raises AsymmetryError if the rules treat the servers differently."""
@@ -404,7 +431,7 @@ class RowBuilder:
             run.run()
         require_time(self.budget)
         if run.counterexample is not None:
-            raise UnfinishedError(f"a server raised {run.counterexample.error}")
+            raise ServerRaisedError(f"a server raised {run.counterexample.error}")
         if not run.visited_all:
             raise UnfinishedError(str(run.give_up_reason or run.limit))
         return run

@@ -51,7 +51,7 @@ from raftproof.checking.raft.mutants import (
     PreVoteKeepsTerm,
     StaysWithDeadLeader,
 )
-from raftproof.checking.report.fault_tolerance.failure_table import example_blocks
+from raftproof.checking.report.fault_tolerance.failure_table import example_blocks, fault_tolerance_text
 from raftproof.cli.main import main
 from raftproof.common.report.model import render
 from raftproof.common.resource_limits import Budget
@@ -322,6 +322,86 @@ def test_changed_rules_must_have_an_effect(
 ) -> None:
     assert main(["fault-tolerance", "--rules", f"{__name__}:{rules.__name__}", *options.split()]) == code
     assert capsys.readouterr().out.startswith("VACUOUS") == (code == 4)
+
+
+class FixedTimers(Timers):
+    def reset_election(self, timers: TimerState, draw: float) -> TimerState:
+        return super().reset_election(timers, 0.5)
+
+
+class FixedTimeout(Raft):
+    timers = FixedTimers
+
+
+class NarrowTimers(Timers):
+    def reset_election(self, timers: TimerState, draw: float) -> TimerState:
+        return super().reset_election(timers, draw / 3)
+
+
+class NarrowTimeout(Raft):
+    timers = NarrowTimers
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("rules", "verdict"), [(FixedTimeout, "INCONCLUSIVE"), (NarrowTimeout, "AVAILABLE")])
+def test_changed_timers_must_recover_from_split_votes(
+    rules: type[Raft], verdict: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    picture = tmp_path / "fault.svg"
+    options = ["--down", "0", "--no-pre-vote", "--runs", "1", "--picture", str(picture)]
+    main(["fault-tolerance", "--rules", f"{__name__}:{rules.__name__}", *options])
+    assert capsys.readouterr().out.startswith(verdict)
+    assert ("Inconclusive" in picture.read_text()) == (verdict == "INCONCLUSIVE")
+
+
+class NeedsTwoVotes(Raft):
+    def quorum(self, voters: int) -> int:
+        return max(2, super().quorum(voters))
+
+
+class NeedsTwoVotesButForgetsItsOwn(NeedsTwoVotes):
+    def has_vote_for(self, *_: Any) -> bool:
+        return True
+
+
+class RaisesWithoutPeers(Raft):
+    def become_leader(self, state: ServerState) -> Step:
+        step = super().become_leader(state)
+        assert len(step.state.match_index) > 1
+        return step
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("rules", "start", "end"),
+    [
+        (NeedsTwoVotes, "with 0 of 1 server down", "No fault was found with 2 servers."),
+        (NeedsTwoVotesButForgetsItsOwn, "Election Safety, in a cluster of 2 servers;", "unable to commit a write."),
+    ],
+)
+def test_a_single_server_does_not_take_over_the_headline(rules: type[Raft], start: str, end: str) -> None:
+    runs = {servers: Bounds(servers=servers, terms=1, writes=0) for servers in (1, 2)}
+    table = explore_failures([1, 2], rules, runs=runs, pre_votes=[False])
+    verdict = " ".join(fault_tolerance_text(table, [1, 2], None, verbose=True).split("\n\n")[0].split())
+    assert verdict.startswith(f"VIOLATED: {start}")
+    assert verdict.endswith(end)
+
+
+def test_an_exception_of_a_single_server_does_not_hide_the_larger_clusters() -> None:
+    runs = {servers: Bounds(servers=servers, terms=1, writes=0) for servers in (1, 2)}
+    table = explore_failures([1, 2], RaisesWithoutPeers, runs=runs, pre_votes=[False])
+    assert (table.verdict, answers(table)) == ("inconclusive", {2: RIGHT[2]})
+    assert table.limit.startswith("with 1 server, a server raised AssertionError")
+
+
+def test_a_safety_violation_stands_if_its_row_cannot_be_finished(monkeypatch: pytest.MonkeyPatch) -> None:
+    def out_of_time(*_: object, **__: object) -> None:
+        raise UnfinishedError("max_seconds=1")
+
+    monkeypatch.setattr(RowBuilder, "_row", out_of_time)
+    table = explore_failures([2], NeedsTwoVotesButForgetsItsOwn, runs={2: Bounds(servers=2, terms=1, writes=0)})
+    for verbose in (False, True):
+        assert fault_tolerance_text(table, [2], None, verbose).startswith("VIOLATED: Election Safety")
 
 
 @pytest.mark.slow

@@ -335,6 +335,17 @@ class Forecaster:
             alternatives += [other for other in hardest if not other.recovers]
         return alternatives
 
+    def recovers_from_split_votes(self, scenario: FaultScenario) -> bool:
+        """Return whether writes also resume if all servers tick at the same moments.
+
+        In all other runs they take turns, so that one of them wins even if the timeouts are not random at all.
+        """
+        in_step = scenario.fault._replace(in_step=True)
+        cluster = TimedCluster(self._driver, scenario.servers, self._driver.fit_pause(in_step))
+        start = self._start(scenario)
+        runs = (sample_run(cluster, start, Random(seed), HORIZON_TIMEOUTS) for seed in range(MIN_RUNS))
+        return all(run.recovery is not None for run in runs)
+
     def find_dependences(self, forecast: Forecast, alternatives: Sequence[Forecast]) -> list[Dependence]:
         """Return the extensions without which the forecast, or one of its `alternatives`, has another outcome."""
         used = [extension for extension in Extension if extension in self._driver.used_extensions]

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from typing import Any
 
 from raftimpl.core.raft import Raft
@@ -115,6 +116,8 @@ def setting_text(row: FailureRow) -> str:
 
 
 def survives_text(row: FailureRow) -> str:
+    if not row.cells:
+        return "unknown"
     if row.bounds.changes:
         return "any minority" if {cell.answer for cell in row.cells} == {"yes"} else "not every minority"
     return "not even 0 failures" if row.survives is None else counted(row.survives, "failure")
@@ -122,6 +125,8 @@ def survives_text(row: FailureRow) -> str:
 
 def row_summary(row: FailureRow) -> str:
     """Return a row as one line that can be read without the table's header."""
+    if row.violated:
+        return f"a cluster of {cluster_text(row.bounds)} violates {row.violated}"
     return f"a cluster of {cluster_text(row.bounds)} survives {survives_text(row)}"
 
 
@@ -135,7 +140,7 @@ def statistics_table(table: FailureTable) -> str:
             row.states,
             sum(cell.situations for cell in row.cells),
         )
-        longest = counted(max(cell.longest for cell in row.cells), "step")
+        longest = counted(max((cell.longest for cell in row.cells), default=0), "step")
         shown.add_row(
             str(row.bounds.servers),
             setting_text(row),
@@ -148,17 +153,30 @@ def statistics_table(table: FailureTable) -> str:
 
 def headline(table: FailureTable, variant: str | None) -> str:
     subject = f" ({describe_variant(variant)})" if variant else ""
-    if wrong := table.wrong_cells:
-        return f"VIOLATED{subject}: {'; '.join(describe_cell(row, cell) for row, cell, _ in wrong)}."
-    if unsafe := table.unsafe_row:
-        return f"VIOLATED{subject}: {unsafe.violated}, in a cluster of {counted(unsafe.bounds.servers, 'server')}."
+    if table.verdict == "violated":
+        return f"VIOLATED{subject}: {violations_text(table)}"
     conclusion = table.conclusion
     if conclusion.verdict == "vacuous":
         return f"VACUOUS{subject}: {NO_EFFECT}."
     if not conclusion.is_positive:
         return f"INCONCLUSIVE{subject}: {'; '.join(conclusion.open_conditions)}."
-    sizes = listed([str(servers) for servers in sorted({row.bounds.servers for row in table.rows})])
-    return f"HOLDS{subject}: {conclusion.claim}.\nCluster sizes checked: {sizes}."
+    return f"HOLDS{subject}: {conclusion.claim}.\nCluster sizes checked: {sizes_text(table)}."
+
+
+def violations_text(table: FailureTable) -> str:
+    """Return what is wrong, with safety first. A single server is mentioned only if no larger cluster is wrong."""
+    larger = replace(table, rows=tuple(row for row in table.rows if row.bounds.servers > 1))
+    shown = larger if larger.verdict == "violated" else table
+    clauses = [describe_cell(row, cell) for row, cell, _ in shown.wrong_cells]
+    if unsafe := shown.unsafe_row:
+        clauses.insert(0, f"{unsafe.violated}, in a cluster of {counted(unsafe.bounds.servers, 'server')}")
+    if shown is larger or not larger.rows:
+        return f"{'; '.join(clauses)}."
+    return f"{'; '.join(clauses)}. No fault was found with {sizes_text(larger)} servers."
+
+
+def sizes_text(table: FailureTable) -> str:
+    return listed([str(servers) for servers in sorted({row.bounds.servers for row in table.rows})])
 
 
 def describe_cell(row: FailureRow, cell: Cell) -> str:

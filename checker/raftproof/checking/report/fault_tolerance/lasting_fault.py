@@ -68,6 +68,8 @@ class SettingAnswer(NamedTuple):
     cause: OutageCause | None
     alternatives: Sequence[Forecast]
     dependences: Sequence[Dependence] = ()
+    splits_votes: bool = False
+    """Whether changed rules recover only as long as no two servers time out at the same moment."""
 
     @property
     def differing(self) -> list[Forecast]:
@@ -129,10 +131,16 @@ class FaultAnswer(BaseResult):
             conclusion = Conclusion(claim, "vacuous")
         if self.limit:
             return conclusion.with_open(f"the answer is not complete ({self.limit})")
+        if self.splits_votes:
+            return conclusion.with_open("writes may not resume if servers time out at the same moment")
         if conditions := list(conditions_of(self._failing_starts, self.scenario)):
             conclusion = replace(conclusion, partial_claim=self._claim(names_leader=True, names_logs=True))
             return conclusion.with_open(*(f"writes may not resume if {condition}" for condition in conditions))
         return conclusion
+
+    @property
+    def splits_votes(self) -> bool:
+        return any(setting.splits_votes for setting in self.settings)
 
     def _claim(self, names_leader: bool, names_logs: bool) -> str:
         start = [f"s{self.scenario.leader} leads"] if names_leader else []
@@ -179,7 +187,9 @@ def find_answer(
             covered = [other for other in alternatives if answer.asks_about(other.scenario)]
             # No extension can make up for a missing quorum.
             dependences = [] if cause == "no quorum" else forecaster.find_dependences(forecast, covered)
-            answer.settings.append(SettingAnswer(pre_vote, forecast, cause, alternatives, dependences))
+            needs_trial = answer.variant is not None and forecast.recovers
+            splits_votes = needs_trial and not forecaster.recovers_from_split_votes(scenario)
+            answer.settings.append(SettingAnswer(pre_vote, forecast, cause, alternatives, dependences, splits_votes))
             answer.differs_from_raft |= forecaster.differs_from_raft
     except UnsafeRunError as violation:
         conditions = conditions_of([forecaster.latest_scenario or scenario], scenario)
@@ -229,6 +239,9 @@ def first_line(answer: FaultAnswer) -> str:
         conditions = "; ".join(answer.conclusion.open_conditions)
         if answer.limit:
             return f"INCONCLUSIVE{subject}: {'; '.join([conditions, *clauses])}."
+        if answer.splits_votes:
+            command = command_for(answer.variant, "check")
+            return f"INCONCLUSIVE{subject}: {conditions}. To see the split votes, run `{command}`."
         options = [] if answer.is_leader_given else [f"--leader {answer.scenario.leader}"]
         options += [] if answer.are_logs_given else ["--stale none"]
         advice = f"To ask only about the start below, add {' '.join(options)}."
@@ -367,9 +380,10 @@ def has_changed_timers(answer: FaultAnswer) -> bool:
 
 def caveat_lines(answer: FaultAnswer) -> Iterator[str]:
     """Yield the limits of this particular answer, which even the short report prints in full."""
-    if has_changed_timers(answer) and answer.verdict != "violated":
-        command = command_for(answer.variant, "check")
-        yield f"This model has no simultaneous timeouts. To test these timers with split votes, run `{command}`."
+    if answer.splits_votes:
+        yield "In the runs of the table, no two servers time out at the same moment."
+    elif has_changed_timers(answer) and answer.verdict != "violated":
+        yield f"To test these timers under other faults, run `{command_for(answer.variant, 'check')}`."
     if answer.scenario.fault.pausing:
         yield "Waiting for a paused leader or quorum does not count as an outage."
     if answer.limit and answer.verdict == "violated":
@@ -422,6 +436,9 @@ def answer_picture(answer: FaultAnswer) -> str:
         )
         for setting in answer.settings
     ]
+    if answer.verdict in ("inconclusive", "vacuous"):  # otherwise the check marks would read as the answer
+        reason = "; ".join(answer.conclusion.open_conditions) or NO_EFFECT
+        captions.insert(0, (False, answer.verdict.capitalize(), sentence(reason)))
     if answer.violation or answer.error:
         captions = [(False, "Violated", sentence(answer.violation or "the rules raised an exception"))]
     return topology_picture(answer.scenario, captions)
