@@ -6,7 +6,8 @@ Read `judge` first. A file goes through these modules:
   `catalogue`.
 - `key_groups` splits the history by key, and `linearizability` searches each group; `unique_values` is a fast path.
   `sequential_consistency` checks sequential consistency, and `watches` checks etcd's watches.
-- `explanation` finds the first impossible event, and `shrinking` finds the few operations that cause it.
+- `explanation` finds the first impossible event, `legal_states` the values that were possible instead, and `shrinking`
+  the few operations that cause it.
 - `skipped_input` decides which violations unread input could explain.
 - `caveats` finds what an accepted history did not cover, and `report_text` describes the `result`.
 """

@@ -7,8 +7,10 @@ prefix to a few operations.
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from raftproof.common.resource_limits import Budget
+from raftproof.common.wording import listed
 from raftproof.judging.history.events import ClientCall, cut
 from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import (
@@ -92,6 +94,20 @@ class LimitedSearcher:
         return found
 
 
+class LegalStates(NamedTuple):
+    """States of the store as text. Unless `is_complete`, they are only examples."""
+
+    texts: tuple[str, ...]
+    is_complete: bool
+
+    def __str__(self) -> str:
+        return listed(self.texts, "or") + ("" if self.is_complete else ", for example")
+
+    @property
+    def clause(self) -> str:
+        return f"the value {'must' if self.is_complete else 'could'} have been {self}"
+
+
 @dataclass(frozen=True)
 class HistoryExplanation:
     """Explains a rejected history: the first event that makes it non-linearizable, and the operations involved.
@@ -104,6 +120,7 @@ class HistoryExplanation:
         is_first: Whether the history up to the previous event is known to be linearizable.
         needed: The operations whose results alone contradict each other. Empty until the history is shrunk.
         is_minimal: Whether every operation in `needed` is known to be necessary for the contradiction.
+        legal_states: The states in which the operation could have run; None if none is known.
     """
 
     part: HistoryPart
@@ -113,6 +130,7 @@ class HistoryExplanation:
     is_first: bool
     needed: tuple[ClientCall, ...] = ()
     is_minimal: bool = False
+    legal_states: LegalStates | None = None
 
     def nearest(self, count: int) -> list[ClientCall]:
         """Return the last `count` operations of the counterexample, for a report that has no room for all of them.

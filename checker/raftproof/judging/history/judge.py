@@ -36,6 +36,7 @@ from raftproof.judging.history.explanation import LimitedSearcher, first_impossi
 from raftproof.judging.history.failed_writes import describe_failed_write
 from raftproof.judging.history.initial_value_advice import initial_value_advice
 from raftproof.judging.history.key_groups import HistoryPart, parts_of
+from raftproof.judging.history.legal_states import find_legal_states
 from raftproof.judging.history.levels import level_named
 from raftproof.judging.history.linearizability import ModelSteps, SearchResult, search, search_all
 from raftproof.judging.history.loading import load
@@ -56,6 +57,12 @@ MAX_CONFIGURATIONS = 2_000_000
 
 MAX_EXPLANATION_STEPS = 500_000
 """The budget of search steps for finding the first impossible event. Shrinking gets the same budget again."""
+
+MAX_PROBING_STEPS = 50_000
+"""The budget of search steps for finding all values that were legal just before the impossible event."""
+
+QUICK_PROBING_STEPS = 1_000
+"""The same budget if the caller does not want a short counterexample, and so cares more about speed."""
 
 EXPLANATION_PHASE = 2
 """The value of `SearchProgress.phase` while a violation is being explained. The main search is phase 1."""
@@ -389,6 +396,8 @@ class HistoryJudge:
         judgement = replace(judgement, parts=judged, checked=checked)
         limit = min(self.max_configurations or MAX_EXPLANATION_STEPS, MAX_EXPLANATION_STEPS)
         try:
+            probing_steps = (MAX_PROBING_STEPS if shrink else QUICK_PROBING_STEPS) // model.search_cost
+            first = replace(first, legal_states=find_legal_states(first, model, self.budget, probing_steps))
             if shrink:
                 searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS // model.search_cost)
                 first = explain(first, model, searcher)

@@ -19,7 +19,6 @@ from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.values import distinct, short_text, text_of
 from raftproof.judging.judgement import Details, Violation, titled
 
-MAX_STATES = 5
 MAX_KEYS = 5
 MAX_OPERATIONS = 20
 
@@ -34,15 +33,12 @@ def search_violation(explanation: HistoryExplanation, model: Model, advice: str)
     keys = keys_text(explanation.part)
     place = f"line {call.completion_line}, {keys}" if keys else f"line {call.completion_line}"
     reason = describe_stale_read(explanation, model) or NO_ORDER
-    states = [model.show(state) for state in explanation.found.states(model)]
-    if len(states) > MAX_STATES:
-        states = [*states[:MAX_STATES], "another value"]
     return Violation(
         where=f"{place}: impossible {call.operation}",
         event=f"{call}, invoked in line {call.line}, completed in line {call.completion_line}",
         requirement="linearizability",
         reason=f"{reason}; {advice}" if advice else reason,
-        before={"state": " or ".join(states)},
+        before={"state": str(explanation.legal_states)} if explanation.legal_states else {},
         after={"result": "done" if call.is_silent else short_text(call.result)},
     )
 

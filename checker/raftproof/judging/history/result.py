@@ -65,8 +65,8 @@ class HistoryJudgement(Judgement):
         return "; ".join([self.violation.where, *self.caveats]) if self.violation else super().summary
 
     def _state_lines(self, violation: Violation) -> Iterator[str]:
-        if violation.before:  # the result is already part of the operation's line
-            yield f"  Just before this operation, the value must have been {violation.before['state']}."
+        if self.explanation and self.explanation.legal_states:  # the result is already part of the operation's line
+            yield f"  Just before this operation, {self.explanation.legal_states.clause}."
 
     def _passed(self, checked: str) -> str:
         attempted, succeeded = self.history.attempted.total(), self.history.succeeded.total()

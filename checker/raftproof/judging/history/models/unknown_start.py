@@ -15,7 +15,7 @@ from raftproof.judging.history.models.base import Model, State
 from raftproof.judging.history.models.registers import KeyValue, Register, SingleValueModel
 from raftproof.judging.history.models.transactions.stores import MultiRegister, actions
 from raftproof.judging.history.models.workloads import Bank
-from raftproof.judging.history.values import distinct, same, text_of
+from raftproof.judging.history.values import MappingItems, distinct, same, text_of
 
 
 class Arbitrary(Enum):
@@ -136,6 +136,9 @@ class UnknownMultiRegister(UnknownStart, MultiRegister):
                 return None
             values[distinct(key)] = value
         return frozenset(values.items())
+
+    def show(self, state: Any) -> str:
+        return text_of(MappingItems(state)) if state else "an unknown value for every key"
 
 
 def with_unknown_start(model: Model) -> Model:

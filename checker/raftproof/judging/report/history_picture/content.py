@@ -80,7 +80,7 @@ def content_of(judgement: HistoryJudgement) -> PictureContent:
         contradiction = {*explanation.needed, impossible}.difference(earlier)
         marked = lettered(set(sorted(contradiction, key=lambda call: call.end)[-MAX_LISTED:]), impossible)
         order = explanation.found.order
-        notes = [f"Before {marked[impossible]}, the value must have been {violation.before['state']}."]
+        notes = [f"Before {marked[impossible]}, {explanation.legal_states.clause}."] if explanation.legal_states else []
         if earlier:
             notes.append(f"Not drawn: {counted(len(earlier), 'earlier write')}, which had ended and been overwritten.")
         if len(contradiction) > len(marked):

@@ -15,7 +15,7 @@ from raftproof.judging.history.models.transactions.consistent_view import Consis
 from raftproof.judging.history.models.transactions.dependencies import DependencyGraph
 from raftproof.judging.history.models.transactions.isolation import ISOLATION_LEVELS, Isolation, IsolationLevel
 from raftproof.judging.history.models.transactions.versions import INITIAL, VersionRead, Versions
-from raftproof.judging.history.values import Name, distinct, distinct_items, same, short_text
+from raftproof.judging.history.values import MappingItems, Name, distinct, distinct_items, same, short_text, text_of
 
 
 def spellings(*names: str) -> frozenset[Hashable]:
@@ -94,8 +94,9 @@ class MultiRegister(SingleValueModel):
                 require(False, f"[:r key value] or [:{write} key value]", action)
         return tuple(request)
 
-    def show(self, state: State) -> str:
-        return short_text(state)
+    def show(self, state: Any) -> str:
+        written = frozenset(pair for pair in state if not same(pair[1], self.first))
+        return text_of(MappingItems(written)) if written else f"{text_of(self.first)} for every key"
 
 
 class KeyAnomaly(NamedTuple):

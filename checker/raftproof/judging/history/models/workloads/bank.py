@@ -5,7 +5,7 @@ balance.
 """
 
 from collections import Counter as Multiset
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from raftproof.judging.history.events import UNKNOWN, ClientHistory, Operation
@@ -108,7 +108,11 @@ class Bank(Workload):
         return model
 
     def show(self, state: Any) -> str:
-        return "{" + ", ".join(f"{account} {amount}" for account, amount in sorted(state.amounts)) + "}"
+        if state.is_known:
+            return amounts_text(state.amounts)
+        bounds = {"at least": state.amounts, "at most": state.most}
+        limits = " and ".join(f"{name} {amounts_text(amounts)}" for name, amounts in bounds.items() if amounts)
+        return f"any balances of {limits}" if limits else "any balances"
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """Yield an anomaly for each read with a wrong total, an invalid balance, or money in an unknown account."""
@@ -158,6 +162,10 @@ def balances(value: Any) -> dict[str, Any]:
     return {
         account_name(key): item for key, item in (value.pairs if isinstance(value, MappingItems) else enumerate(value))
     }
+
+
+def amounts_text(amounts: Iterable[tuple[str, int]]) -> str:
+    return "{" + ", ".join(f"{account} {amount}" for account, amount in sorted(amounts)) + "}"
 
 
 def nonzero(accounts: Mapping[str, int]) -> frozenset[tuple[str, int]]:

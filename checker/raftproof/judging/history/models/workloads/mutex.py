@@ -20,6 +20,9 @@ class Mutex(Model):
         after = "held" if operation.function == "acquire" else "free"
         return None if state == after else after
 
+    def show(self, state: State) -> str:
+        return str(state)
+
     def key_access(self, call: ClientCall) -> KeyAccess:
         return KeyAccess()  # a lock stores no data that a final read could check
 
