@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
-from typing import Any, Literal, NamedTuple, get_args
+from typing import Any, ClassVar, Literal, NamedTuple, get_args
 
 from raftproof.common.errors import FormatError
 from raftproof.judging.history.failure_reasons import refusal_of
@@ -130,6 +130,9 @@ class ClientCall:
     is_stale: bool = False
     is_final: bool = False
 
+    is_assumed: ClassVar[bool] = False
+    """Whether no client has requested the operation, as for the expiry of a lease."""
+
     def __str__(self) -> str:
         return f"process {process_text(self.process)}: {self.summary}{' (may be stale)' if self.is_stale else ''}"
 
@@ -208,6 +211,7 @@ class ClientHistory:
         watches: The etcd watches that clients opened, with the responses that they received.
         has_split_reads: Whether a read of an earlier etcd revision appears twice in `calls`, as it does in histories
             from etcd's robustness tests. The second of the two calls has `is_stale` set.
+        has_lasting_leases: Whether the test's leases outlast it, so that a lease expires only if a watch shows that.
     """
 
     name: str
@@ -233,6 +237,7 @@ class ClientHistory:
     ordered_by: Literal["lines", "times"] = "lines"
     watches: list[RecordedWatch] = field(default_factory=list)
     has_split_reads: bool = False
+    has_lasting_leases: bool = False
 
     def count(self, calls: Iterable[ClientCall]) -> int:
         """Count the operations in `calls`, for the totals in the report.
@@ -243,12 +248,12 @@ class ClientHistory:
         return sum(map(self.is_recorded, calls))
 
     def is_recorded(self, call: ClientCall) -> bool:
-        """Return True if `call` comes from the history file, and False if it is an extra call added by the parser.
+        """Return True if `call` comes from the history file, and False if the parser or the model has added it.
 
         The parser for etcd's robustness tests adds a second call for each read of an earlier revision. The statistics
         skip these extra calls, so that each read is counted once.
         """
-        return not (self.has_split_reads and call.is_stale)
+        return not (call.is_assumed or (self.has_split_reads and call.is_stale))
 
     def add(self, invocation: Invocation, completion: ClientEvent | None) -> None:
         """Add an operation to the history, given its invocation and its completion (None if it never completed).

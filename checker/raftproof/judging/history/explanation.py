@@ -39,6 +39,7 @@ class RepeatingSearch(LinearizationSearch):
     def __init__(self, calls: Sequence[ClientCall], steps: ModelSteps, budget: Budget) -> None:
         super().__init__(calls, steps, budget)
         self._hints = None  # hints assume that each operation takes effect at most once
+        self._ignores_limits = False  # they can be ignored only because `used` records their causes
         self._reachable = self._explore()
 
     def _is_new(self, position: int, pending: int, state: int, used: int) -> bool:

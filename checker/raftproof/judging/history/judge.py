@@ -12,9 +12,10 @@ performs the first two checks.
 """
 
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +23,7 @@ from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError, known_name
 from raftproof.common.line_reader import Record
 from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
+from raftproof.common.wording import counted
 from raftproof.judging.history.catalogue import resolve_names
 from raftproof.judging.history.caveats import CONDITION_NAMES, find_caveats
 from raftproof.judging.history.convergence_advice import convergence_advice
@@ -204,7 +206,11 @@ def with_limitations(judgement: HistoryJudgement, history: ClientHistory, allow:
     conditions = (*judgement.open_conditions, *describe_unallowed(judgement.allowable_conditions, allow))
     if conditions:
         return replace(judgement, open_conditions=conditions, caveats=())
-    caveats = find_caveats(history, judgement.model, judgement.consistency)
+    caveats = list(find_caveats(history, judgement.model, judgement.consistency))
+    if judgement.expiries:
+        caveats.append(
+            f"{counted(len(judgement.expiries), 'lease')} may have expired, at a time that could not be checked"
+        )
     return replace(
         judgement, caveats=(*caveats, *describe_allowed(judgement.allowable_conditions, allow), *judgement.caveats)
     )
@@ -325,7 +331,10 @@ class HistoryJudge:
         ).decide()
 
     def _check_operations(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
-        parts = parts_of(blank.model, blank.history.calls)
+        calls = blank.history.calls
+        if assumed := blank.model.assumed_calls(blank.history):
+            calls = sorted([*calls, *assumed], key=lambda call: call.invoked)
+        parts = parts_of(blank.model, calls)
         judgement = self._check_anomalies(blank, parts)
         if judgement.is_accepted and blank.model.needs_search and judgement.consistency == LINEARIZABLE:
             judgement = self._check_linearizability(judgement, parts, shrink)
@@ -345,32 +354,29 @@ class HistoryJudge:
                 self.budget.require_within_limits(steps, 0, 0, judgement.checked)
 
         try:
-            for anomaly in self._anomalies(judgement, parts, count):
-                violation = anomaly_violation(anomaly, judgement.consistency)
-                return replace(judgement, checked=0, violation=violation, anomaly=anomaly)
+            if judgement.consistency == SEQUENTIAL and LINEARIZABLE in judgement.model.consistencies:
+                return self._check_sequential_consistency(judgement, parts, count)
+            found = (judgement.model.anomalies(part.calls, judgement.consistency, count) for part in parts)
+            anomaly = next(chain.from_iterable(found), None)
         except LimitError as limit:
             return replace(judgement, checked=0, open_conditions=(f"stopped at {limit}",))
-        return judgement
+        return with_anomaly(judgement, anomaly) if anomaly else judgement
 
-    def _anomalies(
+    def _check_sequential_consistency(
         self, judgement: HistoryJudgement, parts: Sequence[HistoryPart], count: StepCounter
-    ) -> Iterator[Anomaly]:
+    ) -> HistoryJudgement:
         model = judgement.model
-        if judgement.consistency != SEQUENTIAL or LINEARIZABLE not in model.consistencies:
-            for part in parts:
-                yield from model.anomalies(part.calls, judgement.consistency, count)
-            return
         # A linearization keeps the order of each process, and is far easier to find.
         as_linearizable = self._check_anomalies(replace(judgement, consistency=LINEARIZABLE), parts)
         steps = ModelSteps(model)
         if as_linearizable.is_accepted and not model.needs_search:
-            return
+            return judgement
         if as_linearizable.is_accepted:
             results = self._search(parts, steps, guide=None)
             if all(found.linearizable for found in results):
-                confirm_orders(parts, results, model)
-                return
-        yield from filter(None, [SequentialSearch(parts, steps).anomaly(count)])
+                return confirmed(judgement, parts, results)
+        order = SequentialSearch(parts, steps).run(count)
+        return with_anomaly(judgement, order) if isinstance(order, Anomaly) else judgement.explained_by([order])
 
     def _check_linearizability(
         self, judgement: HistoryJudgement, parts: Sequence[HistoryPart], shrink: bool
@@ -385,7 +391,7 @@ class HistoryJudge:
         if not rejected:
             limits = reached_limits(judged, model)
             if not limits:
-                confirm_orders(parts, results, model)
+                judgement = confirmed(judgement, parts, results)
             return replace(judgement, parts=judged, checked=count(decided), open_conditions=limits)
 
         self.budget.phase = EXPLANATION_PHASE
@@ -421,10 +427,17 @@ class HistoryJudge:
         return search_all(groups, steps, self.budget, self.max_configurations)
 
 
-def confirm_orders(parts: Sequence[HistoryPart], results: Sequence[SearchResult], model: Model) -> None:
-    """Confirm that each group of keys has a linearization. Raises an internal error otherwise."""
+def with_anomaly(judgement: HistoryJudgement, anomaly: Anomaly) -> HistoryJudgement:
+    return replace(judgement, checked=0, violation=anomaly_violation(anomaly, judgement.consistency), anomaly=anomaly)
+
+
+def confirmed(
+    judgement: HistoryJudgement, parts: Sequence[HistoryPart], results: Sequence[SearchResult]
+) -> HistoryJudgement:
+    """Return the judgement with what the linearizations assume. Raises an internal error if one of them is wrong."""
     for part, found in zip(parts, results, strict=True):
-        require_linearization(found.order, part.calls, model)
+        require_linearization(found.order, part.calls, judgement.model)
+    return judgement.explained_by(found.order for found in results)
 
 
 def with_stale_reads_moved(history: ClientHistory, model: Model) -> ClientHistory:

@@ -113,6 +113,7 @@ class ModelSteps:
         self.states: list[State] = []
         self._numbers: dict[Hashable, int] = {}
         self._effects: dict[Hashable, Effect] = {}
+        self._unlimited: dict[int, int] = {}
         self.number(model.initial())
 
     def number(self, state: State) -> int:
@@ -124,6 +125,12 @@ class ModelSteps:
         if number == len(self.states):
             self.states.append(state)
         return number
+
+    def without_assumed_limits(self, number: int) -> int:
+        """Apply `Model.without_assumed_limits` to the ID of a state."""
+        if number not in self._unlimited:
+            self._unlimited[number] = self.number(self.model.without_assumed_limits(self.states[number]))
+        return self._unlimited[number]
 
     def effect(self, call: ClientCall) -> "Effect":
         """Return the transition table of `call`, in which the search looks up the state that follows a given state.
@@ -266,6 +273,7 @@ class LinearizationSearch:
         self._effects = [steps.effect(call) for call in self._known]
         self._unknown_writes = equal_writes(self._unknown, steps)
         self._hints = steps.model.hints(calls) if self._unknown_writes else None
+        self._ignores_limits = any(call.is_assumed for call in self._unknown)
         self._opened_at = opened_operations(self._known)
         # By position: how many unknown operations were invoked before the next completion.
         invocations = [call.invoked for call in self._unknown]
@@ -401,7 +409,7 @@ class LinearizationSearch:
         visited the same state with a subset of `used`, because that visit had all the same options and possibly more.
         """
         # This takes the fields, not the record, because most candidates are not new and need no record.
-        key = (position, pending, state)
+        key = (position, pending, self._steps.without_assumed_limits(state) if self._ignores_limits else state)
         others = self._seen.get(key, ())
         for other in others:
             if (other & used) == other:

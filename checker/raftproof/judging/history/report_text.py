@@ -14,11 +14,13 @@ from raftproof.judging.history.explanation import (
 from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model
+from raftproof.judging.history.models.etcd.leases import AssumedExpiry
 from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.values import distinct, short_text, text_of
 from raftproof.judging.judgement import Details, Violation, titled
 
+MAX_EXPIRIES = 5
 MAX_KEYS = 5
 MAX_OPERATIONS = 20
 
@@ -169,6 +171,7 @@ class HistoryDetails(Details):
     Attributes:
         anomaly: The evidence if an invariant or an isolation level is violated.
         contradiction: The evidence if there is no linearization.
+        expiries: The expiries of leases that were assumed.
         operations: The number of all operations.
         succeeded: The operations that were neither refused nor failed nor timed out.
         keys: The number of keys that were searched.
@@ -191,6 +194,7 @@ class HistoryDetails(Details):
 
     anomaly: AnomalyDetails | None
     contradiction: ContradictionDetails | None
+    expiries: tuple[AssumedExpiry, ...]
     operations: int
     succeeded: int
     keys: int
@@ -216,7 +220,13 @@ class HistoryDetails(Details):
         if self.contradiction:
             yield from self.contradiction.lines()
 
+    def _expiry_lines(self, most: int) -> Iterator[str]:
+        if self.expiries:
+            rest = [f"and {len(self.expiries) - most:,} more; --verbose lists all"] if self.expiries[most:] else []
+            yield from titled("Assumed expiries", [*map(str, self.expiries[:most]), *rest])
+
     def overview(self) -> Iterator[str]:
+        yield from self._expiry_lines(MAX_EXPIRIES)
         keys = f" on {counted(self.keys, 'key')}" if self.keys else ""
         counts = {
             "succeeded": self.succeeded,
@@ -231,6 +241,7 @@ class HistoryDetails(Details):
     def lines(self) -> Iterator[str]:
         if self.contradiction:
             yield from self.contradiction.search_lines()
+        yield from self._expiry_lines(len(self.expiries))
         yield f"Operations: {self.operations}"
         if self.keys:
             yield f"Keys: {self.keys}"
@@ -265,12 +276,13 @@ def details(judgement: HistoryJudgement) -> HistoryDetails:
     return HistoryDetails(
         anomaly=AnomalyDetails(anomaly_lines(anomaly), tuple(cycle_lines(anomaly))) if anomaly else None,
         contradiction=contradiction_details(judgement.explanation) if judgement.explanation else None,
+        expiries=judgement.expiries,
         operations=history.count(history.calls) + len(history.failed),
         succeeded=history.succeeded.total(),
         keys=len({key for part, _ in parts for key in part.keys} - {None}),
         judged_together=judgement.model.together,
         groups=len(parts),
-        largest_group=max((len(part.calls) for part, _ in parts), default=0),
+        largest_group=max((history.count(part.calls) for part, _ in parts), default=0),
         inconclusive_groups=sum(found.linearizable is None for _, found in parts),
         configurations=sum(found.configurations for _, found in parts),
         unknown=sum(call.completed is None for call in history.calls),

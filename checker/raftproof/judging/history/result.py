@@ -1,7 +1,7 @@
 """The result of `judge_history`."""
 
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from raftproof.common.wording import counted
@@ -17,6 +17,8 @@ from raftproof.judging.history.key_groups import HistoryPart
 from raftproof.judging.history.linearizability import SearchResult
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import LINEARIZABLE, Model
+from raftproof.judging.history.models.etcd import Etcd
+from raftproof.judging.history.models.etcd.leases import AssumedExpiry
 from raftproof.judging.judgement import Judgement, OpenCondition, Violation
 
 
@@ -40,6 +42,7 @@ class HistoryJudgement(Judgement):
         parts: The groups of keys that were searched separately. Empty if no search was needed.
         explanation: The first impossible event, if the search found no linearization.
         anomaly: The operations that violate an invariant or an isolation level.
+        expiries: The expiries of etcd's leases that the checker has assumed in order to accept the history.
         allowable_conditions: The parts of the history that were not checked. Each is also among the `open_conditions`,
             or among the `caveats` if you allowed it.
     """
@@ -50,7 +53,15 @@ class HistoryJudgement(Judgement):
     parts: tuple[PartVerdict, ...] = field(default=(), repr=False, compare=False)
     explanation: HistoryExplanation | None = field(default=None, repr=False, compare=False)
     anomaly: Anomaly | None = field(default=None, repr=False, compare=False)
+    expiries: tuple[AssumedExpiry, ...] = field(default=(), repr=False, compare=False)
     allowable_conditions: tuple[OpenCondition, ...] = field(default=(), repr=False, compare=False)
+
+    def explained_by(self, orders: Iterable[Sequence[ClientCall]]) -> "HistoryJudgement":
+        """Return a copy with the `expiries` of the orders in which the groups of keys were accepted."""
+        if not isinstance(self.model, Etcd):
+            return self
+        expiries = [expiry for order in orders for expiry in self.model.expiries_in(order)]
+        return replace(self, expiries=tuple(sorted(expiries, key=lambda expiry: (expiry.revision or 0, expiry.lease))))
 
     @property
     def impossible(self) -> ClientCall | None:

@@ -6,6 +6,7 @@ close to the real-time order.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
 from raftproof.common.wording import counted
@@ -72,27 +73,34 @@ class SequentialSearch:
         self._known = sum(call.completed is not None for call in calls)
         self._start = SequentialConfiguration(0, (0,) * len(self._queues), (INITIAL_STATE,) * len(parts))
 
-    def anomaly(self, count: StepCounter) -> Anomaly | None:
-        """Run the search. Return None if it finds an order, or else an anomaly that shows where it got stuck."""
+    def run(self, count: StepCounter) -> Sequence[ClientCall] | Anomaly:
+        """Return a sequentially consistent order, or else an anomaly that shows where the search got stuck."""
         furthest = self._start
         size = 1 + (len(furthest.done) + len(furthest.states)) // PROCESSES_PER_STEP
         seen = set()
         stack = [iter([furthest])]
+        path: list[SequentialConfiguration] = []  # the configurations whose successors are on the stack
         while stack and furthest.known < self._known:
             found = next(stack[-1], None)
             if found is None:
                 stack.pop()
+                del path[-1:]
             elif found not in seen:
                 count(size)
                 seen.add(found)
+                path.append(found)
                 stack.append(self._successors(found))
                 furthest = found if found.known > furthest.known else furthest
         if furthest.known == self._known:
-            return None
+            return [self._call_between(before, after) for before, after in pairwise(path)]
         most = counted(furthest.known, "operation")
         reason = f"no order respects each process's own order: after at most {most}, none of these can follow"
         blocked = tuple(call for call, _ in self._waiting(furthest) if call.completed is not None)
         return Anomaly("no-sequential-order", reason, blocked)
+
+    def _call_between(self, before: SequentialConfiguration, after: SequentialConfiguration) -> ClientCall:
+        moves = zip(self._queues, before.done, after.done, strict=True)
+        return next(queue.calls[old] for queue, old, new in moves if new > old)
 
     def _waiting(self, now: SequentialConfiguration) -> list[tuple[ClientCall, int]]:
         """Return the operations that may take effect next, each with the number of its queue."""

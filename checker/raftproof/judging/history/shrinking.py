@@ -164,7 +164,7 @@ class HistoryShrinker:
         weaker = self.calls_of(kept)
         for writes in self._forgotten_writes.values():
             weaker += islice((call for call in writes if call.number not in kept), copies)
-        weaker.sort(key=lambda call: call.number)
+        weaker.sort(key=lambda call: (call.invoked, call.number))
         may_be_stale = self.is_stale_read and self._impossible.number in kept
         if may_be_stale and self._model.is_plainly_stale(self._impossible, weaker):
             self._searcher.spend(len(weaker))

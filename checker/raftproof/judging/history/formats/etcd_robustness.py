@@ -228,6 +228,7 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
     history.ordered_by = "times"
     timed: list[TimedEvents] = []
     history.has_split_reads = True
+    history.has_lasting_leases = True
     for file in sorted(folder.glob("client-*/operations.json")):
         for line, operation in objects_in(file, GoOperation):
             if operation.input.type == "defragment":

@@ -154,6 +154,20 @@ class Model:
         """
         return distinct(state)
 
+    def assumed_calls(self, history: ClientHistory) -> Sequence[ClientCall]:
+        """Return the operations that the store may perform unasked, such as the expiry of a lease.
+
+        Their outcomes are unknown, `is_assumed` is true for them, and they are numbered after the history's calls.
+        """
+        return ()
+
+    def without_assumed_limits(self, state: State) -> State:
+        """Return `state` without the marks of assumed calls that only forbid later operations.
+
+        The search skips a state if it has reached the same one with fewer of these marks.
+        """
+        return state
+
     def guided(self, calls: Sequence[ClientCall]) -> "Model | None":
         """Return a variant of this model that checks `calls` faster, or None if there is no such variant.
 

@@ -12,10 +12,11 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from raftproof.common.wording import counted
-from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
+from raftproof.judging.history.events import ClientCall, ClientHistory, Operation
 from raftproof.judging.history.models.etcd import Etcd
 from raftproof.judging.history.models.etcd.facts import does_write
-from raftproof.judging.history.models.etcd.messages import FIRST_REVISION, LeasedPut
+from raftproof.judging.history.models.etcd.leases import ExpiryCall
+from raftproof.judging.history.models.etcd.messages import EXPIRE, FIRST_REVISION, LeasedPut
 from raftproof.judging.history.models.etcd.record_spans import RecordSpans
 from raftproof.judging.history.models.etcd.store import EtcdExecution
 from raftproof.judging.history.values import ResultAtRevision, to_hashable
@@ -23,8 +24,7 @@ from raftproof.judging.history.watch_streams import PreviousValue, RecordedWatch
 from raftproof.judging.history.watches.guarantees import ChangeLog, StoreChange, WatchViolation, last_delivery
 from raftproof.judging.judgement import OpenCondition
 
-EXPIRY = "lease expiry"
-"""The process name for the revocations that the checker adds to represent expired leases."""
+CHANGING_FUNCTIONS = ("put", "delete", "txn", "grant", "revoke", EXPIRE)
 
 
 class WatchEvidence:
@@ -32,7 +32,7 @@ class WatchEvidence:
 
     Attributes:
         recorded: The revisions that the history covers, up to the highest one in any response to an operation.
-        expiries: Artificial timed-out revoke operations, one for each lease whose expiry a watch may have seen.
+        expiries: The expiries of the leases of which a watch has seen a key disappear.
         implied_reads: Artificial reads that return what a watch event showed, each mapped to that event.
     """
 
@@ -95,8 +95,7 @@ class WatchEvidence:
                     continue
                 if any(deletion.batch.position > call.invoked for deletion in deletions[put.key]):
                     leases.add(put.lease)
-                    revoke = Operation("revoke", None, put.lease)
-                    yield ClientCall(number, EXPIRY, revoke, UNKNOWN, call.invoked, None, call.line)
+                    yield ExpiryCall.after(call, put.lease, number)
                     number += 1
 
     def _create_implied_reads(self) -> dict[ClientCall, WatchDelivery]:
@@ -128,7 +127,7 @@ class WatchEvidence:
         store = self._model.initial()
         changes: list[StoreChange] = []
         for call in order:
-            if call.operation.function in ("put", "delete", "txn", "revoke") and store.revision + 1 in self.recorded:
+            if call.operation.function in CHANGING_FUNCTIONS and store.revision + 1 in self.recorded:
                 execution = self._model.execute(store, call.operation)
                 changes += changes_of(execution, call)
                 store = execution.after(counts_revisions=True)
@@ -191,7 +190,7 @@ class WatchEvidence:
             return 0 < end <= self._last_writes.get(watch.key, 0)
         return any(0 < end <= revision and watch.covers(key) for key, revision in reversed(self._last_writes.items()))
 
-    def caveats(self, order: Iterable[ClientCall]) -> Iterator[str]:
+    def caveats(self) -> Iterator[str]:
         """Yield caveats about the watches of an accepted history, such as "no watch received an event"."""
         watches = self._history.watches
         if not any(watch.events for watch in watches):
@@ -200,8 +199,6 @@ class WatchEvidence:
             yield f"{counted(early, 'watch', 'watches')} ended before the last write of a watched key"
         if unanchored := sum(not watch.start for watch in watches if watch.batches):
             yield f"the start of {counted(unanchored, 'watch', 'watches')} from revision 0 could not be checked"
-        if expired := sum(call.process == EXPIRY for call in order):
-            yield f"{counted(expired, 'lease')} may have expired, at a time that could not be checked"
 
     def allowable_conditions(self) -> Iterator[OpenCondition]:
         """Yield the reasons why some watch responses cannot be checked.

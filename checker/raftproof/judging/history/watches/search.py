@@ -82,9 +82,11 @@ class WatchSearch:
             return replace(self._blank, parts=parts, checked=0, open_conditions=limits)
         require_linearization(found.order, self._evidence.calls_until(self._last_revision), self._model)
         against = f"{self._blank.against}, and etcd's guarantees for {counted(len(self._watches), 'watch', 'watches')}"
-        caveats = tuple(self._evidence.caveats(found.order))
+        caveats = tuple(self._evidence.caveats())
         allowable = (*self._blank.allowable_conditions, *self._evidence.allowable_conditions())
-        return replace(self._blank, parts=parts, against=against, caveats=caveats, allowable_conditions=allowable)
+        return replace(
+            self._blank, parts=parts, against=against, caveats=caveats, allowable_conditions=allowable
+        ).explained_by([found.order])
 
     def _certain_violation(self) -> WatchViolation | None:
         return check_watches(self._watches, self._evidence.certain_changes())

@@ -63,7 +63,8 @@ def is_rejected(events: list[ClientEvent]) -> bool:
 @given(histories(st.integers(3, 6)))
 def test_the_verdict_is_that_of_brute_force(events: list[ClientEvent]) -> None:
     judgement = judge_history(events, model="etcd")
-    expected = not is_linearizable(judgement.model, judgement.history.calls)
+    calls = [*judgement.history.calls, *judgement.model.assumed_calls(judgement.history)]
+    expected = not is_linearizable(judgement.model, calls)
     assert (judgement.verdict == "reject") == expected
     with patch.object(Etcd, "anomalies", return_value=()):
         assert is_rejected(events) == expected

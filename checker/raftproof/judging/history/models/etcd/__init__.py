@@ -8,6 +8,7 @@ the formats of all requests and results.
 - `facts` reads from the responses what each key held at which revisions, and `record_spans` combines those facts.
 - From these, `anomalies` finds most violations without a search, and `hints` tells the search which of the writes that
   timed out could have created a revision.
+- `leases` adds the expiries of leases to a history.
 """
 
 from raftproof.judging.history.models.etcd.model import Changes, Etcd

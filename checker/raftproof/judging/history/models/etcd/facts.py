@@ -11,6 +11,7 @@ from msgspec import UNSET
 
 from raftproof.judging.history.events import ClientCall
 from raftproof.judging.history.models.etcd.messages import (
+    EXPIRE,
     Comparison,
     EtcdMessages,
     EtcdOperation,
@@ -113,7 +114,7 @@ class Facts:
                 branches = [branches[not response.succeeded]]
                 self._add_response(call, request.compare, branches[0], response)
             self._add_writes(call, branches, response)
-            if call.operation.function == "revoke":
+            if call.operation.function in ("revoke", EXPIRE):
                 revocations.append(call)
         for call in revocations:  # it is undated in any case: its response does not say which keys it has deleted
             self.undated.append(call)
@@ -222,6 +223,8 @@ def record_before(wanted: spec.Write | spec.GetDocument, result: Any) -> Any:
         return found and partial_record(found)
     if isinstance(wanted, spec.CompareAndSet) and getattr(result, "succeeded", result):
         return None if wanted.expected is None else PartialRecord(wanted.expected)
+    if isinstance(wanted, spec.CompareAndSet) and wanted.expected is None:  # it has failed, so the key existed
+        return PartialRecord()
     deleted = getattr(result, "deleted", UNSET)
     return UNSET if deleted is UNSET else PartialRecord() if deleted else None
 

@@ -39,7 +39,10 @@ class RevisionHints:
     A write is excluded only if it would contradict a response.
     """
 
-    def __init__(self, record_spans: RecordSpans, execute: Callable[[EtcdStore, Operation], EtcdExecution]) -> None:
+    def __init__(
+        self, record_spans: RecordSpans, execute: Callable[[EtcdStore, Operation], EtcdExecution], has_grants: bool
+    ) -> None:
+        self._has_grants = has_grants  # whether a grant of unknown outcome may revive a lease id
         self._record_spans = record_spans
         self._execute = execute
         facts = record_spans.facts
@@ -66,12 +69,13 @@ class RevisionHints:
         )
         # A compaction can wait until a response shows it. Only then is it worth a step.
         may_compact = any(call.operation.function in ("compact", "has_revision") for call in pending)
-        if not (is_unclaimed or may_compact):
+        if not (is_unclaimed or may_compact or self._has_grants):
             return []
         unused = list(unused)
-        compactions = [call for call in unused if may_compact and call.operation.function == "compact"]
+        functions = ("compact", "grant") if may_compact else ("grant",)
+        without_revision = [call for call in unused if call.operation.function in functions]
         if not is_unclaimed:
-            return compactions
+            return without_revision
         written = self._record_spans.written_at.get(revision, set())
         ranked = [
             (urgency, call)
@@ -79,7 +83,7 @@ class RevisionHints:
             if all(call.number in self._writers.get(key, ()) for key in written)
             and (urgency := self._urgency(state, call, written))
         ]
-        return compactions + self._in_order(ranked, revision)
+        return without_revision + self._in_order(ranked, revision)
 
     def _in_order(self, candidates: list[tuple[Urgency, ClientCall]], revision: int) -> list[ClientCall]:
         """Sort the timed-out writes that could have created `revision`, so that the search tries the likeliest first.
@@ -106,7 +110,7 @@ class RevisionHints:
                 kind == HARMFUL,  # last of all
                 not is_due,  # due ones first,
                 is_due and deadline,  # and of these the most urgent
-                call.invoked < since,  # then recent ones
+                call.invoked < since and not call.is_assumed,  # then recent ones; an expiry is never overdue
                 kind,  # needed before harmless
                 deadline,
                 -call.invoked,
@@ -132,7 +136,12 @@ class RevisionHints:
             if urgency is None:
                 return None
             urgencies.append(urgency)
-        return max(urgencies) if max(urgencies)[0] == HARMFUL else min(urgencies)
+        urgency = max(urgencies) if max(urgencies)[0] == HARMFUL else min(urgencies)
+        if call.is_assumed and urgency[0] == HARMLESS:
+            # Once all its keys are overwritten, a lease can explain no revision, so the others are saved for later.
+            spans = (next(self._record_spans.spans_from(key, store.revision + 1), None) for key in writes)
+            return HARMLESS, max(span.first if span else math.inf for span in spans)
+        return urgency
 
     def _urgency_for(self, key: str, old: EtcdRecord | None, new: EtcdRecord | None, revision: int) -> Urgency | None:
         record_spans = self._record_spans

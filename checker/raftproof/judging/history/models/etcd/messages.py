@@ -27,6 +27,9 @@ SIGNS: dict[str, Callable[[Any, Any], bool]] = {
     "<": operator.lt,
 }
 
+EXPIRE = "expire"
+"""The function of the operation that stands for the expiry of a lease. A history cannot contain it."""
+
 FIRST_REVISION = 1
 """The revision of an empty store."""
 
@@ -191,7 +194,7 @@ RESULTS: dict[str, Any] = {
 
 @dataclass(frozen=True)
 class LeasedPut(spec.PutDocument):
-    """A put whose key is deleted when the lease is revoked."""
+    """A put whose key is deleted when the lease is revoked or expires."""
 
     lease: int
 
@@ -325,7 +328,7 @@ def inner_of(inner: InnerOperation) -> EtcdOperation:
 
 
 def single_of(function: str, key: Hashable, value: Any) -> EtcdOperation:
-    if function in ("compact", "has_revision", "grant", "revoke"):
+    if function in ("compact", "has_revision", "grant", "revoke", EXPIRE):
         if key is not None:
             raise ValueError(f"{function} takes no key, but has {text_of(key)}")
         return Maintenance(function, converted(value, int))

@@ -1,7 +1,8 @@
 """The sequential model of etcd, which executes each request and checks that the client got the same response."""
 
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import accumulate
 from typing import Any
 
@@ -21,7 +22,9 @@ from raftproof.judging.history.models.base import LINEARIZABLE, KeyAccess, Model
 from raftproof.judging.history.models.etcd.anomalies import first_anomaly
 from raftproof.judging.history.models.etcd.facts import Facts
 from raftproof.judging.history.models.etcd.hints import RevisionHints
+from raftproof.judging.history.models.etcd.leases import AssumedExpiry, ExpiryHints, Leases
 from raftproof.judging.history.models.etcd.messages import (
+    EXPIRE,
     FIRST_REVISION,
     NUMBERS,
     RESULTS,
@@ -51,7 +54,7 @@ MAX_SHOWN_RECORDS = 20
 
 
 class Etcd(Model):
-    """A model of etcd, with reads, writes, ranges, transactions, compaction, and leases that never expire.
+    """A model of etcd, with reads, writes, ranges, transactions, compaction, and leases.
 
     `numbers` lists the metadata to check: any of "version", "create_revision", "mod_revision" and the response header's
     "revision". All keys share one revision counter, so if revisions are checked, the history cannot be split by key.
@@ -75,15 +78,23 @@ class Etcd(Model):
         self._numbers = [name for name in NUMBERS if name in recorded]
         self._counts_revisions = bool(recorded - {"version"})
         self._initial = initial
+        self._leases: Leases | None = None  # known only in a fitted model
+        self._may_expire = False
         self.search_cost = 8 if self._counts_revisions else 1
         self.together = "the history records revisions, which all keys share" if self._counts_revisions else ""
 
     def initial(self) -> EtcdStore:
         return self._initial or EtcdStore(FIRST_REVISION if self._counts_revisions else 0)
 
+    @property
+    def _regranted(self) -> Collection[int]:
+        return self._leases.regrants if self._leases else ()
+
     def is_read(self, operation: Operation, result: Any) -> bool:
+        if operation.function == "grant":
+            return operation.value not in self._regranted
         if operation.function != "txn":
-            return operation.function in ("get", "list", "range", "has_revision", "grant")
+            return operation.function in ("get", "list", "range", "has_revision")
         request = self.messages.request(operation)
         response = self.messages.response(operation, result)
         branches = (request.success, request.failure)
@@ -125,6 +136,8 @@ class Etcd(Model):
         The result is None for operations such as range reads and compactions. It is also None whenever revisions are
         checked, because all keys share one revision counter.
         """
+        if self._leases and not self._counts_revisions and operation.function in ("grant", "revoke", EXPIRE):
+            return sorted(self._leases.keys.get(operation.value, ()))
         request = self.messages.request(operation)
         parts: list[Any] = [*request.success, *request.failure, *request.compare]
         if self._counts_revisions or any(isinstance(part, KeyRange | Maintenance) for part in parts):
@@ -150,18 +163,40 @@ class Etcd(Model):
             fitted = Etcd(numbers, fitted._store_of(history.initial), self._likely_changes)
         if not fitted.together and any(call.operation.function in ("list", "range") for call in history.calls):
             fitted.together = "the history contains range reads, which can involve any key"
+        fitted._leases = Leases(history.calls, self.messages)
+        fitted._may_expire = any(fitted._leases.keys.values()) and not history.has_lasting_leases
         # The converted messages go with the history, so that this model can be used for many.
         fitted.messages, self.messages = self.messages, EtcdMessages()
         return fitted
+
+    def assumed_calls(self, history: ClientHistory) -> Sequence[ClientCall]:
+        """Return the expiries of leases. If only watches can show an expiry, `WatchEvidence` finds them instead."""
+        return self._leases.expiries(history.calls, self.messages) if self._leases and self._may_expire else ()
+
+    def expiries_in(self, order: Sequence[ClientCall]) -> Iterator[AssumedExpiry]:
+        """Yield the expiries that take effect if the operations run in this order."""
+        store = self.initial()
+        for call in order if any(call.is_assumed for call in order) else ():
+            execution = self.execute(store, call.operation)
+            store = execution.after(self._counts_revisions)
+            if call.is_assumed and execution.writes:
+                lease: Any = call.operation.value
+                yield AssumedExpiry(lease, tuple(execution.writes), store.revision or None)
+
+    def without_assumed_limits(self, state: Any) -> EtcdStore:
+        return replace(state, expired=state.expired.intersection(self._regranted))  # type: ignore[no-any-return]
 
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         if self._counts_revisions and consistency == LINEARIZABLE:
             yield from filter(None, [first_anomaly(self.record_spans(calls))])
 
     def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
-        if not self._counts_revisions or all(call.completed is not None for call in calls):
+        if all(call.completed is not None for call in calls):
             return None
-        return RevisionHints(self.record_spans(calls), self.execute)
+        if self._counts_revisions:
+            return RevisionHints(self.record_spans(calls), self.execute, has_grants=bool(self._regranted))
+        has_expiries = any(call.is_assumed for call in calls)
+        return ExpiryHints(self.messages, self.step, "version" in self._numbers) if has_expiries else None
 
     def record_spans(self, calls: Sequence[ClientCall]) -> RecordSpans:
         return RecordSpans(Facts(calls, self.messages), self.initial())
@@ -184,6 +219,7 @@ class Etcd(Model):
         """
         if all(call.completed for call in calls):
             return calls
+        calls = self._leases.with_late_expiries(calls, self.messages) if self._leases else calls
         requests = [self.messages.request(call.operation) for call in calls]
         responses = ((self.messages.response(call.operation, call.result), call) for call in calls)
         seen = [
@@ -247,7 +283,7 @@ class Etcd(Model):
         return EtcdStore(0).after(records, store.revision if self._counts_revisions else 0)
 
     def execute(self, store: EtcdStore, operation: Operation) -> EtcdExecution:
-        return EtcdExecution(store, self._numbers).run(self.messages.request(operation))
+        return EtcdExecution(store, self._numbers, self._regranted).run(self.messages.request(operation))
 
     def step(self, state: Any, operation: Operation, result: Any) -> EtcdStore | None:
         response = self.messages.response(operation, result)
@@ -271,9 +307,9 @@ class Etcd(Model):
         return done.after(self._counts_revisions)
 
     def assumptions(self) -> tuple[str, ...]:
-        if self._initial:
-            return ("the store began as described in the history",)
-        return (f"the store started empty{', at revision 1' if self._counts_revisions else ''}",)
+        start = f"the store started empty{', at revision 1' if self._counts_revisions else ''}"
+        leases = ["a lease may expire at any time, which deletes all its keys at once"] if self._may_expire else []
+        return ("the store began as described in the history" if self._initial else start, *leases)
 
     def show(self, state: State) -> str:
         assert isinstance(state, EtcdStore)

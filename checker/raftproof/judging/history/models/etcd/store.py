@@ -1,11 +1,12 @@
 """The state of etcd's store, and the effect of a request on it."""
 
 from bisect import bisect_left
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from raftproof.judging.history.models.etcd.messages import (
+    EXPIRE,
     EtcdOperation,
     EtcdRecord,
     EtcdRequest,
@@ -26,7 +27,8 @@ class EtcdStore:
     Attributes:
         revision: The current revision, or 0 if revisions are not counted.
         compacted: The revisions before this one are gone.
-        revoked: The leases that have ended.
+        revoked: The leases that a client has revoked.
+        expired: The leases that have expired.
         digest: The hash of the records. It is updated with each write, so that hashing a large store is cheap.
     """
 
@@ -34,11 +36,15 @@ class EtcdStore:
     digest: int = 0
     compacted: int = -1
     revoked: frozenset[int] = frozenset()
+    expired: frozenset[int] = frozenset()
     keys: tuple[spec.Key, ...] = ()
     records: tuple[EtcdRecord, ...] = ()
 
     def __hash__(self) -> int:
-        return hash((self.revision, self.digest, self.compacted, self.revoked))
+        return hash((self.revision, self.digest, self.compacted, self.revoked, self.expired))
+
+    def has_ended(self, lease: int) -> bool:
+        return lease in self.revoked or lease in self.expired
 
     def get(self, key: spec.Key) -> EtcdRecord | None:
         at = bisect_left(self.keys, key)
@@ -59,7 +65,7 @@ class EtcdStore:
             if not (old and new):
                 keys = keys[:at] + ((key,) if new else ()) + keys[end:]
             digest ^= hash((key, old)) ^ hash((key, new))
-        return EtcdStore(revision, digest, self.compacted, self.revoked, keys, records)
+        return EtcdStore(revision, digest, self.compacted, self.revoked, self.expired, keys, records)
 
 
 @dataclass(slots=True)
@@ -69,15 +75,17 @@ class EtcdExecution:
     Attributes:
         store: The store before `writes` are applied.
         numbers: The names of the counters to maintain, such as "version".
+        regranted: The lease ids that the history grants again. A grant of any other id is its first use.
         succeeded: Whether all comparisons are true.
         branch: The operations that were executed.
         answers: For each executed operation, whether it succeeded and the key's previous record. A `Maintenance`
             operation has just its result.
-        is_refused: Whether the request has no effect, because it uses a revoked lease.
+        is_refused: Whether the request has no effect, because its lease has ended.
     """
 
     store: EtcdStore
     numbers: Sequence[str]
+    regranted: Collection[int] = ()
     succeeded: bool = True
     branch: Sequence[EtcdOperation] = ()
     answers: list[Any] = field(default_factory=list)
@@ -88,7 +96,7 @@ class EtcdExecution:
         store = self.store
         self.succeeded = all(compare.is_true(store.get(compare.key)) for compare in request.compare)
         self.branch = request.success if self.succeeded else request.failure
-        self.is_refused = any(isinstance(inner, LeasedPut) and inner.lease in store.revoked for inner in self.branch)
+        self.is_refused = any(isinstance(inner, LeasedPut) and store.has_ended(inner.lease) for inner in self.branch)
         for wanted in () if self.is_refused else self.branch:
             if isinstance(wanted, KeyRange):
                 self.answers.append(None)
@@ -126,7 +134,18 @@ class EtcdExecution:
             if not store.compacted < number <= store.revision:
                 return "future" if number > store.revision else "compacted"
             self.store = replace(store, compacted=number)
-        if function == "revoke" and number:
-            self.store = replace(store, revoked=store.revoked | {number})
-            self.writes = {key: None for key, old in zip(store.keys, store.records, strict=True) if old.lease == number}
+        elif function == "grant" and number in self.regranted:
+            self.store = replace(store, revoked=store.revoked - {number}, expired=store.expired - {number})
+        elif function in ("revoke", EXPIRE) and number:
+            self._end_lease(number, is_expiry=function == EXPIRE)
         return None
+
+    def _end_lease(self, lease: int, is_expiry: bool) -> None:
+        store = self.store
+        self.writes = {key: None for key, old in zip(store.keys, store.records, strict=True) if old.lease == lease}
+        if lease in store.expired:  # etcd answers "requested lease not found"
+            self.is_refused = True
+        elif not is_expiry:
+            self.store = replace(store, revoked=store.revoked | {lease})
+        elif self.writes:  # otherwise the expiry explains nothing
+            self.store = replace(store, expired=store.expired | {lease})

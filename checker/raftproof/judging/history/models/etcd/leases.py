@@ -1,0 +1,165 @@
+"""The expiry of leases, which no client requests.
+
+A history records neither a lease's TTL nor its keep-alives, so a lease may expire at any time. The checker adds an
+operation of unknown outcome for each expiry, and the search decides whether and when it takes effect.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from raftproof.common.wording import listed_briefly
+from raftproof.judging.history.events import UNKNOWN, ClientCall, Operation
+from raftproof.judging.history.models.etcd.messages import EXPIRE, EtcdMessages, KeyRange, LeasedPut, Maintenance
+from raftproof.judging.history.models.etcd.store import EtcdStore
+from raftproof.judging.history.values import text_of
+
+
+class ExpiryCall(ClientCall):
+    """The expiry of a lease, as an operation that may take effect at any time after its invocation, or never."""
+
+    is_assumed = True
+
+    @staticmethod
+    def after(put: ClientCall, lease: int, number: int) -> "ExpiryCall":
+        """Return the expiry of `lease`, to which `put` attaches a key. A lease without keys expires unnoticed."""
+        operation = Operation(EXPIRE, None, lease)
+        return ExpiryCall(number, "lease expiry", operation, UNKNOWN, put.invoked, None, put.line)
+
+    def __str__(self) -> str:
+        return f"lease {self.operation.value} expires"
+
+    @property
+    def lines(self) -> str:
+        return "assumed"
+
+
+@dataclass(frozen=True)
+class AssumedExpiry:
+    """The expiry of a lease in the order that explains an accepted history.
+
+    Attributes:
+        lease: The id of the lease.
+        keys: The keys that the expiry deleted.
+        revision: The revision that it created; None if the history records no revisions.
+    """
+
+    lease: int
+    keys: tuple[str, ...]
+    revision: int | None
+
+    def __str__(self) -> str:
+        keys = listed_briefly([text_of(key) for key in self.keys])
+        return f"lease {self.lease}, which deleted {keys}" + (f" at revision {self.revision}" if self.revision else "")
+
+
+def leased_puts(call: ClientCall, messages: EtcdMessages) -> list[LeasedPut]:
+    """Return the puts with a lease that `call` has executed or, if its outcome is unknown, may have executed."""
+    if call.operation.function != "txn":
+        return []
+    request = messages.request(call.operation)
+    response = messages.response(call.operation, call.result)
+    branches = (request.success, request.failure)
+    possible = branches if response is None else [branches[not response.succeeded]]
+    return [put for branch in possible for put in branch if isinstance(put, LeasedPut)]
+
+
+class Leases:
+    """How a history uses each lease id.
+
+    Attributes:
+        keys: The keys that any request attaches to each id.
+        regrants: For each id, how many of its grants are not its first use. etcd allows an id to be granted again
+            after its lease has ended.
+    """
+
+    def __init__(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> None:
+        self.keys: dict[Any, set[str]] = defaultdict(set)
+        self.regrants: Counter[Any] = Counter()
+        for call in calls:
+            function, lease = call.operation.function, call.operation.value
+            if function == "grant" and lease in self.keys:
+                self.regrants[lease] += 1
+            elif function in ("grant", "revoke"):
+                self.keys.setdefault(lease, set())
+            elif function == "txn":
+                request = messages.request(call.operation)
+                for put in (*request.success, *request.failure):
+                    if isinstance(put, LeasedPut):
+                        self.keys[put.lease].add(put.key)
+
+    def expiries(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> list[ClientCall]:
+        """Return one expiry for each lease that may have keys. They are numbered after `calls`."""
+        first_puts: dict[int, ClientCall] = {}
+        for call in calls if self.keys else ():
+            for put in leased_puts(call, messages):
+                first_puts.setdefault(put.lease, call)
+        lives = [(call, lease) for lease, call in first_puts.items() for _ in range(1 + self.regrants[lease])]
+        return [ExpiryCall.after(call, lease, number) for number, (call, lease) in enumerate(lives, len(calls))]
+
+    def with_late_expiries(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> Sequence[ClientCall]:
+        """Return an equivalent history in which no lease can expire before a request that found it alive was sent.
+
+        Otherwise, the search would notice only much later that it has let a lease expire too early.
+        """
+        if not any(call.is_assumed for call in calls):
+            return calls
+        # The last response is exempt, so that the order which is reported for a violation reaches up to it.
+        last = max(call.completed or 0 for call in calls)
+        answered = [call for call in calls if call.completed is not None and call.completed < last]
+        revoked = {call.operation.value for call in answered if call.operation.function == "revoke"}
+        last_puts: dict[Any, int] = {
+            put.lease: call.invoked for call in answered for put in leased_puts(call, messages)
+        }
+        kept = []
+        for call in calls:
+            lease = call.operation.value
+            if not call.is_assumed or lease in self.regrants:
+                kept.append(call)
+            elif lease not in revoked:
+                kept.append(replace(call, invoked=last_puts.get(lease, call.invoked)))
+        return sorted(kept, key=lambda call: call.invoked)
+
+
+class ExpiryHints:
+    """Lets a lease expire only just before an operation that would notice it, in a history without revisions.
+
+    Any other operation has the same effect before and after the expiry, so the expiry can wait. Without this rule, the
+    search would try every subset of the live leases.
+    """
+
+    are_forced = False
+
+    def __init__(
+        self, messages: EtcdMessages, step: Callable[[EtcdStore, Operation, Any], object], counts_versions: bool
+    ) -> None:
+        self._messages = messages
+        self._step = step
+        self._counts_versions = counts_versions
+
+    def next_writes(self, state: Any, unused: Iterable[ClientCall], pending: Sequence[ClientCall]) -> list[ClientCall]:
+        unused = list(unused)
+        requested = [call for call in unused if not call.is_assumed]
+        noticing = [call for call in (*pending, *requested) if self._may_notice(state, call)]
+        leases = {lease for call in noticing for lease in self._leases_of(state, call)}
+        return [call for call in unused if not call.is_assumed or call.operation.value in leases]
+
+    def _may_notice(self, store: EtcdStore, call: ClientCall) -> bool:
+        if self._counts_versions or call.operation.function == "grant":  # even a put notices: its version restarts
+            return True
+        if call.completed is None:
+            return call.operation.function == "cas" or bool(self._messages.request(call.operation).compare)
+        return self._step(store, call.operation, call.result) is None
+
+    def _leases_of(self, store: EtcdStore, call: ClientCall) -> Iterator[int]:
+        """Yield the leases of the keys that `call` may touch, and the lease that it grants."""
+        request = self._messages.request(call.operation)
+        parts: list[Any] = [*request.compare, *request.success, *request.failure]
+        for part in parts:
+            if isinstance(part, KeyRange):
+                yield from (store.records[at].lease for at in store.positions(part))
+            elif isinstance(part, Maintenance):
+                yield part.number
+            elif record := store.get(part.key):
+                yield record.lease

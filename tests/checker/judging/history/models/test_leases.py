@@ -1,0 +1,260 @@
+"""A lease may expire at any time, but only once, and with all its keys."""
+
+import json
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import count
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import pytest
+
+from raftproof.cli.main import main
+from raftproof.judging.history import ClientCall, ClientEvent, judge_history
+from raftproof.judging.history.values import ResultAtRevision, from_hashable, to_hashable
+from raftproof.judging.report.history_picture import picture
+from tests.checker.judging.history.simulated import calls_of
+from tests.checker.judging.history.watches.reports import ReferenceStore, in_sequence, transaction, watch, write_report
+from tests.support.sizes import sized
+
+
+def leased_put(key: str, value: Any, lease: int) -> dict[str, Any]:
+    return {"success": [{"f": "put", "key": key, "value": value, "lease": lease}]}
+
+
+def records_of(script: str, has_revisions: bool) -> Iterator[dict[str, Any]]:
+    """Yield the history of one client. "put a 7 @2" attaches a to lease 7 at revision 2, and "gone a @3" reads nil."""
+    for step in script.split("; "):
+        request, revision = step.split(" @")
+        match request.split():
+            case ["put", key, lease]:
+                asked, result = {"f": "txn", "value": leased_put(key, 1, int(lease))}, {"succeeded": True}
+            case ["gone" | "see" as word, key]:
+                asked, result = {"f": "get", "key": key}, {"value": 1} if word == "see" else None
+            case [function, lease]:
+                asked, result = {"f": function, "value": int(lease)}, None
+        yield {"type": "invoke", "process": 0, **asked}
+        answer = {"type": "ok", "process": 0, "f": asked["f"], "result": result}
+        yield answer | {"revision": int(revision)} if has_revisions else answer
+
+
+BOTH = "grant 7 @1; put a 7 @2; put b 7 @3"
+
+SCRIPTS = {
+    "no expiry": (f"{BOTH}; see a @3", []),
+    "an expiry": (f"{BOTH}; see a @3; gone b @4; gone a @4", [(7, ("a", "b"))]),
+    "an unrecorded grant": ("put a 7 @2; gone a @3", [(7, ("a",))]),
+    "one of two leases": ("put a 7 @2; put b 8 @3; gone b @4; see a @4", [(8, ("b",))]),
+    "a key that left its lease": (f"{BOTH}; put b 0 @4; gone a @5; see b @5", [(7, ("a",))]),
+    "an id granted again": (f"{BOTH}; revoke 7 @4; grant 7 @4; put a 7 @5; see a @5", []),
+    "two expiries of an id": ("put a 7 @2; gone a @3; grant 7 @3; put b 7 @4; gone b @5", [(7, ("a",)), (7, ("b",))]),
+    "only some keys": (f"{BOTH}; gone a @4; see b @4", None),
+    "a key that comes back": (f"{BOTH}; gone a @4; see a @4", None),
+    "a put after the expiry": (f"{BOTH}; gone a @4; put c 7 @5", None),
+    "a revocation after the expiry": (f"{BOTH}; gone a @4; revoke 7 @4", None),
+    "a put after the revocation": (f"{BOTH}; revoke 7 @4; put a 7 @5; see a @5", None),
+    "a key without a lease": (f"{BOTH}; put c 0 @4; gone c @5", None),
+    "a key that had left its lease": (f"{BOTH}; put b 0 @4; gone b @5", None),
+}
+"""Histories, each with its expiries, or with None if it is faulty."""
+
+
+@pytest.mark.parametrize("consistency", ["linearizable", "sequential"])
+@pytest.mark.parametrize("has_revisions", [False, True])
+@pytest.mark.parametrize("name", SCRIPTS)
+def test_the_verdict_and_the_expiries(name: str, has_revisions: bool, consistency: str) -> None:
+    script, expiries = SCRIPTS[name]
+    judgement = judge_history(records_of(script, has_revisions), consistency=consistency)
+    assert judgement.verdict == ("reject" if expiries is None else "accept")
+    assert [(expiry.lease, expiry.keys) for expiry in judgement.expiries] == (expiries or [])
+    assert ("may have expired" in judgement.headline) == bool(expiries)
+    assert judgement.checked <= script.count("@")
+    assert picture(judgement)
+
+
+@pytest.mark.parametrize("script", [f"{BOTH}; gone a @3", f"{BOTH}; gone a @4; gone b @5", f"{BOTH}; see a @4"])
+def test_an_expiry_takes_exactly_one_revision(script: str) -> None:
+    assert judge_history(records_of(script, has_revisions=True)).verdict == "reject"
+
+
+def test_the_first_impossible_event_is_not_the_expiry() -> None:
+    judgement = judge_history(records_of(f"{BOTH}; gone a @4; revoke 7 @4", has_revisions=False))
+    assert judgement.impossible
+    assert judgement.impossible.operation.function == "revoke"
+    assert "lease 7 expires (assumed)" in str(judgement)
+
+
+def test_an_expiry_in_a_sequential_order_is_listed() -> None:
+    late_reader = [record | {"process": 1} for record in records_of("see a @2", has_revisions=False)]
+    records = [*records_of("put a 7 @2; gone a @3", has_revisions=False), *late_reader]
+    assert judge_history(records).verdict == "reject"
+    assert [expiry.lease for expiry in judge_history(records, consistency="sequential").expiries] == [7]
+
+
+def test_the_report_and_the_json_list_the_expiries(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    file = tmp_path / "history.jsonl"
+    file.write_text("\n".join(map(json.dumps, records_of(f"{BOTH}; gone a @4", has_revisions=True))), encoding="utf-8")
+    assert main(["judge", "history", str(file), "--json", str(tmp_path / "report.json")]) == 0
+    assert 'Assumed expiries:\n  lease 7, which deleted "a" and "b" at revision 4\n' in capsys.readouterr().out
+    details = json.loads((tmp_path / "report.json").read_text(encoding="utf-8"))["details"]
+    assert details["expiries"] == [{"lease": 7, "keys": ["a", "b"], "revision": 4}]
+    assert details["operations"] == 4
+
+
+@pytest.mark.parametrize("is_watched", [False, True])
+def test_in_a_robustness_report_only_a_watch_shows_an_expiry(is_watched: bool, tmp_path: Path) -> None:
+    store = ReferenceStore()
+    operations = [(transaction({"a": "1"}, lease=7), store.apply({"a": "1"}))]
+    store.apply({"a": None})
+    operations.append(({"Type": "range", "Range": {"Start": "a"}}, {"Range": {}, "Revision": 3}))
+    watches = [watch(2, store.batch(2, 3))] if is_watched else []
+    judgement = judge_history(write_report(tmp_path, [in_sequence(operations)], watches))
+    assert judgement.verdict == ("accept" if is_watched else "reject")
+    assert ('lease 7, which deleted "a" at revision 3' in str(judgement)) == is_watched
+
+
+@dataclass(frozen=True)
+class LeaseStore:
+    """etcd's leases, written a second time. A record is (value, version, lease), and `ended` says how a lease ended."""
+
+    numbers: str
+    revision: int = 1
+    records: dict[str, tuple[int, int, int]] = field(default_factory=dict)
+    ended: dict[int, str] = field(default_factory=dict)
+
+    def with_records(self, records: dict[str, tuple[int, int, int]]) -> "LeaseStore":
+        return replace(self, records=records, revision=self.revision + (records != self.records))
+
+    def end(self, lease: int, how: str) -> "LeaseStore":
+        rest = {key: record for key, record in self.records.items() if record[2] != lease}
+        return replace(self.with_records(rest), ended=self.ended | {lease: how})
+
+    def put(self, key: str, value: int, lease: int = 0) -> "LeaseStore":
+        return self.with_records(self.records | {key: (value, self.records.get(key, (0, 0))[1] + 1, lease)})
+
+    def shown(self, key: str) -> Any:
+        record = self.records.get(key)
+        return record and {"value": record[0]} | ({"version": record[1]} if self.numbers == "versions" else {})
+
+    def answer(self, function: str, key: Any, value: Any) -> tuple["LeaseStore", Any] | None:
+        """Return the next store and the response, or None if etcd refuses the request."""
+        after, result = self, None
+        match function:
+            case "get":
+                result = self.shown(key)
+            case "list":
+                result = [self.shown(name) | {"key": name} for name in sorted(self.records) if name.startswith(key)]
+            case "delete":
+                after = self.with_records({name: old for name, old in self.records.items() if name != key})
+            case "cas":
+                result = (self.shown(key) or {}).get("value") == value[0]
+                after = self.put(key, value[1]) if result else self
+            case "txn" if (put := value["success"][0])["lease"] not in self.ended:
+                after, result = self.put(put["key"], put["value"], put["lease"]), {"succeeded": True}
+            case "grant":
+                after = replace(self, ended={lease: how for lease, how in self.ended.items() if lease != value})
+            case "revoke" if self.ended.get(value) != "expired":
+                after = self.end(value, "revoked")
+            case _:
+                return None
+        result = to_hashable(result)
+        return after, ResultAtRevision(result, after.revision) if self.numbers == "revisions" else result
+
+
+def random_request(random: Random, keys: int, leases: Sequence[int], value: int) -> tuple[str, Any, Any]:
+    key = f"k{random.randrange(keys):03}"
+    lease = random.choice(leases)
+    requests = {
+        ("txn", None, to_hashable(leased_put(key, value, lease))): 6,
+        ("txn", None, to_hashable(leased_put(key, value, 0))): 1,
+        ("get", key, None): 6,
+        ("list", key[:-1], None): 1,
+        ("delete", key, None): 1,
+        ("cas", key, (None, value)): 1,
+        ("revoke", None, lease): 0.5,
+        ("grant", None, lease): 1 if len(leases) == 2 else 0,
+    }
+    return random.choices(list(requests), list(requests.values()))[0]
+
+
+def lease_history(
+    random: Random, numbers: str, size: int, keys: int, live: int, timeouts: float, faults: float
+) -> Iterator[ClientEvent]:
+    """Yield a history of three clients that use `live` leases at a time. A faulty store loses or restores keys.
+
+    With two leases, the clients grant the same ids again. Otherwise they replace a lease that has ended by a new one.
+    """
+    store = previous = LeaseStore(numbers)
+    leases = list(range(1, live + 1))
+    fresh = count(live + 1)
+    pending: dict[int, Any] = {}
+    while size or pending:
+        client = random.randrange(3)
+        if random.random() < 0.08 and (lease := random.choice(leases)) not in store.ended:
+            previous, store = store, store.end(lease, "expired")
+        if random.random() < faults:
+            store = random.choice([previous, store.with_records(dict(list(store.records.items())[1:]))])
+        leases = [next(fresh) if lease in store.ended and live > 2 else lease for lease in leases]
+        if isinstance(pending.get(client), ClientEvent):
+            yield pending.pop(client)
+        elif client in pending:
+            function, key, value = pending[client]
+            outcome = store.answer(function, key, from_hashable(value))
+            kind: Any = "info" if random.random() < timeouts else "ok" if outcome else "fail"
+            store = outcome[0] if outcome else store
+            pending[client] = ClientEvent(
+                kind, client, function, result=outcome[1] if outcome and kind == "ok" else None
+            )
+        elif size:
+            size -= 1
+            pending[client] = random_request(random, keys, leases, value=size)
+            yield ClientEvent("invoke", client, *pending[client])
+
+
+def has_execution(store: LeaseStore, left: Sequence[ClientCall]) -> bool:
+    """Try every order of the operations, with every expiry at every place."""
+    ends = [call.end for call in left if call.completed is not None]
+    if not ends:
+        return True
+    for call in (call for call in left if call.invoked < min(ends)):
+        outcome = store.answer(call.operation.function, call.operation.key, from_hashable(call.operation.value))
+        is_possible = outcome and (call.completed is None or outcome[1] == call.result)
+        if outcome and is_possible and has_execution(outcome[0], [other for other in left if other is not call]):
+            return True
+    leases = {lease for _, _, lease in store.records.values() if lease}
+    return any(has_execution(store.end(lease, "expired"), left) for lease in leases)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("numbers", ["none", "versions", "revisions"])
+def test_the_verdict_is_that_of_brute_force(numbers: str) -> None:
+    outcomes: Counter[tuple[bool, bool]] = Counter()
+    for seed in range(sized(250, 6_000)):
+        random = Random(seed)
+        events = list(lease_history(random, numbers, 9, 2, live=random.choice([2, 3]), timeouts=0.15, faults=0.06))
+        judgement = judge_history(events, model="etcd")
+        calls = calls_of([replace(event, value=to_hashable(event.value)) for event in events])
+        start = LeaseStore(numbers)
+        assert (judgement.verdict != "reject") == has_execution(start, calls), seed
+        outcomes[judgement.is_accepted, bool(judgement.expiries)] += 1
+    assert min(outcomes[True, True], outcomes[True, False], outcomes[False, False]) >= 10
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("numbers", "keys", "live"),
+    [("none", 3, 3), ("none", 60, 30), ("versions", 3, 3), ("revisions", 3, 3), ("revisions", 200, 100)],
+)
+def test_a_long_history_with_many_leases_needs_few_configurations(numbers: str, keys: int, live: int) -> None:
+    size = sized(400, 3_000)
+    events = list(lease_history(Random(1), numbers, size, keys, live, timeouts=0, faults=0))
+    judgement = judge_history(events, model="etcd", max_configurations=20 * size)
+    assert judgement.is_accepted
+    assert len(judgement.expiries) > 10
+    invented = to_hashable({"value": "never written"})
+    if numbers == "revisions":
+        invented = ResultAtRevision(invented, max(getattr(event.result, "revision", 0) for event in events))
+    events += [ClientEvent("invoke", 0, "get", "k000"), ClientEvent("ok", 0, "get", result=invented)]
+    assert judge_history(events, model="etcd", shrink=False, max_configurations=20 * size).verdict == "reject"
