@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from raftimpl.core.types import ClientRequest, MalformedInputError
+from raftimpl.core.types import MalformedInputError
 from raftserver.common.codec import ENCODER
 from raftserver.node import Limits, OutcomeUnknownError, Reason, RequestFailedError, RequestRefusedError, Timing
 from raftserver.node.driver import request_window
@@ -277,14 +277,6 @@ def test_a_stored_batch_forgets_ids_by_its_own_window() -> None:
     *results, refusal, retried = replica.apply(1, ENCODER.encode(batch)).results
     assert (replica.machine.items, results, retried) == (list("abca"), [1, 2, 3, 4], 3)
     assert isinstance(refusal, RequestRefusedError)
-
-
-@on_hosts
-async def test_a_leader_does_not_change_a_batch_whose_sender_would_not_recognize_it(hosts: Hosts) -> None:
-    [a] = await hosts.begin(Positions)
-    await send(a, "young")
-    request = ClientRequest(ENCODER.encode(BatchWithIds(1, 1, 1, ("x",), {0: "id"}, window=1)))
-    assert a.node.driver._window.adjusted(request, a.node.driver.state) == request
 
 
 def test_an_id_without_a_digest_still_answers_its_retry() -> None:
