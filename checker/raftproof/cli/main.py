@@ -16,6 +16,7 @@ from raftproof.cli.control_characters import escaping_output
 from raftproof.cli.exit_codes import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
 from raftproof.cli.help import command_help, group_help, program_help, short_command_help, short_program_help
 from raftproof.cli.option_records import expand_record
+from raftproof.cli.output_files import require_separate_outputs
 from raftproof.cli.program import Command, Program
 from raftproof.common.errors import RaftproofError, UsageError, require_unix, unexpected_exit, unknown_name
 from raftproof.common.version import __version__
@@ -72,6 +73,10 @@ def run_and_report_errors(program: Program, arguments: list[str]) -> int:
         return INCONCLUSIVE
     except KeyboardInterrupt:
         print_error(program, "interrupted")
+        return INCONCLUSIVE
+    except MemoryError as error:
+        error.__traceback__ = None  # its frames hold the memory that printing needs
+        print_error(program, "out of memory")
         return INCONCLUSIVE
     except BrokenPipeError:
         sys.stderr.close()  # otherwise Python reports the error again when it flushes stdout
@@ -167,6 +172,7 @@ class CommandParser(TyperCommand):
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: Any) -> Any:
+        require_separate_outputs(self.params, ctx.params)
         try:
             return super().invoke(ctx)
         except typer.Exit as error:  # typer would return its code, by default 0, in place of the verdict's

@@ -2,6 +2,9 @@
 
 import json
 import os
+import shlex
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -46,3 +49,63 @@ def test_the_name_of_a_file_need_not_be_text(tmp_path: Path, capsys: pytest.Capt
     command = ["judge", "history", history, "--format", "jepsen"]
     assert main([*command, "--json", "-", "--picture", str(tmp_path / "picture.html")]) == 0
     assert json.loads(capsys.readouterr().out)["subject"] == history
+
+
+HISTORY = "0 :invoke :read nil\n0 :ok :read nil\n"
+
+OVERWRITING = [
+    "judge history input.html --picture ./input.html",
+    "judge history other input.html --junit link",
+    "judge history run --json run/history.txt",
+    "judge history . --junit run/history.txt",
+    "judge trace input.html --json input.html",
+    "explorer input.html --html input.html",
+    "judge adapter 'python model.py' --json model.py",
+    "judge adapter true --baseline input.html --junit input.html",
+    "judge adapter true --replay input.html --write-baseline input.html",
+    "judge threads run --json run/history.txt",
+    "check model.py --graph model.py",
+    "check --rules model.py:Mine --json model.py",
+    "simulate --rules model:Mine --trace model.py",
+    "prove quorum --servers a.json,input.html --picture input.html",
+    "prove raft --certificate input.html --json input.html",
+]
+
+
+@pytest.fixture
+def inputs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Path]:
+    monkeypatch.chdir(tmp_path)
+    Path("run").mkdir()
+    files = [Path("input.html"), Path("model.py"), Path("run/history.txt")]
+    for file in files:
+        file.write_text(HISTORY)
+    Path("link").symlink_to("input.html")
+    return files
+
+
+@pytest.mark.parametrize("command", OVERWRITING)
+def test_no_command_writes_over_its_input(command: str, inputs: list[Path], capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(shlex.split(command)) == 2
+    assert "would replace an input" in capsys.readouterr().err
+    assert [file.read_text() for file in inputs] == [HISTORY] * 3
+
+
+@pytest.mark.usefixtures("inputs")
+def test_a_report_may_replace_an_earlier_one_beside_the_input() -> None:
+    command = ["judge", "history", "run", "--json=run/report", "--junit=run/a.xml", "--picture=run/a.svg"]
+    assert [main(command), main(command)] == [0, 0]
+    assert main(["judge", "history", "run", "--json", os.devnull, "--junit", os.devnull]) == 0
+
+
+@pytest.mark.usefixtures("inputs")
+def test_two_outputs_need_two_files(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["judge", "history", "run", "--json=report", "--junit=run/../report"]) == 2
+    assert "name the same file" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("inputs")
+def test_a_redirected_input_is_kept() -> None:
+    with open("input.html", "rb") as history:
+        command = [sys.executable, "-m", "raftproof", "judge", "history", "-", "--json", "input.html"]
+        assert subprocess.run(command, stdin=history, capture_output=True, check=False).returncode == 2

@@ -133,8 +133,7 @@ def adapter(options: AdapterOptions) -> int:
     """
     program = adapter_command(options.command, options.rules)
     f.require_no_conflicts(options, CONFLICTS)
-    files = {"--json": options.json, "--junit": options.junit, "--write-baseline": options.new_baseline}
-    f.require_outputs(options.save, options.replay, files)
+    f.require_outputs(options.save, options.replay, options.json, options.junit, options.new_baseline)
     f.require_replay(options.shrink, options.replay)
     if options.new_baseline and options.new_baseline.is_file():
         read_baseline(options.new_baseline)  # refuse an invalid file before the long run

@@ -68,20 +68,13 @@ def keep_shrunk(report: FindingsReport, file: Path, json: str | None) -> None:
     print_text(f"{file} now has {shown.size}.{' To go on, repeat this command.' if shown.is_unfinished else ''}", json)
 
 
-def require_outputs(save: Path | None, replay: Path | None, files: dict[str, Path | str | None]) -> None:
-    """Check the output paths before the long run. `files` maps each option, such as "--json", to its path.
-
-    Raises UsageError if a path is not writable, or if one report would overwrite another.
-    """
-    targets = [*files.values(), save and save / PAGE_NAME]
-    paths = [Path(target).resolve() for target in targets if target]
-    if len(set(paths)) < len(paths):
-        raise UsageError(f"{', '.join(files)} and --save name the same file: expected a different file for each")
-    if replay and replay.resolve() in paths:
-        raise UsageError(f"a report would replace the schedule {replay}: expected another file")
+def require_outputs(save: Path | None, replay: Path | None, *files: Path | str | None) -> None:
+    """Raise UsageError, before the long run, if an output is not writable or if --save would replace another file."""
+    if save and (save / PAGE_NAME).resolve() in [Path(file).resolve() for file in files if file]:
+        raise UsageError(f"--save and another option name the same file, {PAGE_NAME}: expected different files")
     if save and replay and replay.resolve().parent == save.resolve():
         raise UsageError(f"--save {save} would replace the report of the replayed schedule: choose another directory")
-    require_writable(*targets)
+    require_writable(*files, save and save / PAGE_NAME)
 
 
 def print_reports(

@@ -186,7 +186,7 @@ def prepare(options: LabOptions) -> None:
     is_single = options.replay is not None or (options.course and options.runs == 1 and options.test is not None)
     if options.log and not is_single:
         raise UsageError("--log is for a single run: add --replay FILE, or --course --test NAME --runs 1")
-    f.require_outputs(options.save, options.replay, {"--json": options.json, "--junit": options.junit})
+    f.require_outputs(options.save, options.replay, options.json, options.junit)
     f.require_replay(options.shrink, options.replay)
     f.keep_findings_on_sigterm()
 
