@@ -5,6 +5,7 @@ other exceptions it prints the traceback and exits with 70. A violated property 
 """
 
 import os
+import sys
 import traceback
 from collections.abc import Iterable
 from difflib import get_close_matches
@@ -48,6 +49,15 @@ class FormatError(RaftproofError):
 
 class ModelError(RaftproofError):
     """Your model cannot be checked, for example because a step is nondeterministic or changes a state in place."""
+
+
+def describe_parse_error(error: Exception) -> str:
+    """Return what a parser has found wrong with a file. Python words its own limits as advice for programmers."""
+    if isinstance(error, RecursionError):
+        return "a value is nested too deeply"
+    if "set_int_max_str_digits" in str(error):  # this ValueError has no class of its own
+        return f"a number has more than {sys.get_int_max_str_digits():,} digits"
+    return str(error)
 
 
 def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -> UsageError:

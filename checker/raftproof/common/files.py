@@ -1,8 +1,11 @@
 """Read and write files that the user names, with one-line errors."""
 
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile, mkdtemp
+from typing import IO
 
 from raftproof.common.errors import UsageError
 
@@ -11,25 +14,27 @@ MIB = 2**20
 MAX_FILE_BYTES = 64 * MIB
 
 
-def read_file(path: Path, max_bytes: int = MAX_FILE_BYTES) -> bytes:
-    """Return the content of a file.
-
-    Raises UsageError if it cannot be read or has more than `max_bytes` bytes.
-
-    The limit also covers endless devices. A FIFO without a writer is empty; one with a writer is read to its end.
-    """
+@contextmanager
+def reading(path: Path) -> Iterator[IO[bytes]]:
+    """Open a file, and raise UsageError if it cannot be read. A FIFO without a writer is empty."""
+    if "\0" in str(path):
+        raise UsageError(f"cannot read {str(path)!r}: expected a name without NUL")
     try:
         with open(path, "rb", buffering=0, opener=open_without_waiting) as file:
-            content = bytearray()
-            while len(content) <= max_bytes:
-                part = file.read(MIB)
-                if not part:
-                    break
-                content += part
+            yield file
     except OSError as error:
         raise UsageError(f"cannot read {path}: {error.strerror}") from error
-    except ValueError as error:  # an invalid path, for example with NUL
-        raise UsageError(f"cannot read {str(path)!r}: {error}") from error
+
+
+def read_file(path: Path, max_bytes: int = MAX_FILE_BYTES) -> bytes:
+    """Return the bytes of a file. For its text, use `line_reader.read_text`.
+
+    Raises UsageError if it cannot be read or has more than `max_bytes` bytes, which also covers endless devices.
+    """
+    content = bytearray()
+    with reading(path) as file:
+        while len(content) <= max_bytes and (part := file.read(MIB)):
+            content += part
     if len(content) > max_bytes:
         raise UsageError(f"cannot read {path}: it has more than {max_bytes:,} bytes")
     return bytes(content)

@@ -1,113 +1,210 @@
-"""Read files that contain one value per line. Errors include the line number, and files need not fit in memory."""
+"""The one reader of the text files that users bring. Errors include the line number, and files need not fit in memory.
+
+A file may be UTF-8, UTF-16 or UTF-32, with or without a byte order mark, with any line ends, and compressed with gzip.
+"""
 
 import gzip
 import json
+import re
 import reprlib
 import sys
 import zlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from io import BufferedReader, BytesIO
-from itertools import chain
+from copy import copy
+from io import BufferedReader, TextIOWrapper
+from itertools import tee
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, TypeVar
 
 from raftproof.common.errors import RECORDS, FormatError
+from raftproof.common.files import MAX_FILE_BYTES, reading
 
-MAX_LINE_BYTES = 16 * 2**20
-"""The maximum length of an input line, so that an invalid file cannot fill the memory."""
+MAX_CHARACTERS = MAX_FILE_BYTES
+"""The maximum length of a line, and of a file that is read as a whole, so that no invalid file can fill the memory."""
+
+CHARACTERS_PER_POLL = 2**17
+ITEMS_PER_POLL = 2**11
+
+T = TypeVar("T")
 
 GZIP_MAGIC = b"\x1f\x8b"
 
+BYTE_ORDER_MARK = "\ufeff"
+
 INVALID_BYTE = "\N{REPLACEMENT CHARACTER}"
+
+ESCAPED_BYTE = re.compile("[\udc80-\udcff]")
+
+ANSI_SEQUENCE = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
+"""Matches a colour code, which a file contains if it was recorded from a terminal."""
+
+Poll = Callable[[], None]
+"""A function that long work calls regularly, and that ends the work at a limit by raising an exception."""
+
+
+def without_limits() -> None:
+    """The `Poll` for work that has no limits."""
+
+
+def polled(items: Iterable[T], poll: Poll) -> Iterator[T]:
+    """Yield the items, and call `poll` after every ITEMS_PER_POLL of them."""
+    for count, item in enumerate(items, 1):
+        if not count % ITEMS_PER_POLL:
+            poll()
+        yield item
 
 
 class Lines:
-    """The lines of a file without their line ends. `number` is that of the latest line, from 1.
+    """The lines of a file without their line ends. Iteration skips blank lines, and goes on where the last one ended.
 
-    A line that is not UTF-8 raises FormatError, unless `tolerates_invalid_bytes` is set. In that case, INVALID_BYTE
+    A line with invalid bytes raises FormatError, unless `tolerates_invalid_bytes` is set. In that case, INVALID_BYTE
     replaces the bytes, and `decoding_error` contains the error until the next line is read.
+
+    Attributes:
+        name: The name of the file, for errors.
+        number: The number of the latest line, from 1.
+        encoding: The encoding of the file.
+        poll: The function that a reader calls while it works on a long line, or on what it has read.
     """
 
-    def __init__(self, name: str, stream: IO[bytes]) -> None:
+    def __init__(self, name: str, source: Iterable[str], encoding: str = "utf-8", poll: Poll = without_limits) -> None:
         self.name = name
-        self._stream = stream
         self.number = 0
+        self.encoding = encoding
+        self.poll = poll
         self.tolerates_invalid_bytes = False
         self.decoding_error: FormatError | None = None
-        self._lines = self._read()
-        self._peeked: list[str] = []
-
-    def peek(self) -> str:
-        """Return the next non-empty line without consuming it."""
-        self._peeked = [next(filter(str.strip, self), "")]
-        return self._peeked[0]
+        self._source = iter(source)
+        self._latest = ""
 
     def __iter__(self) -> Iterator[str]:
-        peeked = self._peeked
-        self._peeked = []
-        return chain(peeked, self._lines)
+        return filter(str.strip, self.with_blank_lines())
 
-    def _read(self) -> Iterator[str]:
-        try:
-            while line := self._stream.readline(MAX_LINE_BYTES + 1):
-                self.number += 1
-                if len(line) > MAX_LINE_BYTES:
-                    raise self.error(f"longer than {MAX_LINE_BYTES:,} bytes")
-                yield self._decode(line).rstrip("\r\n")
-        except (gzip.BadGzipFile, zlib.error, EOFError) as error:
-            raise self.error(f"invalid gzip: {error}") from error
-        except OSError as error:
-            raise self.error(f"cannot be read: {error.strerror}") from error
+    def with_blank_lines(self) -> Iterator[str]:
+        """Yield the remaining lines, for a format in which a blank line may be part of a value."""
+        for line in self._source:
+            self.number += 1
+            self.decoding_error = None
+            self._latest = line = line.removesuffix("\n")
+            yield line if line.isascii() else self._checked(line)
 
-    def _decode(self, line: bytes) -> str:
-        encoding = "utf-8-sig" if self.number == 1 else "utf-8"
-        self.decoding_error = None
-        try:
-            return line.decode(encoding)
-        except UnicodeDecodeError as error:
-            self.decoding_error = self.error(f"invalid UTF-8: {error.reason} at byte {error.start + 1}")
+    def ahead(self) -> "Lines":
+        """Return a second reader of the remaining lines. What it reads stays in memory until this reader gets there."""
+        other = copy(self)
+        self._source, other._source = tee(self._source)
+        return other
+
+    def peek(self) -> str:
+        """Return the next line that is not blank without consuming it, or "" at the end of the file."""
+        return next(iter(self.ahead()), "")
+
+    def text(self) -> str:
+        """Return the rest of the file as one string. Raises FormatError if it is longer than MAX_CHARACTERS."""
+        parts = []
+        size = 0
+        for line in self.with_blank_lines():
+            parts.append(line)
+            size += len(line) + 1
+            if size > MAX_CHARACTERS:
+                raise self.error(f"the file is longer than {MAX_CHARACTERS:,} characters", 0)
+        return "\n".join(parts)
+
+    def _checked(self, line: str) -> str:
+        line = line.removeprefix(BYTE_ORDER_MARK)  # where files were concatenated, each has brought its own
+        if invalid := ESCAPED_BYTE.search(line):
+            self.decoding_error = FormatError(
+                self.name, self.number, f"invalid UTF-8 in column {invalid.end()}: expected text in UTF-8 or UTF-16"
+            )
             if not self.tolerates_invalid_bytes:
-                raise self.decoding_error from error
-            return line.decode(encoding, errors="replace")
+                raise self.decoding_error
+            return ESCAPED_BYTE.sub(INVALID_BYTE, line)
+        return line
 
     def error(self, what: str, line: int | None = None) -> FormatError:
         """Return a FormatError that points to the line last read, or to `line` if it is given."""
-        return FormatError(self.name, self.number if line is None else line, what)
+        line = self.number if line is None else line
+        if line == self.number and self._latest.count("\0") > len(self._latest) // 4:
+            # Whatever a parser makes of such a line is not the cause.
+            what = "the line is full of NUL bytes, as when UTF-16 is appended to UTF-8: expected text in one encoding"
+        return FormatError(self.name, line, what)
+
+
+@contextmanager
+def lines_of(name: str, stream: IO[bytes], poll: Poll = without_limits) -> Iterator[Lines]:
+    """Decompress and decode a binary stream, which stays open."""
+    with ExitStack() as wrappers:
+        binary: Any = BufferedReader(stream)
+        wrappers.callback(binary.detach)
+        with reporting_read_errors(name):
+            if binary.peek(2).startswith(GZIP_MAGIC):  # the content decides, because stdin has no name
+                binary = wrappers.enter_context(gzip.open(binary))
+            encoding = json.detect_encoding(binary.peek(4)[:4])
+        text = TextIOWrapper(binary, encoding, errors="surrogateescape")
+        wrappers.callback(text.detach)
+        yield Lines(name, bounded_lines(name, text, poll), encoding, poll)
+
+
+def bounded_lines(name: str, text: IO[str], poll: Poll) -> Iterator[str]:
+    number = 0
+    unpolled = 0
+    with reporting_read_errors(name):
+        while line := text.readline(MAX_CHARACTERS + 1):
+            number += 1
+            unpolled += len(line)
+            if unpolled > CHARACTERS_PER_POLL:
+                unpolled = 0
+                poll()
+                if len(line) > MAX_CHARACTERS:
+                    raise FormatError(name, number, f"the line is longer than {MAX_CHARACTERS:,} characters")
+            yield line
+
+
+@contextmanager
+def reporting_read_errors(name: str) -> Iterator[None]:
+    try:
+        yield
+    except (gzip.BadGzipFile, zlib.error, EOFError) as error:
+        raise FormatError(name, 0, f"invalid gzip: {error}") from error
+    except UnicodeDecodeError as error:
+        problem = f"the file begins as {error.encoding.upper()}, but a later part is cut off or in another encoding"
+        raise FormatError(name, 0, problem) from error
+    except OSError as error:
+        raise FormatError(name, 0, f"cannot be read: {error.strerror}") from error
+
+
+@contextmanager
+def open_lines(name: str, poll: Poll = without_limits) -> Iterator[Lines]:
+    """Open a file, or stdin for "-". Raises FormatError if that fails."""
+    with ExitStack() as files:
+        if name == "-" and sys.stdin is None:
+            raise FormatError("stdin", 0, "cannot be read: it is closed")
+        with reporting_read_errors(name):
+            stream = sys.stdin.buffer if name == "-" else files.enter_context(Path(name).open("rb", buffering=0))
+        yield files.enter_context(lines_of("stdin" if name == "-" else name, stream, poll))
+
+
+def read_text(path: Path, tolerates_invalid_bytes: bool = False) -> str:
+    """Return the text of a whole file. Raises UsageError if it cannot be opened, and FormatError if it is no text."""
+    with reading(path) as stream, lines_of(str(path), stream) as lines:
+        lines.tolerates_invalid_bytes = tolerates_invalid_bytes
+        return lines.text()
 
 
 Record = Mapping[str, Any]
 """One line of a JSON history or trace, as a Python dict."""
 
 
-class RecordLines(Lines):
-    """Records as the lines of a JSON file, so that they are read and checked exactly as that file would be."""
+def record_lines(records: Iterable[object], poll: Poll = without_limits) -> Lines:
+    """Return records as the lines of a JSON file, so that they are read and checked exactly as that file would be."""
 
-    def __init__(self, records: Iterable[object]) -> None:
-        self._records = records
-        super().__init__(RECORDS, BytesIO())
-
-    def _read(self) -> Iterator[str]:
-        for record in self._records:
-            self.number += 1
-            if not isinstance(record, Mapping):
-                raise self.error(f"expected a dict, not {reprlib.repr(record)}")
-            try:
-                line = json.dumps(dict(record), allow_nan=False)
-            except (TypeError, ValueError, RecursionError) as error:
-                raise self.error(f"expected only JSON values: {error}") from error
-            yield line
-
-
-@contextmanager
-def open_lines(name: str) -> Iterator[Lines]:
-    """Open a file, or stdin for "-", compressed with gzip or not. Raises FormatError if that fails."""
-    with ExitStack() as files:
+    def encode(number: int, record: object) -> str:
+        if not isinstance(record, Mapping):
+            raise FormatError(RECORDS, number, f"expected a dict, not {reprlib.repr(record)}")
         try:
-            stream: Any = sys.stdin.buffer if name == "-" else files.enter_context(Path(name).open("rb"))
-            # The content decides, not the name: stdin has none. A replaced stdin may be unable to peek.
-            if isinstance(stream, BufferedReader) and stream.peek(2).startswith(GZIP_MAGIC):
-                stream = files.enter_context(gzip.open(stream))
-        except OSError as error:
-            raise FormatError(name, 0, f"cannot be read: {error.strerror}") from error
-        yield Lines("stdin" if name == "-" else name, stream)
+            return json.dumps(dict(record), allow_nan=False)
+        except (TypeError, ValueError, RecursionError) as error:
+            raise FormatError(RECORDS, number, f"expected only JSON values: {error}") from error
+
+    source = (encode(number, record) for number, record in enumerate(polled(records, poll), 1))
+    return Lines(RECORDS, source, poll=poll)

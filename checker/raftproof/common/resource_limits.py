@@ -1,6 +1,7 @@
 """Resource limits for an exploration. Reaching a limit makes the verdict "inconclusive", never "holds"."""
 
 import enum
+import gc
 import math
 import signal
 import threading
@@ -255,3 +256,15 @@ def interrupt_after(seconds: float | None, counts_cpu_time: bool = False) -> Ite
             undo.callback(thread.cancel)
             thread.start()
         yield
+
+
+@contextmanager
+def without_garbage_collection() -> Iterator[None]:
+    """Suspend garbage collection: it finds no cycles here, but scans millions of objects."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()

@@ -14,13 +14,12 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from raftproof.common.errors import FormatError, RaftproofError, UsageError
-from raftproof.common.files import read_file
-from raftproof.common.line_reader import open_lines
+from raftproof.common.errors import FormatError, RaftproofError, UsageError, describe_parse_error
+from raftproof.common.line_reader import open_lines, read_text
 
 T = TypeVar("T")
 
-JSON_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
+JSON_ERRORS = (msgspec.DecodeError, RecursionError)
 
 
 class FileKind(Enum):
@@ -92,7 +91,7 @@ def without_version(format: str) -> str:
     return format.rstrip("0123456789")
 
 
-def parse_signature(text: str | bytes) -> FileSignature:
+def parse_signature(text: str) -> FileSignature:
     """Decode the top-level JSON fields that identify a file's kind. They are all unset if the text is not an object."""
     try:
         return msgspec.json.decode(text, type=FileSignature)
@@ -105,8 +104,7 @@ def identify_file(path: Path) -> FileKind | None:
     if not os.path.isfile(path):  # a pipe could not be read a second time
         raise UsageError(f"cannot read {path}: expected a file")
     with open_lines(str(path)) as lines:
-        first_line = lines.peek()
-    return parse_signature(first_line).file_kind or parse_signature(read_file(path)).file_kind
+        return parse_signature(lines.peek()).file_kind or parse_signature(lines.text()).file_kind
 
 
 def wrong_kind(file: str | Path, found: FileKind, expected: str) -> FormatError:
@@ -133,7 +131,7 @@ def explain_wrong_kind(file: str | Path, expected: FileKind) -> Iterator[None]:
 def read_saved(path: Path, kind: FileKind, content_type: type[T]) -> T:
     """Read a file that is a single JSON document. Raises UsageError if it is unreadable, FormatError if invalid."""
     with explain_wrong_kind(path, kind):
-        content = read_file(path)
+        content = read_text(path)
         if not content.strip():
             raise FormatError(str(path), 0, f"not {kind.description}: the file is empty")
         signature = parse_signature(content)
@@ -148,4 +146,4 @@ def read_saved(path: Path, kind: FileKind, content_type: type[T]) -> T:
         try:
             return msgspec.json.decode(content, type=content_type)
         except JSON_ERRORS as error:
-            raise FormatError(str(path), 0, f"not {kind.description}: {error}") from error
+            raise FormatError(str(path), 0, f"not {kind.description}: {describe_parse_error(error)}") from error

@@ -5,8 +5,8 @@ check the initial steps, run the search, decide liveness and deadlock, audit the
 """
 
 import gc
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from typing import Any
@@ -33,6 +33,7 @@ from raftproof.common.resource_limits import (
     LimitError,
     SearchLimits,
     SearchProgress,
+    without_garbage_collection,
 )
 from raftproof.model import Network, Property, PropertyKind, System, Value
 from raftproof.model.actions import fairness_text, state_constraint_name, variables_of
@@ -206,18 +207,6 @@ def _with_reachability(given: Property | Iterable[Property]) -> tuple[Property, 
     brought = [checked.reachability for checked in properties if checked.reachability]
     require_distinct_names([*properties, *brought])
     return (*properties, *brought)
-
-
-@contextmanager
-def without_garbage_collection() -> Iterator[None]:
-    """Suspend garbage collection: it finds no cycles here, but scans millions of objects."""
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was_enabled:
-            gc.enable()
 
 
 def _run(engine: Engine, first_variables: Callable[[], Variables]) -> None:

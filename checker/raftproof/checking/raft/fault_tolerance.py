@@ -23,7 +23,6 @@ from raftproof.checking.engine import Counterexample, Result, check
 from raftproof.checking.engine.abstraction.search import AbstractionSearch
 from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.engine.interface import SearchOptions
-from raftproof.checking.engine.runner import without_garbage_collection
 from raftproof.checking.engine.semantics import execute_step
 from raftproof.checking.engine.symmetry import AsymmetryError, Symmetry
 from raftproof.checking.raft.bounds import Bounds
@@ -43,7 +42,14 @@ from raftproof.checking.raft.rule_effects import differ
 from raftproof.checking.raft.rules_loader import code_of, needs_full_audit, variant_named
 from raftproof.checking.raft.stages.pipeline import RaftCheck
 from raftproof.checking.raft.system import raft_system
-from raftproof.common.resource_limits import INTERRUPTED, Budget, LimitError, SearchLimits, SearchProgress
+from raftproof.common.resource_limits import (
+    INTERRUPTED,
+    Budget,
+    LimitError,
+    SearchLimits,
+    SearchProgress,
+    without_garbage_collection,
+)
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.common.wording import counted, listed
 from raftproof.common.worker_pool import Tasks

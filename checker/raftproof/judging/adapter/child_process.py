@@ -18,13 +18,15 @@ from typing import Any
 import msgspec
 
 from raftproof.common.errors import UsageError, require_unix
-from raftproof.common.line_reader import MAX_LINE_BYTES
 from raftproof.judging.adapter.coverage.recording import CoverageRecording
 from raftproof.judging.adapter.protocol import AdapterError, StoppedError, shown
 from raftproof.oracle.errors import NoResponseError
 
 STDERR_LINES = 20
 """How many of the last lines of the adapter's stderr an error message quotes."""
+
+MAX_LINE_BYTES = 16 * 2**20
+"""The maximum length of a response, so that a faulty adapter cannot fill the memory."""
 
 STDERR_LINE_BYTES = 2_000
 READ_BYTES = 65_536

@@ -1,6 +1,5 @@
 """The catalogue of history formats, and of the models against which histories are checked."""
 
-import re
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass
 
@@ -9,7 +8,7 @@ from raftproof.common.line_reader import Lines
 from raftproof.common.saved_files import FileKind, parse_signature, wrong_kind
 from raftproof.common.wording import find_name
 from raftproof.judging.history.events import ClientEvent, ClientHistory
-from raftproof.judging.history.formats import etcd_robustness, jepsen
+from raftproof.judging.history.formats import etcd_robustness, jepsen, porcupine, text_logs
 from raftproof.judging.history.formats.edn import edn_value
 from raftproof.judging.history.formats.json_lines import json_text, json_value, read_json_history
 from raftproof.judging.history.models import workloads
@@ -40,10 +39,10 @@ class HistoryFormat:
 
 
 FORMATS: dict[str, HistoryFormat] = {
-    "jepsen": HistoryFormat("Jepsen's older log of a single register", jepsen.read_register_log, "register"),
-    "porcupine": HistoryFormat("key-value log of Porcupine's test data", jepsen.read_key_value_log, "keyvalue"),
+    "jepsen": HistoryFormat("Jepsen's older log of a single register", text_logs.read_register_log, "register"),
+    "porcupine": HistoryFormat("key-value log of Porcupine's test data", porcupine.read_key_value_log, "keyvalue"),
     "edn": HistoryFormat("history.edn of Jepsen, Maelstrom or Knossos", jepsen.read_edn_history, "register"),
-    "text": HistoryFormat("history.txt or jepsen.log", jepsen.read_text_history, "register"),
+    "text": HistoryFormat("history.txt or jepsen.log", text_logs.read_text_history, "register"),
     "jepsen-json": HistoryFormat("Jepsen's events in JSON", jepsen.read_jepsen_json, "register", json_value, json_text),
     "json": HistoryFormat(
         "JSON lines, see `raftproof docs reference/histories`", read_json_history, "etcd", json_value, json_text
@@ -106,20 +105,3 @@ def require_no_trace(lines: Lines) -> None:
     kind = parse_signature(lines.peek()).file_kind
     if kind is FileKind.TRACE or kind is FileKind.ETCD_TRACE:
         raise wrong_kind(lines.name, kind, FileKind.HISTORY.description)
-
-
-def format_of(lines: Lines) -> str:
-    line = lines.peek().strip()
-    if jepsen.REGISTER_LINE.fullmatch(line):
-        return "jepsen"
-    if jepsen.PORCUPINE_LINE.fullmatch(line):
-        return "porcupine"
-    if re.match(r'\{"(ClientId|Request)"', line) or (
-        line == "{" and lines.name.endswith(("operations.json", "watch.json"))
-    ):
-        return "etcd-robustness"
-    if re.match(r'\[?\s*\{\s*"', line):
-        return "jepsen-json" if line[0] == "[" or re.match(r'\{[^{]*"index"\s*:', line) else "json"
-    if line in ("[", "{", "{}") and ".json" in lines.name:
-        return "jepsen-json"
-    return "edn" if line[:1] in "[({#;" else "text"

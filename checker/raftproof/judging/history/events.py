@@ -196,6 +196,7 @@ class ClientHistory:
         other_lines: The number of log lines that are not client events.
         other_processes: For each process that is not a client, such as :nemesis, the number of its events.
         initial: The initial value of the store, in the representation that the model expects, or UNKNOWN.
+        header_line: The line that gives the initial value, or 0 if there is none.
         independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. If None, the
             parser decides by looking at the values.
         assumptions: What the parser had to guess about the file.
@@ -226,6 +227,7 @@ class ClientHistory:
     other_lines: int = 0
     other_processes: Counter[str] = field(default_factory=Counter)
     initial: Any = UNKNOWN
+    header_line: int = 0
     independent: bool | None = None
     assumptions: list[str] = field(default_factory=list)
     caveats: list[str] = field(default_factory=list)

@@ -22,7 +22,15 @@ from typing import Any
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError, known_name
 from raftproof.common.line_reader import Record
-from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
+from raftproof.common.resource_limits import (
+    OUT_OF_MEMORY,
+    Budget,
+    Limit,
+    LimitError,
+    LimitKind,
+    SearchLimits,
+    SearchProgress,
+)
 from raftproof.common.wording import counted
 from raftproof.judging.history.catalogue import resolve_names
 from raftproof.judging.history.caveats import CONDITION_NAMES, find_caveats
@@ -41,10 +49,11 @@ from raftproof.judging.history.key_groups import HistoryPart, parts_of
 from raftproof.judging.history.legal_states import find_legal_states
 from raftproof.judging.history.levels import level_named
 from raftproof.judging.history.linearizability import ModelSteps, SearchResult, search, search_all
-from raftproof.judging.history.loading import load
+from raftproof.judging.history.loading import load, model_of
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model, StepCounter
 from raftproof.judging.history.models.etcd import Etcd
+from raftproof.judging.history.reading_limits import load_within, name_of_source
 from raftproof.judging.history.report_text import anomaly_violation, details, reached_limits, search_violation
 from raftproof.judging.history.result import HistoryJudgement, PartVerdict
 from raftproof.judging.history.sequential_consistency import SequentialSearch
@@ -112,7 +121,7 @@ def judge_history(
         source: The history to check: a file (optionally gzipped, or "-" for stdin), a Jepsen test directory, a report
             directory from etcd's robustness tests, or an iterable of records. A record is a dict with the same content
             as a line of the format "json" (see docs/reference/histories.md), or else a `ClientEvent`.
-        format: The name of one of the `FORMATS`. By default, the format is detected from the first line.
+        format: The name of one of the `FORMATS`. By default, the format is detected from the events.
         model: How the store should behave: a name from `MODELS`, such as "register", or your own `Model`. By default,
             the checker picks a model that suits the history's format and operations.
         consistency: The consistency level to check, which must be listed in the model's `consistencies`, or be
@@ -126,7 +135,7 @@ def judge_history(
         shrink: Whether to reduce a violation to a minimal set of operations that contradict each other.
         max_configurations: The maximum number of configurations (partial linearizations) that the search may visit,
             or None for no limit.
-        max_seconds: The time limit for the search.
+        max_seconds: The time limit for reading and checking the history.
         max_memory: The memory limit for the whole process, in bytes.
         progress: Called regularly during a long search.
 
@@ -162,8 +171,11 @@ def judge_history(
     limits = SearchLimits(max_seconds=max_seconds, max_memory=max_memory)
     if max_configurations is not None and max_configurations < 1:
         raise UsageError(f"max_configurations must be at least 1, not {max_configurations}")
-    loaded = load(source, format, model, initial, independent)
-    judge = HistoryJudge(Budget(limits, progress), max_configurations, loaded.format.text)
+    budget = Budget(limits, progress)
+    loaded = load_within(budget, source, partial(load, source, format, model, initial, independent))
+    if isinstance(loaded, Limit):
+        return replace(unread_judgement(source, model, loaded), seconds=time.monotonic() - start)
+    judge = HistoryJudge(budget, max_configurations, loaded.format.text)
     blank = blank_judgement(loaded.history, loaded.model, consistency)
     has_skipped_input = bool(describe_unallowed(blank.allowable_conditions, allow))
     try:
@@ -175,8 +187,25 @@ def judge_history(
         judgement = with_limitations(judgement_so_far(blank, interrupt), loaded.history, allow)
         judgement = replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
         raise JudgeInterrupt(judgement) from interrupt
+    except MemoryError:
+        judgement = replace(blank, checked=0, open_conditions=(str(OUT_OF_MEMORY),))
     judgement = with_limitations(judgement, loaded.history, allow)
     return replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
+
+
+def unread_judgement(source: object, model: str | Model | None, limit: Limit) -> HistoryJudgement:
+    """Return the judgement of a history that could not be read to its end."""
+    stop = limit if limit == OUT_OF_MEMORY else f"stopped at {limit}"
+    judgement = HistoryJudgement(
+        subject=name_of_source(source),
+        checked=0,
+        unit="operations",
+        against="their model",
+        open_conditions=(f"{stop} while reading the history",),
+        model=model_of(model, "edn"),
+        history=ClientHistory(name_of_source(source)),
+    )
+    return replace(judgement, details=details(judgement))
 
 
 def with_limitations(judgement: HistoryJudgement, history: ClientHistory, allow: Collection[str]) -> HistoryJudgement:

@@ -5,14 +5,15 @@ such a history is invalid, not accepted.
 """
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
 from raftproof.common.errors import RECORDS, FormatError, UsageError
-from raftproof.common.line_reader import Lines, Record, RecordLines, open_lines
+from raftproof.common.line_reader import Lines, Poll, Record, open_lines, polled, record_lines, without_limits
+from raftproof.common.resource_limits import without_garbage_collection
 from raftproof.common.saved_files import FileKind, explain_wrong_kind
 from raftproof.common.wording import listed, listed_briefly
 from raftproof.judging.history.catalogue import (
@@ -21,7 +22,6 @@ from raftproof.judging.history.catalogue import (
     MODELS,
     UNSUPPORTED_WORKLOADS,
     HistoryFormat,
-    format_of,
     require_no_trace,
 )
 from raftproof.judging.history.events import (
@@ -35,13 +35,13 @@ from raftproof.judging.history.events import (
 )
 from raftproof.judging.history.failure_reasons import Refusal, refusal_of
 from raftproof.judging.history.formats import etcd_robustness
+from raftproof.judging.history.formats.detection import detect_format
 from raftproof.judging.history.formats.folders import find_runs, history_file, unread_files
-from raftproof.judging.history.formats.jepsen import quoted
 from raftproof.judging.history.formats.json_lines import READS
 from raftproof.judging.history.models.base import Model
 from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.models.unknown_start import ARBITRARY, UnknownStart, with_unknown_start
-from raftproof.judging.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
+from raftproof.judging.history.values import COLLECTIONS, name_of, quoted, same, short_text, text_of, to_hashable
 
 RECORD_FORMATS = ("json", "jepsen-json")
 
@@ -51,11 +51,15 @@ class ValueText(str):
 
 
 class LoadedHistory(NamedTuple):
-    """A parsed history, together with its file format and the model to check it against."""
+    """A parsed history, together with its file format and the model to check it against.
+
+    `is_supported` says that the model is already known to support every operation, which takes a pass over them.
+    """
 
     history: ClientHistory
     format: HistoryFormat
     model: Model
+    is_supported: bool = False
 
 
 def load(
@@ -64,12 +68,14 @@ def load(
     model: str | Model | None,
     initial: Any,
     independent: bool | None,
+    poll: Poll = without_limits,
 ) -> LoadedHistory:
     """Read a history, with the arguments of `judge_history`. Raises FormatError if it is invalid."""
     if isinstance(source, str | Path):
-        loaded = read_file(source, format, model, independent)
+        with without_garbage_collection():
+            loaded = read_file(source, format, model, independent, poll)
     else:
-        loaded = read_values(source, format, model, independent)
+        loaded = read_values(source, format, model, independent, poll)
     history = loaded.history
     if not (history.events or history.other_processes or history.other_lines):
         raise FormatError(history.name, 0, NO_OPERATIONS)
@@ -85,24 +91,24 @@ def load(
         except ValueError as error:
             problem = f"invalid --initial {initial!r}: expected a value as in the history: {error}"
             raise FormatError(history.name, 0, problem) from error
-    # Without the argument, an initial value can only come from the header in line 1.
-    line_of_initial = 1 if initial is UNKNOWN else 0
-    return loaded._replace(model=fitted(loaded.model, history, line_of_initial, is_chosen=model is not None))
+    line_of_initial = history.header_line if initial is UNKNOWN else 0
+    if initial is not UNKNOWN or not loaded.is_supported:
+        require_support(loaded.model, history, is_chosen=model is not None)
+    return loaded._replace(model=fitted(loaded.model, history, line_of_initial))
 
 
 def read_file(
-    source: str | Path, given_format: str | None, given_model: str | Model | None, independent: bool | None
+    source: str | Path, given_format: str | None, given_model: str | Model | None, independent: bool | None, poll: Poll
 ) -> LoadedHistory:
     source, *other_runs = find_runs(name := str(source))
     if other_runs:
         raise FormatError(name, 0, f"this folder contains {len(other_runs) + 1} runs: expected one, such as {source}")
     if given_format in (None, "etcd-robustness") and os.path.isdir(source) and etcd_robustness.is_report(source):
         history = ClientHistory(str(source), allowable_conditions=unread_files(Path(source)))
-        return with_model(
-            history, etcd_robustness.read_report(Path(source), history), "etcd-robustness", given_model or "etcd"
-        )
+        events = etcd_robustness.read_report(Path(source), history, poll)
+        return with_model(history, events, "etcd-robustness", given_model or "etcd", poll)
     path = history_file(Path(source), given_format) if os.path.isdir(source) else source
-    with explain_wrong_kind(path, FileKind.HISTORY), open_lines(str(path)) as lines:
+    with explain_wrong_kind(path, FileKind.HISTORY), open_lines(str(path), poll) as lines:
         history = ClientHistory(lines.name, independent=independent)
         if os.path.isdir(source):
             history.allowable_conditions += unread_files(Path(source))
@@ -112,40 +118,41 @@ def read_file(
 def read_lines(
     lines: Lines, history: ClientHistory, given_format: str | None, given_model: str | Model | None
 ) -> LoadedHistory:
-    # A text log quotes the output of other programs in any encoding, possibly in the line that reveals the format.
+    # A log quotes the output of other programs in any encoding. The readers refuse invalid bytes within an event.
     lines.tolerates_invalid_bytes = True
-    if not lines.peek():
-        raise lines.error(NO_OPERATIONS, 0)
     require_no_trace(lines)
-    format = given_format or format_of(lines)
-    lines.tolerates_invalid_bytes = format == "text"
-    if lines.decoding_error and not lines.tolerates_invalid_bytes:
-        raise lines.decoding_error
+    format = given_format or detect_format(lines)
     if not given_format:
-        history.assumptions.append(f"the format is {format}, as detected from the first line")
+        history.assumptions.append(f"the format is {format}, as detected from the events")
     try:
-        return with_model(history, FORMATS[format].read(lines, history), format, given_model)
+        return with_model(history, FORMATS[format].read(lines, history), format, given_model, lines.poll)
     except FormatError as error:
-        hint = "" if given_format else f" (read as --format {format})"
-        raise lines.error(error.what + hint, error.line) from None
+        what = error.what if given_format or not error.line else f"{error.what} (read as --format {format})"
+        if 0 < history.first_skipped_line < error.line:
+            what += f". The cause may be line {history.first_skipped_line}, which looks like an event but is unreadable"
+        raise FormatError(lines.name, error.line, what) from None
 
 
 def read_values(
-    source: Iterable[ClientEvent | Record], format: str | None, model: str | Model | None, independent: bool | None
+    source: Iterable[ClientEvent | Record],
+    format: str | None,
+    model: str | Model | None,
+    independent: bool | None,
+    poll: Poll,
 ) -> LoadedHistory:
     """Load a history from Python objects instead of a file: `ClientEvent`s, or dicts like the lines of a JSON file."""
-    values = list(source)
+    values = list(polled(source, poll))
     if all(isinstance(value, ClientEvent) for value in values):
         given = cast(list[ClientEvent], values)
         events = (replace(event, value=to_hashable(event.value), result=to_hashable(event.result)) for event in given)
-        return with_model(ClientHistory("events"), events, format or "edn", model)
+        return with_model(ClientHistory("events"), events, format or "edn", model, poll)
     if format not in (None, *RECORD_FORMATS):
         raise UsageError(f"invalid format {format!r} for records: expected {listed(RECORD_FORMATS, 'or')}")
-    return read_lines(RecordLines(values), ClientHistory(RECORDS, independent=independent), format, model)
+    return read_lines(record_lines(values, poll), ClientHistory(RECORDS, independent=independent), format, model)
 
 
 def with_model(
-    blank: ClientHistory, events: Iterable[ClientEvent], format: str, given_model: str | Model | None
+    blank: ClientHistory, events: Iterable[ClientEvent], format: str, given_model: str | Model | None, poll: Poll
 ) -> LoadedHistory:
     """Build a history from `events`, and choose the model to check it against.
 
@@ -154,32 +161,45 @@ def with_model(
     """
     model = model_of(given_model, format)
     if given_model is not None:
-        return LoadedHistory(paired(blank, with_refusals(events, model, blank)), FORMATS[format], model)
-    events = list(events)  # a model decides what failures mean, so another one needs the events again
-    history = deepcopy(blank)
-    paired(history, with_refusals(events, model, history))
-    names = fitting_models(history) if any(unsupported(model, history)) else []
+        return LoadedHistory(paired(blank, with_refusals(polled(events, poll), model, blank)), FORMATS[format], model)
+    listed_events = list(events)
+
+    def paired_for(name: str) -> LoadedHistory:  # a model decides what failures mean, so each needs the events again
+        return with_model(deepcopy(blank), listed_events, format, name, poll)
+
+    default = paired_for(FORMATS[format].model)
+    if not any(unsupported(default.model, default.history)):
+        return default._replace(is_supported=True)
+    choice = inferred_model(default.history, paired_for)
+    if choice is None:
+        return default
+    name, reason = choice
+    if any(event.type == "fail" for event in listed_events):
+        loaded = paired_for(name)
+    else:
+        loaded = default._replace(model=model_of(name, format), is_supported=True)
+    loaded.history.assumptions.append(f"the model {name}, because {reason}")
+    return loaded
+
+
+def inferred_model(history: ClientHistory, paired_for: Callable[[str], LoadedHistory]) -> tuple[str, str] | None:
+    """Return the name of the model that suits a history's operations and the reason, or None if it is not clear."""
+    names = fitting_models(history)
     if "rw-register" in names:  # multi-register fits too, but is only needed if values repeat
         name, values = ("rw-register", "unique") if has_unique_writes(history) else ("multi-register", "repeated")
-        blank.assumptions.append(f"the model {name}, because these transactions write {values} values")
-        return with_model(blank, events, format, name)
+        return name, f"these transactions write {values} values"
     if names == ["counter", "set"]:
-        blank.assumptions.append("the model counter, because numbers are added and every read returns nil")
-        return with_model(blank, events, format, "counter")
+        return "counter", "numbers are added and every read returns nil"
     has_failures = history.succeeded.total() < history.attempted.total()
-    if len(names) > 1 and has_failures and not any(shows_state(blank, events, format, name) for name in names):
-        blank.assumptions.append(f"the model {names[0]}, because no result distinguishes {listed(names)}")
-        return with_model(blank, events, format, names[0])
-    if len(names) == 1:
-        blank.assumptions.append(f"the model {names[0]}, because no other model supports these operations")
-        return with_model(blank, events, format, names[0])
-    return LoadedHistory(history, FORMATS[format], model)
+    if len(names) > 1 and has_failures and not any(shows_state(paired_for(name)) for name in names):
+        return names[0], f"no result distinguishes {listed(names)}"
+    return (names[0], "no other model supports these operations") if len(names) == 1 else None
 
 
-def shows_state(blank: ClientHistory, events: Iterable[ClientEvent], format: str, name: str) -> bool:
-    """Return whether any response reveals the state under the model `name`. If none does, there is nothing to judge."""
-    history, _, model = with_model(deepcopy(blank), events, format, name)
-    return bool(history.refused) or any(model.observes(call) for call in history.calls if call.completed is not None)
+def shows_state(loaded: LoadedHistory) -> bool:
+    """Return whether any response reveals the state under a model. If none does, there is nothing to judge."""
+    answered = (call for call in loaded.history.calls if call.completed is not None)
+    return bool(loaded.history.refused) or any(map(loaded.model.observes, answered))
 
 
 def has_unique_writes(history: ClientHistory) -> bool:
@@ -233,8 +253,8 @@ def with_refusals(events: Iterable[ClientEvent], model: Model, history: ClientHi
             yield event
 
 
-def fitted(model: Model, history: ClientHistory, line_of_initial: int, is_chosen: bool) -> Model:
-    """Return `model`, set up for checking `history`. Raises FormatError if it does not support an operation."""
+def require_support(model: Model, history: ClientHistory, is_chosen: bool) -> None:
+    """Raise FormatError if a model does not support an operation of the history."""
     for line, problem in unsupported(model, history):
         if not is_chosen:
             raise unknown_workload(history, model)
@@ -245,6 +265,10 @@ def fitted(model: Model, history: ClientHistory, line_of_initial: int, is_chosen
             else "no model supports all its operations"
         )
         raise FormatError(history.name, line, f"unreadable for model {model.name}: {problem}; {advice}")
+
+
+def fitted(model: Model, history: ClientHistory, line_of_initial: int) -> Model:
+    """Return `model`, set up for checking `history`. Raises FormatError if the history does not suit it."""
     try:
         return model.fitted(history)
     except FormatError:

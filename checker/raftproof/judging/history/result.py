@@ -79,6 +79,10 @@ class HistoryJudgement(Judgement):
         if self.explanation and self.explanation.legal_states:  # the result is already part of the operation's line
             yield f"  Just before this operation, {self.explanation.legal_states.clause}."
 
+    def _scope_lines(self, is_brief: bool) -> Iterator[str]:
+        if self.assumptions:  # a history that was not read to its end has neither assumptions nor a model
+            yield from super()._scope_lines(is_brief)
+
     def _passed(self, checked: str) -> str:
         attempted, succeeded = self.history.attempted.total(), self.history.succeeded.total()
         if succeeded == attempted:

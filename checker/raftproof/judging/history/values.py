@@ -28,6 +28,17 @@ class Name(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
 
 
 @dataclass(frozen=True)
+class Tagged:
+    """A tagged value of EDN, such as `#uuid "..."`."""
+
+    tag: str
+    value: Hashable
+
+    def __str__(self) -> str:
+        return f"{self.tag} {text_of(self.value)}"
+
+
+@dataclass(frozen=True)
 class MappingItems:
     """A hashable form of a dict: the set of its (key, value) pairs."""
 
@@ -45,6 +56,9 @@ class ResultAtRevision:
         return f"{text_of(self.result)} at revision {self.revision}"
 
 
+TAG = Name("#")
+"""The key under which a tagged map of EDN keeps its tag, so that a model can treat a Clojure record as a map."""
+
 COLLECTIONS = (tuple, frozenset, MappingItems)
 
 SCALARS = frozenset({int, str, float, type(None), Name})
@@ -52,19 +66,21 @@ SCALARS = frozenset({int, str, float, type(None), Name})
 
 MAX_LEVELS = 100
 
+TOO_DEEP = f"a value is nested more than {MAX_LEVELS} levels deep"
 
-def number_of(text: str, may_be_double: bool = True) -> float | Decimal:
+
+def number_of(text: str) -> float | Decimal:
     """Parse a number as a float, or as a Decimal if a float would lose digits. Raises ValueError if it is invalid.
 
-    Some programs print floats with 17 digits, so that 0.1 appears as 0.10000000000000001. If `may_be_double` is set,
-    such text is read back as the float 0.1.
+    Some programs print floats with 17 digits, so that 0.1 appears as 0.10000000000000001. Such text is read back as the
+    float 0.1.
     """
     try:
         exact = Decimal(text)
     except InvalidOperation:
         raise ValueError(f"the number {text[:40]} is out of range") from None
     rounded = float(text)
-    is_same = exact == Decimal(repr(rounded)) or (may_be_double and exact == Decimal(f"{rounded:.17g}"))
+    is_same = exact == Decimal(repr(rounded)) or exact == Decimal(f"{rounded:.17g}")
     return rounded if is_same else exact
 
 
@@ -83,7 +99,7 @@ def to_hashable(value: Any, levels: int = MAX_LEVELS) -> Hashable:
     Raises ValueError if that is impossible, or if the value is nested more than `levels` deep.
     """
     if not levels:
-        raise ValueError(f"a value is nested more than {MAX_LEVELS} levels deep")
+        raise ValueError(TOO_DEEP)
     if type(value) in SCALARS:
         return value  # type: ignore[no-any-return]
     inner = partial(to_hashable, levels=levels - 1)
@@ -120,6 +136,8 @@ def distinct(value: Any) -> Hashable:
             return (tuple, *distinct_items(value))
         case ResultAtRevision(result, revision):
             return (ResultAtRevision, distinct(result), revision)
+        case Tagged(tag, item):
+            return (Tagged, tag, distinct(item))
         case frozenset():
             return (frozenset, frozenset(map(distinct, value)))
         case MappingItems(pairs):
@@ -150,6 +168,11 @@ def short_text(value: Any, most: int = 200) -> str:
     return text if len(text) <= most else f"{text[: most // 2]} ... {text[-most // 2 :]}"
 
 
+def quoted(text: str) -> str:
+    """Quote a piece of a file for an error message."""
+    return repr(text if len(text) <= 60 else text[:57] + "...")
+
+
 def text_of(value: Any) -> str:
     match value:
         case None:
@@ -163,5 +186,7 @@ def text_of(value: Any) -> str:
         case frozenset():
             return f"#{{{' '.join(sorted(map(text_of, value)))}}}"
         case MappingItems(pairs):
-            return "{" + ", ".join(sorted(f"{text_of(key)} {text_of(item)}" for key, item in pairs)) + "}"
+            tag = "".join(str(item) for key, item in pairs if key == TAG)
+            entries = sorted(f"{text_of(key)} {text_of(item)}" for key, item in pairs if key != TAG)
+            return f"{tag}{{{', '.join(entries)}}}"
     return str(value)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import FormatError, UsageError, known_name
-from raftproof.common.line_reader import Lines, Record, RecordLines, open_lines
+from raftproof.common.line_reader import Lines, Record, open_lines, record_lines
 from raftproof.common.saved_files import FileKind, explain_wrong_kind
 from raftproof.common.wording import find_name
 from raftproof.judging.judgement import JudgeInterrupt, Judgement, Violation, describe_allowed, describe_unallowed
@@ -169,7 +169,7 @@ def open_trace(source: str | Path | Iterable[Record]) -> Iterator[Lines]:
         with explain_wrong_kind(source, FileKind.TRACE), open_lines(str(source)) as lines:
             yield lines
     else:
-        yield RecordLines(source)
+        yield record_lines(source)
 
 
 def create_validator(

@@ -1,6 +1,8 @@
 """Define and detect the trace formats, and give a hint when a file is read in the wrong format."""
 
+import json
 import re
+from itertools import islice
 from typing import Literal, get_args
 
 from raftproof.common.line_reader import Lines
@@ -19,10 +21,15 @@ HISTORY_SIGNS = re.compile(
     r"""
     "process"\s*: | "raftproof/history/   # an event or the header in JSON
     | :invoke\b | \{\s*:\w | \bjepsen\.   # an event in EDN or in Jepsen's log
-    | ^\s*[\[(]\s*$ | ^\s*;               # the start of a list of events, or a comment in EDN
     """,
     re.VERBOSE,
 )
+
+TRACE_SIGNS = re.compile(r'"raftproof/trace/|"(?:server|nid)"\s*:')
+
+LINES_FOR_SIGNS = 20
+
+ONE_PER_LINE = "expected one JSON object on each line"
 
 
 def detect_format(lines: Lines) -> FormatName:
@@ -32,7 +39,34 @@ def detect_format(lines: Lines) -> FormatName:
     return "etcd" if parse_signature(first).file_kind is FileKind.ETCD_TRACE else "raftproof"
 
 
-def require_no_history(lines: Lines, text: str) -> None:
-    """Raise a helpful FormatError if the file's first line looks like a client history rather than a trace."""
-    if lines.number == 1 and HISTORY_SIGNS.search(text):
+def require_json_line(lines: Lines, text: str, is_first: bool = False) -> None:
+    """Raise FormatError with the cause if the latest line, `text`, is not one JSON object, or is part of a history.
+
+    The validators call this when they cannot decode a line, because a decoder only sees the symptom.
+    """
+    following = list(islice(lines.ahead(), LINES_FOR_SIGNS))
+    start = "\n".join([text, *following])
+    if is_first and HISTORY_SIGNS.search(start) and not TRACE_SIGNS.search(start):
         raise lines.error("this looks like a history of clients, not a trace of servers: use raftproof judge history")
+    if problem := layout_problem(text.strip(), is_last=not following):
+        raise lines.error(problem)
+
+
+def layout_problem(text: str, is_last: bool) -> str:
+    if re.match(r"\[\s*(\{|$)", text):
+        return f"this is a JSON array: {ONE_PER_LINE}, as `jq -c '.[]'` prints them"
+    if not text.startswith("{"):
+        before, brace, _ = text.partition("{")
+        found = f"{before[:40]!r} precedes the object" if brace else f"{text[:40]!r} is not a JSON object"
+        return f"{found}: {ONE_PER_LINE} and nothing else"
+    try:
+        _, end = json.JSONDecoder().raw_decode(text)
+    except json.JSONDecodeError as error:
+        if is_last and not text.endswith("}"):
+            return "the last line is cut off, as when the recording process was killed: delete that line"
+        if error.pos == len(text):
+            return f"the object goes on beyond this line: {ONE_PER_LINE}, as `jq -c .` prints them"
+        return ""
+    except (RecursionError, ValueError):
+        return ""
+    return f"{text[end:].strip()[:40]!r} follows the object: {ONE_PER_LINE}" if end < len(text) else ""

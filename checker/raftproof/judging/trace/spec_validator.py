@@ -23,7 +23,7 @@ from raftproof.common.saved_files import FileKind, parse_signature
 from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation, OpenCondition, Violation
 from raftproof.judging.trace.deviations import ObservedStep
-from raftproof.judging.trace.formats import SUPPORTED_FORMATS, require_no_history
+from raftproof.judging.trace.formats import SUPPORTED_FORMATS, require_json_line
 from raftproof.judging.trace.guards import JudgedGuard, allowed_guards, guard_of
 from raftproof.judging.trace.late_messages import find_unsent, is_timely
 from raftproof.judging.trace.missing_servers import UnprovedDeviation
@@ -196,6 +196,7 @@ class TraceValidator(SafetyValidator):
             self._require_known_cluster(step)
             return self.step(step)
         except (msgspec.DecodeError, MalformedStepError, RecursionError) as error:
+            require_json_line(lines, text)
             raise lines.error(f"invalid step in format {msg.FORMAT}: {error}") from error
 
     def _require_known_cluster(self, step: msg.TraceStep) -> None:
@@ -589,7 +590,7 @@ def read_header(lines: Lines) -> msg.TraceHeader:
     except (msgspec.DecodeError, RecursionError) as error:
         if parse_signature(text).file_kind is FileKind.ETCD_TRACE:
             raise lines.error("this is a trace of etcd's raft: omit --format raftproof") from error
-        require_no_history(lines, text)
+        require_json_line(lines, text, is_first=True)
         advice = "" if msg.FORMAT in text else f"; {SUPPORTED_FORMATS}"
         raise lines.error(f"invalid header in format {msg.FORMAT}: {error}{advice}") from error
     if header.format != msg.FORMAT:

@@ -216,7 +216,7 @@ def test_the_forms_of_a_member_list(pasted: str, prove: Prove) -> None:
 def test_no_beginning_of_a_member_table_is_accepted() -> None:
     for length in range(len(MEMBER_TABLE) - len("--+\n")):
         with pytest.raises(UsageError):
-            ClusterDocuments({"input": MEMBER_TABLE[:length].encode()})
+            ClusterDocuments({"input": MEMBER_TABLE[:length]})
 
 
 @pytest.mark.parametrize(

@@ -66,7 +66,7 @@ def test_reject_with_pictures_and_json(tmp_path: Path, capsys: pytest.CaptureFix
         ([GOOD, "--consistency", "serializable"], "the model register has linearizable"),
         ([GOOD, "--format", "csv"], "unknown format 'csv'"),
         ([GOOD, "--format", "jepsen", "--model", "heap"], "unknown model 'heap'"),
-        ([GOOD, "--format", "edn"], "line 1: expected a map for each event"),
+        ([GOOD, "--format", "edn"], "line 1: no event could be read: expected a map for each event"),
         ([GOOD, "--format", "jepsen", "--picture", "x.png"], "should end with .svg or .html"),
         ([GOOD, "--format", "jepsen", "--max-configurations", "0"], "max_configurations must be at least 1, not 0"),
         ([GOOD, "--format", "jepsen", "--max-seconds", "-1"], "max_seconds must be at least 0"),

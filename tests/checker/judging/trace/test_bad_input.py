@@ -30,7 +30,7 @@ def bad_files(format: str) -> dict[str, tuple[bytes, int]]:
     text = "\n".join(lines) + "\n"
     return {
         "empty": (b"", 0),
-        "an empty line": (b"\n", 1),
+        "an empty line": (b"\n", 0),
         "cut off": (text[: -len(lines[-1]) // 2].encode(), len(lines)),
         "a PNG": (PNG, 1),
         "a CSV": (b"term,index\n1,2\n", 1),

@@ -1,6 +1,5 @@
 """A trace of any length is judged in memory, and in time for each event, that do not grow with it."""
 
-import io
 import tracemalloc
 from itertools import islice
 
@@ -28,7 +27,7 @@ class OfFew(DuplicatingNetwork):
 def test_memory_does_not_grow_with_the_trace(monkeypatch: pytest.MonkeyPatch) -> None:
     """For a million events see benchmarks/traces.py: there the messages that are remembered take most of it."""
     monkeypatch.setitem(NETWORKS, Network.DUPLICATING, OfFew)
-    judge, lines, trace = EtcdTraceValidator(), Lines("generated", io.BytesIO()), steady.lines()
+    judge, lines, trace = EtcdTraceValidator(), Lines("generated", []), steady.lines()
     held = {}
     tracemalloc.start()
     try:
@@ -48,7 +47,7 @@ def test_logs_are_put_into_words_only_for_a_rejection(monkeypatch: pytest.Monkey
         raise AssertionError(f"a log up to {log.last} is put into words")
 
     judge = EtcdTraceValidator()
-    lines = Lines("generated", io.BytesIO())
+    lines = Lines("generated", [])
     monkeypatch.setattr(SpecLog, "__str__", fail)
     for text in islice(steady.lines(), 2_000):
         assert judge.line(lines, text) is None

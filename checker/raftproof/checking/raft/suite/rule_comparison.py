@@ -23,7 +23,6 @@ from raftproof.checking.engine import Event
 from raftproof.checking.engine.execution import Execution, TakenEvent
 from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.result import GlobalState
-from raftproof.checking.engine.runner import without_garbage_collection
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.liveness.changed_rules import Overrides
@@ -45,7 +44,7 @@ from raftproof.checking.raft.suite.explorations import Exploration
 from raftproof.checking.raft.suite.sampling import INPUT_WEIGHTS, LazyProcess, SwarmRun
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.randomness import Rng
-from raftproof.common.resource_limits import interrupt_after
+from raftproof.common.resource_limits import interrupt_after, without_garbage_collection
 from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 

@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 from raftimpl.timers import Timers, timers_of
 from raftproof.checking.engine import Mode, Result
 from raftproof.checking.engine.result import Arc
-from raftproof.checking.engine.runner import without_garbage_collection
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, coverage_of, uncalled_rules
 from raftproof.checking.raft.process import RaftProcess
@@ -24,7 +23,15 @@ from raftproof.checking.raft.suite.ordering import likely_explorations
 from raftproof.checking.raft.suite.rule_comparison import compare_rules
 from raftproof.checking.raft.suite.sampling import SampledCheck
 from raftproof.common.capacity import default_memory
-from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, interrupt_after
+from raftproof.common.resource_limits import (
+    INTERRUPTED,
+    Budget,
+    Limit,
+    LimitKind,
+    SearchLimits,
+    interrupt_after,
+    without_garbage_collection,
+)
 from raftproof.common.worker_pool import Tasks
 from raftproof.common.worker_process import EXITS_AFTER_TASK
 from raftproof.model.discarded_steps import refuse_discarded_steps

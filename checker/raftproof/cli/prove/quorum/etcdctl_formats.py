@@ -5,7 +5,8 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-ANSI_SEQUENCE = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
+from raftproof.common.line_reader import ANSI_SEQUENCE
+
 BOX_CHARACTERS = str.maketrans(dict.fromkeys("┌┬┐├┼┤└┴┘", "+") | {"─": "-", "│": "|", "\N{NO-BREAK SPACE}": " "})
 
 FIRST_COLUMNS = r"(?P<id>[0-9a-f]{1,16}), (?P<unstarted>un)?started, (?P<name>[^,\n]*), (?P<peers>\S+),"
@@ -17,9 +18,9 @@ ROW_V2 = re.compile(
 )
 """Matches a line of `etcdctl member list` in the v2 format, which is the default up to etcd 3.3."""
 
-BORDER = r"\+[-+]+\+\n"
-HEADER = r"\| *ID *\| *STATUS *\| *NAME *\| *PEER ADDRS *\| *CLIENT ADDRS *\|(?P<learner> *IS LEARNER *\|)?\n"
-MEMBER_TABLE = re.compile(rf"{BORDER}{HEADER}{BORDER}(?P<rows>(?:\|.*\|\n)+){BORDER}")
+BORDER = r"\+[-+]+\+\n+"
+HEADER = r"\| *ID *\| *STATUS *\| *NAME *\| *PEER ADDRS *\| *CLIENT ADDRS *\|(?P<learner> *IS LEARNER *\|)?\n+"
+MEMBER_TABLE = re.compile(rf"{BORDER}{HEADER}{BORDER}(?P<rows>(?:\|.*\|\n+)+){BORDER}")
 
 
 class InputBlock(NamedTuple):
@@ -31,7 +32,7 @@ class InputBlock(NamedTuple):
 
 def split_blocks(text: str) -> Iterator[InputBlock]:
     """Split the output of etcdctl or kubectl into blocks, each a JSON value, a member list or an unrecognized part."""
-    lines = re.split(r"\r*\n", ANSI_SEQUENCE.sub("", text).translate(BOX_CHARACTERS))
+    lines = ANSI_SEQUENCE.sub("", text).translate(BOX_CHARACTERS).split("\n")
     text = "".join(f"{line.strip()}\n" for line in lines)
     # With --hex, some versions of etcdctl misspell a key, and print the term in hexadecimal without quotes.
     text = re.sub(r'("raft_term":)[0-9a-f]+', r"\g<1>0", text).replace('"clientURLS"', '"clientURLs"')
@@ -57,7 +58,7 @@ def read_block(text: str, start: int) -> tuple[object, int]:
         except (RecursionError, ValueError):  # too deeply nested, or a number with thousands of digits
             return None, len(text)
     if table := MEMBER_TABLE.match(text, start):
-        cells = (map(str.strip, line[1:-1].split("|")) for line in table["rows"].splitlines())
+        cells = (map(str.strip, line[1:-1].split("|")) for line in table["rows"].split("\n") if line)
         rows = "".join(", ".join(row) + "\n" for row in cells)
         members, end = read_rows(ROW_3_4 if table["learner"] else ROW_3_3, rows, 0)
         return {"members": members} if end == len(rows) else None, table.end()

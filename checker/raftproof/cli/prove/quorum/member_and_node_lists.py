@@ -3,7 +3,6 @@
 Anything else is an error, because it may be the remainder of a member that was cut off, or say that a member is down.
 """
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Annotated
 
@@ -131,18 +130,18 @@ class ClusterDocuments:
     """The member list and the nodes in the input files.
 
     Args:
-        contents: The content of each file, by the name that errors use for the file.
+        contents: The text of each file, by the name that errors use for the file.
 
     Raises:
         UsageError: The files contain anything else. The message names all such lines, so that one edit is enough.
     """
 
-    def __init__(self, contents: Mapping[str, bytes]) -> None:
+    def __init__(self, contents: Mapping[str, str]) -> None:
         self.listing = MemberListing([])
         self.nodes: dict[str, KubernetesNode] = {}
         errors = []
         for source, content in contents.items():
-            if problems := self._read(content.decode(json.detect_encoding(content), errors="replace")):
+            if problems := self._read(content):
                 errors.append(f"cannot read {source}: {problems}")
         if errors:
             raise UsageError(f"{'; '.join(errors)}. {USAGE}")

@@ -10,7 +10,7 @@ from typing import Any
 from raftproof.cli.prove.quorum.inventory import Inventory
 from raftproof.cli.prove.quorum.member_and_node_lists import REGION_LABEL, USAGE, ZONE_LABEL, ClusterDocuments
 from raftproof.common.errors import UsageError
-from raftproof.common.files import MAX_FILE_BYTES, read_file
+from raftproof.common.line_reader import open_lines, read_text
 from raftproof.common.wording import listed, printable
 from raftproof.proving.quorum.deployments import MAX_SERVERS, read_zones, zones_in
 from raftproof.proving.quorum.domain_hierarchy import Zones, read_loss
@@ -47,15 +47,18 @@ def parse_down(values: Iterable[str]) -> list[str]:
     return names
 
 
-def read_input(file: str) -> tuple[str, bytes]:
-    """Return the name that errors use for a file, and the file's content."""
+def read_input(file: str) -> tuple[str, str]:
+    """Return the name that errors use for a file, and the file's text.
+
+    Invalid bytes are tolerated, because they occur in the annotations of nodes, and no valid name has any.
+    """
     if file != "-":
-        return file, read_file(Path(file))
+        return file, read_text(Path(file), tolerates_invalid_bytes=True)
     if sys.stdin is None or sys.stdin.isatty():
         raise UsageError(f"nothing is piped to standard input. {USAGE}")
-    if len(content := sys.stdin.buffer.read(MAX_FILE_BYTES + 1)) > MAX_FILE_BYTES:
-        raise UsageError(f"cannot read standard input: it has more than {MAX_FILE_BYTES:,} bytes")
-    return "standard input", content
+    with open_lines(file) as lines:
+        lines.tolerates_invalid_bytes = True
+        return "standard input", lines.text()
 
 
 def read_sources(options: Mapping[str, Any]) -> dict[str, Any]:

@@ -8,14 +8,17 @@ import json
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, get_args
 
 import msgspec
 
-from raftproof.common.errors import FormatError, UsageError
-from raftproof.common.files import read_file, write_file
+from raftproof.common.errors import FormatError, UsageError, describe_parse_error, known_name
+from raftproof.common.files import write_file
+from raftproof.common.line_reader import read_text
+from raftproof.common.saved_files import JSON_ERRORS
 from raftproof.common.wording import find_name, printable
 from raftproof.judging.adapter.duties.catalogue import DUTIES
+from raftproof.judging.adapter.protocol import EventKind
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.failure_patterns import FailurePattern
 from raftproof.judging.adapter.reproductions.ingredients import KINDS_OF_CHANGE
@@ -23,12 +26,25 @@ from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, problem_of_schedule
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm
 from raftproof.judging.trace.guards import GUARDS, allowed_guards
-from raftproof.oracle.trace_format import Role
+from raftproof.oracle.trace_format import Message, Role
 
-HEADING = """\
+FORMAT = "raftproof/baseline/1"
+
+FORMAT_COMMENT = re.compile(r"^# format: (raftproof/\S+)", re.MULTILINE)
+"""Matches the optional marker of the format. It is a comment, so that two baselines can be joined with `cat`."""
+
+HEADING = f"""\
 # The known findings, for which `raftproof judge adapter --baseline FILE` does not fail. `--write-baseline FILE` adds
 # entries. Review each one, and give its reason. See `raftproof docs guides/baseline`.
+# format: {FORMAT}
 """
+
+FIELD_VALUES: Mapping[str, Sequence[str]] = {
+    "role": get_args(Role),
+    "input": [*(message.__name__ for message in get_args(Message)), *get_args(EventKind), "begin"],
+    "message_term": get_args(MessageTerm),
+}
+"""The names that each optional field of an `[[accept]]` entry may have. With another name, it could never match."""
 
 TOML_STRING = r"""'{3}.*?'{3}|"{3}.*?"{3}|"(\\.|[^"])*"|'.*?'"""
 SCHEDULE_FIELD = re.compile(rf"^[ \t]*schedule[ \t]*=[ \t]*(?P<value>{TOML_STRING})", re.MULTILINE | re.DOTALL)
@@ -43,10 +59,20 @@ class AcceptedDeviation(msgspec.Struct, frozen=True, omit_defaults=True, forbid_
     """An `[[accept]]` entry, which tolerates every deviation that matches its fields. An omitted field matches all."""
 
     guard: str
-    role: Role | None = None
+    role: str | None = None
     input: str | None = None
-    message_term: MessageTerm | None = None
+    message_term: str | None = None
     reason: str = ""
+
+    def normalized(self) -> "AcceptedDeviation":
+        """Return the entry with the standard spelling of each name. Raises UsageError for an unknown name."""
+        guard = find_name(self.guard, [*GUARDS, *DUTIES])
+        if guard is None:
+            entries_for([self.guard])
+            raise UsageError(f"expected the name of one guard, not {self.guard!r}")
+        given = {field: name for field in FIELD_VALUES if (name := getattr(self, field)) is not None}
+        names = {field: known_name(field, name, FIELD_VALUES[field]) for field, name in given.items()}
+        return msgspec.structs.replace(self, guard=guard, **names)
 
     def accepts(self, kind: DeviationKind) -> bool:
         own = (self.guard, self.role, self.input, self.message_term)
@@ -107,30 +133,32 @@ def entries_for(allow: Collection[str]) -> list[AcceptedDeviation]:
 
 def read_baseline(path: Path) -> Baseline:
     """Read a baseline file. Raises UsageError if it cannot be read, and FormatError if it is invalid."""
+    text = read_text(path)
+    if other := next((name for name in FORMAT_COMMENT.findall(text) if name != FORMAT), None):
+        raise FormatError(str(path), 0, f"the format is {other!r}, expected {FORMAT!r}")
     try:
-        baseline = msgspec.toml.decode(read_file(path), type=Baseline)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise FormatError(str(path), 0, f"invalid baseline: {error}") from error
+        baseline = msgspec.toml.decode(text, type=Baseline)
+    except (ValueError, msgspec.DecodeError, RecursionError) as error:
+        raise FormatError(str(path), 0, f"invalid baseline: {describe_parse_error(error)}") from error
     for number, known in enumerate(baseline.known, 1):
         try:
             problem = problem_of_schedule(known.parsed_schedule())
-        except msgspec.DecodeError as error:
-            problem = str(error)
+        except JSON_ERRORS as error:
+            problem = describe_parse_error(error)
         if problem:
             raise FormatError(str(path), 0, f"known finding {number} has an invalid schedule: {problem}")
+    accepted = []
     for number, entry in enumerate(baseline.accept, 1):
-        if entry.guard not in GUARDS and entry.guard not in DUTIES:
-            try:
-                entries_for([entry.guard])
-            except UsageError as error:
-                raise FormatError(str(path), 0, f"entry {number}: {error}") from error
-            raise FormatError(str(path), 0, f"entry {number}: expected the name of one guard, not {entry.guard!r}")
-    return baseline
+        try:
+            accepted.append(entry.normalized())
+        except UsageError as error:
+            raise FormatError(str(path), 0, f"entry {number}: {error}") from error
+    return msgspec.structs.replace(baseline, accept=tuple(accepted))
 
 
 def update_baseline(path: Path, update: BaselineUpdate) -> None:
     """Write an update to a baseline, creating the file if necessary. All other text, such as comments, is preserved."""
-    text = read_file(path).decode() if path.is_file() else HEADING
+    text = read_text(path) if path.is_file() else HEADING
     if update.renewed:
         text = replace_schedules(path, text, update.renewed)
     text = "\n".join([text.rstrip("\n") + "\n", *map(entry_text, update.added)])

@@ -2,20 +2,18 @@
 
 Keywords, symbols and characters become `Name`s, vectors and lists tuples, maps dicts, sets frozensets. A tagged map,
 such as a Clojure record (`#jepsen.history.Op{...}`), becomes a map; within another value, it keeps its tag under the
-key `#`. Any other tagged value becomes a pair of tag and value.
+key `#`. Any other tagged value becomes a `Tagged`. Two values are equal in Python if they are equal in EDN.
 """
 
-import json
 import re
-from collections.abc import Hashable, Iterator
-from fractions import Fraction
+from collections.abc import Callable, Hashable, Iterator
 from functools import lru_cache
-from io import BytesIO
 from typing import Any, NamedTuple
 
 from raftproof.common.errors import FormatError
-from raftproof.common.line_reader import Lines
-from raftproof.judging.history.values import Name, distinct, number_of, to_hashable
+from raftproof.common.line_reader import INVALID_BYTE, Lines
+from raftproof.judging.history.formats.edn_scalars import CONSTANTS, keyword, scalar, tagged
+from raftproof.judging.history.values import TAG, Name, distinct, to_hashable
 
 TOKEN = re.compile(
     r"""[\s,]*+(?:(?P<atom>[^\s,;"\[\](){}\\#@^`~][^\s,;"\[\](){}\\^`~]*)
@@ -24,28 +22,25 @@ TOKEN = re.compile(
       | (?P<close>[\])}])
       | (?P<discard>\#_)
       | (?P<string>"(?:[^"\\]++|\\.)*+")
-      | (?P<unclosed>"(?:[^"\\]|\\.)*\\?$)
+      | (?P<unclosed>"(?:[^"\\]++|\\.)*+\\?$)
       | (?P<symbolic>\#\#(?:NaN|Inf|-Inf)(?![^\s,;"\[\](){}]))
       | (?P<clojure>\#"(?:[^"\\]|\\.)*+"|\#'[^\s,\[\](){}]+|\#<[^>]*>)
       | (?P<tag>\#[A-Za-z:][^\s,;"\[\](){}]*)
-      | (?P<character>\\(?:[a-z]+|u[0-9a-fA-F]{4}|\S)))""",
+      | (?P<character>\\[^ \t][^\s,;"\[\](){}\\]*))""",
     re.VERBOSE,
 )
 
-PLAIN_ATOM = r"(?::[A-Za-z][A-Za-z0-9?_-]*+|-?[1-9][0-9]{0,17}+|0|nil|true|false)(?![^ ,\[\]}])"
+PLAIN_ATOM = r"""(?::[A-Za-z][A-Za-z0-9?_-]*+|-?[1-9][0-9]{0,17}+|0|nil|true|false|"[\w.:/-]*+")(?![^ ,\[\]}])"""
 # The inner group is atomic, because Python 3.11.2 (Debian 12) otherwise keeps what a failed repetition has consumed.
 PLAIN_LINE = re.compile(rf"(?:#jepsen\.history\.Op)?\{{((?>[ ,\[\]]++|{PLAIN_ATOM})*+)\}} *")
+PLAIN_VALUE = re.compile(rf"({PLAIN_ATOM}|\[(?>[ ,]++|{PLAIN_ATOM})*+\])")
 PLAIN_TOKEN = re.compile(r"\[[^\[\]]*\]|[\[\]]|[^ ,\[\]]+")
 """Splits a simple line into tokens. A flat vector is a single token, so that its parsed value can be cached."""
 
 STRING_END = re.compile(r'(?:[^"\\]|\\.)*+"')
-INTEGER = re.compile(r"[+-]?(?:0|[1-9]\d{0,399})N?")
-DECIMAL = re.compile(r"[+-]?\d{1,400}(?:\.\d{0,400})?(?:[eE][+-]?\d{1,3})?M?")
-RATIO = re.compile(r"[+-]?\d{1,400}/[1-9]\d{0,399}")
-CONSTANTS = {"nil": None, "true": True, "false": False}
+START_OF_MAPS = re.compile(r"[\s,\[\]()]*+(?:\{|#[\w.:/-]++\s*+(?:\{|$)|#_|;|$)")
 CLOSING = {"[": "]", "(": ")", "{": "}", "#{": "}"}
 MAX_DEPTH = 64
-TAG = Name("#")
 
 
 class Token(NamedTuple):
@@ -59,11 +54,15 @@ class Token(NamedTuple):
     value: Any = None
 
 
+class Located(NamedTuple):
+    """A parsed value, with the number of the line in which it begins."""
+
+    line: int
+    item: Any
+
+
 class PlainMap(dict[Hashable, Hashable]):
     """An EDN map from the fast parser for simple lines. The type tells callers that its values are already hashable."""
-
-
-keyword = lru_cache(maxsize=1024)(Name)
 
 
 @lru_cache(maxsize=4096)
@@ -72,6 +71,8 @@ def plain_value(token: str) -> Hashable:
         return tuple(map(plain_value, token[1:-1].replace(",", " ").split()))
     if token[0] == ":":
         return keyword(token)
+    if token[0] == '"':
+        return token[1:-1]
     return CONSTANTS[token] if token in CONSTANTS else int(token)
 
 
@@ -102,63 +103,88 @@ def plain_map(line: str) -> PlainMap | None:
 
 
 class EdnReader:
-    """Reads the values of a file one by one. `line` is where the latest value begins."""
+    """Reads the values of a file one by one.
 
-    def __init__(self, lines: Lines) -> None:
+    If `skip` is given, the values are expected to be maps, and it receives each line between them that starts no map.
+    """
+
+    def __init__(self, lines: Lines, skip: Callable[[str], None] | None = None) -> None:
         self._lines = lines
+        self._skip = skip
+        self._is_between_values = False
+        self._column = 0
         self._tokens = self._split()
-        self.line = 0
 
-    def items(self) -> Iterator[Any]:
+    def items(self) -> Iterator[Located]:
         """Yield the values of the file. If it is a single vector or list, yield the values in it.
 
         Raises FormatError, with the line, for invalid EDN.
         """
-        token = self._next(0)
+        token = self._next_outermost()
         closing = ""
         if token is not None and token.kind == "open" and token.text in "[(":
             closing = CLOSING[token.text]
             token = self._next(0)
         while token is not None and token != Token("close", closing):
-            self.line = self._lines.number
-            yield self._value(token, 0)
-            token = self._next(0)
+            yield Located(self._lines.number, self._value(token, 0))
+            token = self._next(0) if closing else self._next_outermost()
         if closing and token is None:
             raise self._lines.error(f"the file ends without {closing}")
-        extra = self._next(0) if closing else None
+        extra = self._next_outermost() if closing else None
         if extra is not None:
             raise self._lines.error(f"unexpected {extra.text} after the end of the history")
 
+    def first(self) -> tuple[Hashable, int]:
+        """Return the first value, and the column after its end. Raises FormatError."""
+        return to_hashable(self._value(self._next(1), 1)), self._column
+
+    def _next_outermost(self) -> Token | None:
+        self._is_between_values = True
+        return self._next(0)
+
     def _split(self) -> Iterator[Token]:
         """Yield the tokens; a string may span several lines."""
-        lines = iter(self._lines)
+        lines = self._lines
         for line in lines:
             if plain := plain_map(line):
+                self._is_between_values = False
+                self._column = len(line)
                 if line[0] == "#":
                     yield Token("tag", line.partition("{")[0])
                 yield Token("open", "{", plain)
-                continue
-            position = 0
-            while position < len(line):
-                read = TOKEN.match(line, position)
-                if not read:
-                    raise self._lines.error(f"invalid EDN: {line[position:].lstrip()[:20]!r}")
-                kind = str(read.lastgroup)
-                if kind == "unclosed":
-                    line = self._whole_string(line[read.start(kind) :], lines)
-                    position = 0
-                    continue
-                position = read.end()
-                if kind != "space":
-                    yield Token(kind, read[kind])
+            elif self._skip and self._is_between_values and not START_OF_MAPS.match(line):
+                self._skip(line)
+            else:
+                yield from self._split_line(line)
 
-    def _whole_string(self, first: str, lines: Iterator[str]) -> str:
+    def _split_line(self, line: str) -> Iterator[Token]:
+        lines = self._lines
+        self._column = 0
+        while self._column < len(line):
+            read = TOKEN.match(line, self._column)
+            if not read:
+                raise lines.error(f"invalid EDN: {line[self._column :].lstrip()[:20]!r}")
+            kind = str(read.lastgroup)
+            if lines.decoding_error and kind != "space" and INVALID_BYTE in read[kind]:
+                raise lines.decoding_error  # different values would look equal
+            self._column = read.end()
+            if kind == "unclosed":
+                line = self._whole_string(read[kind])
+                self._column = 0
+            elif kind != "space":
+                self._is_between_values = False
+                yield Token(kind, read[kind])
+
+    def _whole_string(self, first: str) -> str:
         parts = [first]
-        for line in lines:
+        start = self._lines.number
+        for line in self._lines.with_blank_lines():
+            if self._lines.decoding_error:
+                raise self._lines.decoding_error
             parts.append(line)
             if STRING_END.match(line):
                 return "\n".join(parts)
-        raise self._lines.error("a string is not closed")
+        raise self._lines.error("a string is not closed", start)
 
     def _next(self, depth: int) -> Token | None:
         """Return the next token, skipping any values that are commented out with `#_`."""
@@ -186,21 +212,17 @@ class EdnReader:
                 raise self._lines.error(f"unexpected {text}")
             case "tag":
                 return self._tagged(text, depth)
-            case "string" if "\\" not in text:
-                return text[1:-1]
-            case "string":
-                try:
-                    return str(json.loads(text, strict=False)).encode().decode()  # an error for lone surrogates
-                except ValueError as error:
-                    raise self._lines.error(f"the string {text[:40]} has an unknown escape") from error
-            case "atom":
-                return self._atom(text)
-        return Name(text)
+        try:
+            return scalar(kind, text)
+        except ValueError as error:
+            raise self._lines.error(f"invalid EDN: {error}") from error
 
     def _tagged(self, tag: str, depth: int) -> Any:
         value = self._value(self._next(depth), depth + 1)
         if not isinstance(value, dict):
-            return Name(tag), value
+            return tagged(tag, to_hashable(value))
+        if tag.startswith("#:"):  # Clojure prints {:a/b 1} as #:a{:b 1}
+            return {with_namespace(key, tag[2:]): item for key, item in value.items()}
         return {TAG: Name(tag), **value} if depth else value
 
     def _collection(self, opening: str, depth: int) -> Any:
@@ -221,31 +243,29 @@ class EdnReader:
             raise self._lines.error("a map has a key without a value")
         return dict(zip(keys, items[1::2], strict=True))
 
-    def _atom(self, text: str) -> Any:
-        if text[0] == ":" and text != ":":
-            return keyword(text)
-        if text in CONSTANTS:
-            return CONSTANTS[text]
-        if INTEGER.fullmatch(text):
-            return int(text.rstrip("N"))
-        if DECIMAL.fullmatch(text):
-            return number_of(text.rstrip("M"), may_be_double=not text.endswith("M"))
-        if RATIO.fullmatch(text):
-            return Fraction(text)
-        if (text[0].isdigit() and not text.startswith("0x")) or text == ":":
-            raise self._lines.error(f"invalid EDN: {text[:20]!r}")
-        return Name(text)
+
+def with_namespace(key: Hashable, namespace: str) -> Hashable:
+    if isinstance(key, Name) and key.text.startswith(":") and "/" not in key.text:
+        return Name(f":{namespace}/{key.text[1:]}")
+    return key
+
+
+def first_value(text: str) -> tuple[Hashable, str]:
+    """Parse the value at the start of a line. Return it and the rest. Raises ValueError if there is no valid one."""
+    if plain := PLAIN_VALUE.fullmatch(text):
+        return plain_value(plain[1]), ""
+    if text.startswith("[") and (pair := plain_map(f"{{0 {text}}}")) and len(pair) == 1:
+        return pair[0], ""
+    try:
+        value, end = EdnReader(Lines("EDN", [text])).first()
+    except FormatError as error:
+        raise ValueError(error.what.replace("the file", "the text")) from error
+    return value, text[end:]
 
 
 def edn_value(text: str) -> Hashable:
     """Parse a single value. Raises ValueError if the text is invalid or has several."""
-    try:
-        items = list(EdnReader(Lines("EDN", BytesIO(f"[[{text}\n]]".encode(errors="replace")))).items())
-    except FormatError as error:
-        raise ValueError(error.what) from error
-    if len(items) != 1:
-        raise ValueError("unexpected ]")
-    (values,) = items
-    if len(values) != 1:
-        raise ValueError(f"found {len(values)} values instead of one")
-    return to_hashable(values[0])
+    value, rest = first_value(text)
+    if rest.strip(" \t\n,").partition(";")[0]:
+        raise ValueError(f"expected one value, but {rest.strip()[:20]!r} follows it")
+    return value

@@ -19,7 +19,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypeVar
 import msgspec
 
 from raftproof.common.errors import FormatError
-from raftproof.common.line_reader import Lines, open_lines
+from raftproof.common.line_reader import Lines, Poll, open_lines, polled
 from raftproof.common.wording import counted
 from raftproof.judging.history.events import ClientEvent, ClientHistory, Operation
 from raftproof.judging.history.models.etcd.messages import document_of
@@ -222,7 +222,7 @@ def refuse_one_file(lines: Lines, history: ClientHistory) -> Iterator[ClientEven
     )
 
 
-def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
+def read_report(folder: Path, history: ClientHistory, poll: Poll) -> Iterator[ClientEvent]:
     """Yield the events of all clients in the order of their times. Raises FormatError for an invalid file."""
     history.assumptions += ASSUMPTIONS
     history.ordered_by = "times"
@@ -230,7 +230,7 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
     history.has_split_reads = True
     history.has_lasting_leases = True
     for file in sorted(folder.glob("client-*/operations.json")):
-        for line, operation in objects_in(file, GoOperation):
+        for line, operation in polled(objects_in(file, GoOperation, poll), poll):
             if operation.input.type == "defragment":
                 history.other_lines += 1
                 continue
@@ -243,18 +243,18 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
             f"{counted(history.other_lines, 'defragmentation was', 'defragmentations were')} skipped"
         )
     timed.sort(key=lambda group: group[:2])
-    history.watches += read_watches(folder, [group.time for group in timed for _ in group.events])
+    history.watches += read_watches(folder, [group.time for group in timed for _ in group.events], poll)
     for group in timed:
         yield from group.events
 
 
-def read_watches(folder: Path, times: Sequence[int]) -> Iterator[RecordedWatch]:
+def read_watches(folder: Path, times: Sequence[int], poll: Poll) -> Iterator[RecordedWatch]:
     """Read each client's watch.json, and yield its watches.
 
     `times` lists the timestamps of the history's events. It is used to place each watch response among those events.
     """
     files = sorted(folder.glob("client-*/watch.json"))
-    watches = [(file.parent.name, line, watch) for file in files for line, watch in objects_in(file, GoWatch)]
+    watches = [(file.parent.name, line, watch) for file in files for line, watch in objects_in(file, GoWatch, poll)]
     # Old reports never have IsCreate, whereas new ones omit it if it is false.
     responses = (response for *_, watch in watches for response in watch.responses or ())
     marks_creation = any(event.is_create is not None for response in responses for event in response.events or ())
@@ -283,10 +283,10 @@ def read_watches(folder: Path, times: Sequence[int]) -> Iterator[RecordedWatch]:
         yield RecordedWatch(client, request.key, request.with_prefix, start, batches, request.with_prev_kv, line)
 
 
-def objects_in(file: Path, kind: type[T]) -> Iterator[tuple[int, T]]:
+def objects_in(file: Path, kind: type[T], poll: Poll) -> Iterator[tuple[int, T]]:
     """Decode each JSON object in `file` as a `kind`, and yield it with the number of its first line."""
-    with open_lines(str(file)) as lines:
-        text = "\n".join(lines)
+    with open_lines(str(file), poll) as lines:
+        text = "\n".join(lines.with_blank_lines())
     decoder = json.JSONDecoder()
     line, start, end = 1, 0, 0
     while found := START_OF_OBJECT.search(text, end):

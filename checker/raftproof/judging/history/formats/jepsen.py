@@ -1,80 +1,33 @@
-"""The formats of Jepsen, Knossos and Porcupine.
+"""Jepsen's events, as maps in EDN or JSON.
 
-The register logs that Jepsen printed:
-
-    INFO  jepsen.util - 3 <tab> :invoke <tab> :cas <tab> [1 4]
-
-`:fail :cas` means that the register did not have the old value. A read that timed out has no result.
-
-The key-value logs in Porcupine's test data, with get, put and append; an unwritten key has the empty string:
-
-    {:process 9, :type :invoke, :f :append, :key "0", :value "x 9 0 y"}
-
-Histories in EDN: one vector of maps, or just the maps, with :process, :type, :f, :value, and maybe :key and :time. The
+A history is one vector of maps, or just the maps, with :process, :type, :f, :value, and maybe :key and :time. The
 values of independent keys are pairs [key value] (jepsen.independent). `:fail` only means that the operation had no
 effect; a compare-and-set found another value only if its :error says so. Events whose process is not a number, such as
-the nemesis, are not from clients. The same events may be written as JSON, or as the lines of history.txt and
-jepsen.log.
+the nemesis, are not from clients. The module `text_logs` reads the same events from lines of text.
 """
 
-import json
 import re
 from collections import deque
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from fractions import Fraction
-from typing import Any, NamedTuple
+from functools import lru_cache
+from typing import Any
 
-from raftproof.common.line_reader import INVALID_BYTE, Lines
-from raftproof.common.wording import counted, listed
-from raftproof.judging.history.events import EVENT_TYPES, NO_OPERATIONS, SILENT, ClientEvent, ClientHistory, EventType
+from raftproof.common.line_reader import Lines, polled
+from raftproof.common.wording import listed
+from raftproof.judging.history.events import EVENT_TYPES, SILENT, ClientEvent, ClientHistory
 from raftproof.judging.history.failure_reasons import refusal_of
-from raftproof.judging.history.formats.edn import EdnReader, PlainMap, edn_value
+from raftproof.judging.history.formats.edn import EdnReader, Located, PlainMap
+from raftproof.judging.history.formats.json_objects import json_objects
+from raftproof.judging.history.formats.skipped_lines import SkippedLines
 from raftproof.judging.history.formats.unknown_fields import UnknownFields
-from raftproof.judging.history.values import (
-    Name,
-    json_object,
-    name_of,
-    number_of,
-    same,
-    short_text,
-    text_of,
-    to_hashable,
-)
+from raftproof.judging.history.values import name_of, same, short_text, text_of, to_hashable
 from raftproof.judging.judgement import OpenCondition
 
-REGISTER_LINE = re.compile(
-    r"INFO\s+jepsen\.util\s+-\s+(\d{1,18})\s+:(invoke|ok|fail|info)\s+:(read|write|cas)\s+(.*\S)\s*"
-)
-VALUE = re.compile(r"nil|-?\d{1,18}")
-PAIR = re.compile(r"\[(-?\d{1,18}) (-?\d{1,18})\]")
-TIMED_OUT = ":timed-out"
-WITHOUT_OUTCOME = {("info", "write"), ("info", "cas"), ("info", "read"), ("fail", "read")}
-
-TEXT_LINE = re.compile(r"(?:.*? jepsen\.[\w.-]+:? (?:- )?)?((?:\d+|:nemesis)\s+:(?:invoke|ok|fail|info)\s.*)")
-DAMAGED_TEXT_LINE = re.compile(
-    r"\s:(invoke|ok|fail|info)\s+:({})(\s|$)|\t:(invoke|ok|fail|info)(\t|$)".format(
-        "|".join(["read", "get", "cas", "txn", "dequeue", "drain", *SILENT])
-    )
-)
-EVENT_LIKE_LINE = re.compile(
-    r"""(?:.*?\ jepsen\.[\w.-]+:?\ (?:-\ )?|\s*)\d+\s+(?::\w|(?:invoke|ok|fail|info)\s)  # a process and a type
-    | .*(?<![:\w-])(?:invoke|ok)[\s,;|"]+  # a type and a function, as plain words
-      (?:read|get|write|put|cas|txn|add|append|delete|acquire|release|enqueue|dequeue|drain|transfer)\b
-    | (?:.*?\ jepsen\.(?:util|print):?\ (?:-\ )?)?  # an event in EDN or JSON
-      (?:\[|\#[\w.]+)?\{.*\btype"?[\s:"]+(?:invoke|ok|fail|info)\b
-    """,
-    re.VERBOSE | re.IGNORECASE,
-)
-"""Matches the start of a line that may be an event in another notation. The operations that Jepsen quotes in its
-analysis at the end of a log are indented, so they do not match."""
-
-PORCUPINE_LINE = re.compile(
-    r'\{:process (\d{1,18}), :type :(invoke|ok), :f :(get|put|append), :key "([^"\\]*)", :value (?:nil|"([^"\\]*)")\}'
-)
-
-START_OF_ITEM = re.compile(r"[^\s,]")
+FRAGMENT = re.compile(r":(?:process|type|f|value)\s|\}\W*$")
+"""Matches what is left of an EDN map whose start is lost."""
 
 READS = frozenset({"read", "get", "dequeue", "drain"})
 """The operations for which the :value of the completion event is the result, rather than the argument."""
@@ -90,56 +43,7 @@ ANNOTATIONS = frozenset({"node", "debug", "latency", "client", "thread"})
 
 Fields = dict[str | None, Any]
 
-JSON = json.JSONDecoder(
-    object_pairs_hook=json_object,
-    parse_float=number_of,
-    parse_constant=lambda text: Name(f"##{text}".removesuffix("inity")),  # as in EDN; a float NaN never equals itself
-)
-
-
-class Located(NamedTuple):
-    """A parsed value that should be an event, with its line number in the file."""
-
-    line: int
-    item: Any
-
-
-def quoted(text: str) -> str:
-    return repr(text if len(text) <= 60 else text[:57] + "...")
-
-
-def read_register_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events of a register test from Jepsen's log file. Raises FormatError for an invalid event."""
-    history.assumptions.append(
-        "a failed cas means that the register held a different value. If a cas can also fail for other reasons "
-        "in your system, use --format text"
-    )
-    for line in filter(str.strip, lines):
-        read = REGISTER_LINE.fullmatch(line)
-        if not read:
-            raise lines.error(f"invalid event of a Jepsen register log: {quoted(line)}")
-        process, kind, function, value = read.groups()
-        yield register_event(lines, int(process), kind, function, value)  # type: ignore[arg-type]
-
-
-def register_event(lines: Lines, process: int, kind: EventType, function: str, text: str) -> ClientEvent:
-    value: int | tuple[int, int] | None = None
-    if text == TIMED_OUT:
-        if (kind, function) not in WITHOUT_OUTCOME:
-            raise lines.error(f":{kind} :{function} cannot be {TIMED_OUT}")
-        return ClientEvent(kind, process, function, line=lines.number)
-    if function == "cas":
-        pair = PAIR.fullmatch(text)
-        if not pair:
-            raise lines.error(f":cas needs [old new], not {quoted(text)}")
-        value = (int(pair[1]), int(pair[2]))
-    elif not VALUE.fullmatch(text):
-        raise lines.error(f":{function} needs a number or nil, not {quoted(text)}")
-    elif text != "nil":
-        value = int(text)
-    if (kind, function) == ("fail", "cas"):
-        return ClientEvent(kind, process, function, value=value, line=lines.number, error="mismatch")
-    return with_result(lines, ClientEvent(kind, process, function, value=value, line=lines.number))
+field_name = lru_cache(maxsize=256)(name_of)
 
 
 def read_edn_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
@@ -147,107 +51,30 @@ def read_edn_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEve
 
     Raises FormatError, with the line, for an invalid event.
     """
-    reader = EdnReader(lines)
-    return events_of(lines, history, (Located(reader.line, item) for item in reader.items()))
+    return events_of(lines, history, edn_items(lines, history))
+
+
+def edn_items(lines: Lines, history: ClientHistory) -> Iterator[Located]:
+    """Yield the maps of a file, and record the other lines between them in `history`."""
+    skipped = SkippedLines(lines, history)
+    has_events = False
+    for item in EdnReader(lines, lambda line: skipped.add(line, lines.number, bool(FRAGMENT.search(line)))).items():
+        has_events = True
+        skipped.pass_event()
+        yield item
+    skipped.finish(has_events, "a map for each event")
 
 
 def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
     """Yield the events of a Jepsen history in JSON, which is a series of objects or an array of objects."""
-    return events_of(lines, history, json_items(lines, history))
-
-
-def json_items(lines: Lines, history: ClientHistory) -> Iterator[Located]:
-    """Yield each JSON object in the file with its line number, which decoding the whole array would lose."""
-    line = max(1, lines.number)  # empty lines at the start are already read
-    text = "\n".join(lines).rstrip()
-    start = 0
-    end = 0  # of the latest object
-    if text.lstrip().startswith("[") and text.endswith("]"):
-        end = text.index("[") + 1
-        text = text[:-1]
-    is_one_line = "\n" not in text
-    if is_one_line:
-        history.assumptions.append("line numbers count events, because the whole file is one line")
-    count = 0
-    while found := START_OF_ITEM.search(text, end):
-        line += text.count("\n", start, found.start())
-        start = found.start()
-        count += 1
-        try:
-            item, end = JSON.raw_decode(text, start)
-            to_hashable(item)  # only to refuse values that are nested too deeply
-        except (ValueError, RecursionError) as error:
-            raise lines.error(f"invalid JSON: {error}", line) from error
-        if isinstance(item, dict) and (item.get("revision") is not None or item.get("serializable")):
-            raise lines.error('"revision" and "serializable" need --format json, with one object per line', line)
-        yield Located(count if is_one_line else line, item)
-
-
-def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events of history.txt or jepsen.log: process, type, function, value and maybe an error."""
 
     def items() -> Iterator[Located]:
-        last_event_line = 0
-        first_line_error = lines.decoding_error  # explains why a binary or UTF-16 file has no events
-        skipped: dict[int, str] = {}
-        for line in filter(str.strip, lines):
-            found = TEXT_LINE.fullmatch(line.lstrip())
-            last_event_line = lines.number if found else last_event_line
-            if not found and DAMAGED_TEXT_LINE.search(line):
-                raise lines.error(f"expected a process, a type, a function and a value, not {quoted(line)}")
-            if not found or found[1].startswith(":"):
-                history.other_lines += 1
-                if not found:
-                    skipped[lines.number] = line
-                continue
-            try:
-                columns: Any = edn_value("[{}]".format(" ".join(found[1].split("\t")[:4])))
-            except ValueError as error:
-                raise lines.error(str(error)) from error
-            if len(columns) < 4:
-                raise lines.error(f"the event has no value: {quoted(line)}")
-            if lines.decoding_error and INVALID_BYTE in repr(columns[:4]):  # different values would look equal
-                raise lines.decoding_error
-            event = dict(zip(("process", "type", "f", "value"), columns, strict=False))
-            event["error"] = columns[4] if len(columns) == 5 else error_column(found[1])
-            yield Located(lines.number, event)
-        if not last_event_line:
-            raise first_line_error or lines.error(NO_OPERATIONS, 0)
-        note_skipped_lines(history, skipped, last_event_line)
+        for found in json_objects(lines, history):
+            if found.item.get("revision") is not None or found.item.get("serializable"):
+                raise lines.error('"revision" and "serializable" need --format json', found.line)
+            yield found
 
     return events_of(lines, history, items())
-
-
-def may_be_event(line: str) -> bool:
-    """Return whether a line that could not be parsed looks like a damaged event rather than an ordinary log message."""
-    return any(map(EVENT_LIKE_LINE.match, {line.replace(INVALID_BYTE, ""), line.replace(INVALID_BYTE, " ")}))
-
-
-def note_skipped_lines(history: ClientHistory, skipped: Mapping[int, str], last_event_line: int) -> None:
-    """Add a note about the lines that the parser skipped. `skipped` maps their line numbers to their text.
-
-    If a skipped line looks like an event, the verdict becomes inconclusive, unless the user allows that.
-    """
-    # Before the last event, an indented line cannot belong to Jepsen's analysis.
-    suspects = [
-        number for number, line in skipped.items() if may_be_event(line.lstrip() if number < last_event_line else line)
-    ]
-    if suspects:
-        history.first_skipped_line = suspects[0]
-        subject = counted(len(suspects), "line that looks like an event", "lines that look like events")
-        text = f"{subject} could not be read, starting at line {suspects[0]}"
-        history.allowable_conditions.append(OpenCondition("skipped-lines", text, "if no client's event is among them"))
-    if messages := len(skipped) - len(suspects):
-        history.caveats.append(f"{counted(messages, 'line without an event was', 'lines without events were')} skipped")
-
-
-def error_column(event: str) -> Hashable:
-    """Return the error in the fifth column of a tab-separated event, parsed as EDN if possible."""
-    text = "\t".join(event.split("\t")[4:]).strip()
-    try:
-        return edn_value(text) if text.startswith((":", "[", "{", '"')) else text
-    except ValueError:
-        return text.lstrip("[").partition(" ")[0].removeprefix(":")
 
 
 def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) -> Iterator[ClientEvent]:
@@ -266,7 +93,7 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
     has_keys = are_independent(events) if history.independent is None else history.independent
     if has_keys:
         history.assumptions.append("values are pairs [key value] (otherwise give --no-independent)")
-    for event in events:
+    for event in polled(events, lines.poll):
         is_reason = event.type in ("fail", "info") and not is_pair(event.value)
         if has_keys and not is_reason and (event.value is not None or event.type == "invoke"):
             pair: Any = event.value
@@ -278,7 +105,7 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
             event.key, event.value = pair
         yield with_result(lines, event)
     # The loop above has changed the events in place, so their results are now separate from their keys.
-    for event, fields in recorded:
+    for event, fields in polled(recorded, lines.poll):
         if event.type == "ok":
             ignored = {f":{name}": fields[name] for name in fields.keys() - FIELDS - ANNOTATIONS if name}
             has_result = fields.get("result") is not None
@@ -294,7 +121,7 @@ def client_events(
 
     Events of other processes are skipped. Unless they come from the nemesis, a warning is added to `history`.
     """
-    for line, fields in indexed(lines, items):
+    for line, fields in indexed(lines, polled(items, lines.poll)):
         if event := edn_event(lines, history, line, fields):
             yield event, fields
     if others := sorted(name for name in history.other_processes if name.strip(':"') != "nemesis"):
@@ -364,27 +191,6 @@ def with_invocations(lines: Lines, completions: Sequence[ClientEvent]) -> Iterat
             yield replace(rest[0], type="invoke", time=event.time)
 
 
-def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events of a Porcupine log, which is EDN with strings as keys and values."""
-
-    def events() -> Iterator[ClientEvent]:
-        while found := PORCUPINE_LINE.fullmatch(lines.peek()):  # ten times as fast as the reader of EDN
-            next(iter(lines))
-            process, kind, function, key, value = found.groups()
-            yield with_result(lines, ClientEvent(kind, int(process), function, key, value, line=lines.number))  # type: ignore[arg-type]
-        yield from read_edn_history(lines, history)
-
-    for event in events():
-        shown = event.result if event.function == "get" else event.value
-        needs_text = event.type == "ok" or (event.type == "invoke" and event.function != "get")
-        if not isinstance(event.key, str) or (needs_text and not isinstance(shown, str)):
-            problem = f"the key and the value of {event.function} must be strings"
-            raise lines.error(f"invalid event of a Porcupine key-value log: {problem}", event.line)
-        if event.type == "ok" and event.value == "":
-            event.value = None  # Porcupine's responses to writes need not repeat the value
-        yield event
-
-
 def indexed(lines: Lines, items: Iterable[Located]) -> Iterator[tuple[int, Fields]]:
     """Yield each event's line number and fields, checking that the events are sorted by Jepsen's :index.
 
@@ -408,7 +214,10 @@ def fields_of(lines: Lines, line: int, item: Any) -> Fields:
     if not isinstance(item, dict):
         raise lines.error(f"expected a map for each event, not {text_of(to_hashable(item))[:60]!r}", line)
     is_plain = type(item) is PlainMap
-    fields = {name_of(key): value if is_plain else to_hashable(value) for key, value in item.items()}
+    try:
+        fields = {field_name(key): value if is_plain else to_hashable(value) for key, value in item.items()}
+    except ValueError as error:
+        raise lines.error(str(error), line) from error
     if len(fields) < len(item) and sum(name_of(key) in FIELDS for key in item) > len(FIELDS & fields.keys()):
         raise lines.error('an event has a duplicate key, such as :value and "value"', line)
     return fields
@@ -447,8 +256,17 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -
     event = ClientEvent(kind, process, function, fields.get("key"), value, fields.get("result"), line=line)  # type: ignore[arg-type]
     event.error = fields.get("error")
     event.is_final = fields.get("final?") is True
-    event.time = fields["time"] if type(fields.get("time")) in (int, float, Decimal, Fraction) else None
+    event.time = time_of(fields.get("time"))
     return event
+
+
+def time_of(value: Any) -> Any:
+    """Return a number as a plain one, because the time 1 equals the time 1.0. Return None for any other value."""
+    if type(value) in (int, Fraction):
+        return value
+    if isinstance(value, Decimal):
+        return Decimal(value)
+    return float(value) if isinstance(value, float) else None
 
 
 def is_pair(value: Any) -> bool:

@@ -6,7 +6,6 @@
 The first line may specify the initial value: {"schema": "raftproof/history/1", "initial": {...}}.
 """
 
-import json
 from collections.abc import Hashable, Iterator
 from decimal import Decimal
 from typing import Annotated, Any, Literal
@@ -16,8 +15,9 @@ from msgspec import Meta
 
 from raftproof.common.line_reader import Lines
 from raftproof.judging.history.events import UNKNOWN, ClientEvent, ClientHistory
+from raftproof.judging.history.formats.json_objects import DECODER, json_objects
 from raftproof.judging.history.formats.unknown_fields import UnknownFields
-from raftproof.judging.history.values import ResultAtRevision, from_hashable, json_object, number_of, to_hashable
+from raftproof.judging.history.values import TOO_DEEP, ResultAtRevision, from_hashable, to_hashable
 
 READS = frozenset({"read", "get", "list", "range"})
 
@@ -46,6 +46,9 @@ class JsonEvent(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     error: Annotated[Any, Meta(description="The reason for fail or info; see docs/reference/histories.md.")] = None
 
 
+FIELDS = frozenset(JsonEvent.__struct_fields__)
+
+
 class AnnotatedEvent(JsonEvent, forbid_unknown_fields=False):
     """The variant of `JsonEvent` used for parsing, which tolerates extra fields such as a retry count."""
 
@@ -57,59 +60,60 @@ class JsonHeader(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
     initial: Annotated[Any, Meta(description="The initial value in the form of the model; by default none.")] = None
 
 
-EVENT = msgspec.json.Decoder(AnnotatedEvent, float_hook=number_of)
-HEADER = msgspec.json.Decoder(JsonHeader, float_hook=number_of)
-VALUE = msgspec.json.Decoder(float_hook=number_of)
-
-EXACT = json.JSONDecoder(object_pairs_hook=json_object, parse_float=Decimal)
-"""A second decoder, which detects what msgspec drops: unknown fields, duplicate keys and exact timestamps."""
-
-
 def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
     """Yield the events of a history, and set its initial value. Raises FormatError for an invalid event."""
     latest = None
     unknown = UnknownFields()
-    for line in filter(str.strip, lines):
+    for position, (line, fields) in enumerate(json_objects(lines, history)):
         try:
-            first = VALUE.decode(line) if lines.number == 1 else None
-            if isinstance(first, dict) and "schema" in first and "type" not in first:
-                initial = HEADER.decode(line).initial
-                EXACT.decode(line)
-                history.initial = UNKNOWN if initial is None else to_hashable(initial)
+            if "schema" in fields and "type" not in fields:
+                history.initial = initial_value(fields, is_first=position == 0)
+                history.header_line = line
                 continue
-            read = EVENT.decode(line)
-            error = to_hashable(read.error)
-            fields = EXACT.decode(line)
-            value = to_hashable(read.value)
-            result = None if read.result is msgspec.UNSET else to_hashable(read.result)
-        except (msgspec.DecodeError, RecursionError, ValueError) as problem:
-            raise lines.error(f"invalid event of a JSON history: {problem}") from problem
-        reason = problem_of(read)
-        if reason:
-            raise lines.error(reason)
-        ignored = {f"`{name}`": fields[name] for name in fields if name not in JsonEvent.__struct_fields__}
-        if ignored and read.type == "invoke":  # a misspelled "key" or "serializable" would change the request
-            raise lines.error(f"unknown field {min(ignored)} in an invocation: only a completion may have annotations")
+            event = checked_event(fields, line, unknown)
+        except (msgspec.ValidationError, ValueError) as problem:
+            raise lines.error(f"invalid event of a JSON history: {problem}", line) from problem
         if (time := fields.get("time")) is not None:
+            time = Decimal(repr(time)) if type(time) is float else time  # as written, to compare it with longer times
             if latest is not None and time < latest:
-                raise lines.error(f"the time goes back from {latest} to {time}: sort the events by time")
+                raise lines.error(f"the time goes back from {latest} to {time}: sort the events by time", line)
             latest = time
-        if read.type == "ok":
-            unknown.add(lines.number, read.f, result, ignored, has_value=False, has_result="result" in fields)
-        yield ClientEvent(
-            read.type,
-            read.process,
-            read.f,
-            key=read.key,
-            value=value,
-            result=result if read.revision is None else ResultAtRevision(result, read.revision),
-            time=read.time,
-            line=lines.number,
-            is_stale=read.serializable,
-            error=error,
-            is_final=read.final,
-        )
+        yield event
     unknown.report_to(history)
+
+
+def initial_value(header: dict[str, Any], is_first: bool) -> Hashable:
+    if not is_first:
+        raise ValueError("this header follows other events, as if two histories were joined")
+    initial = msgspec.convert(header, JsonHeader).initial
+    return UNKNOWN if initial is None else to_hashable(initial)
+
+
+def checked_event(fields: dict[str, Any], line: int, unknown: UnknownFields) -> ClientEvent:
+    """Convert an object into an event, and note its unknown fields. Raises ValueError or ValidationError."""
+    time = fields.get("time")
+    read = msgspec.convert(fields | {"time": float(time)} if type(time) is Decimal else fields, AnnotatedEvent)
+    if problem := problem_of(read):
+        raise ValueError(problem)
+    ignored = {f"`{name}`": fields[name] for name in fields if name not in FIELDS}
+    if ignored and read.type == "invoke":  # a misspelled "key" or "serializable" would change the request
+        raise ValueError(f"unknown field {min(ignored)} in an invocation: only a completion may have annotations")
+    result = None if read.result is msgspec.UNSET else to_hashable(read.result)
+    if read.type == "ok":
+        unknown.add(line, read.f, result, ignored, has_value=False, has_result="result" in fields)
+    return ClientEvent(
+        read.type,
+        read.process,
+        read.f,
+        key=read.key,
+        value=to_hashable(read.value),
+        result=result if read.revision is None else ResultAtRevision(result, read.revision),
+        time=read.time,
+        line=line,
+        is_stale=read.serializable,
+        error=to_hashable(read.error),
+        is_final=read.final,
+    )
 
 
 def problem_of(read: JsonEvent) -> str:
@@ -129,11 +133,9 @@ def problem_of(read: JsonEvent) -> str:
 
 def json_value(text: str) -> Hashable:
     try:
-        value = VALUE.decode(text)
-        EXACT.decode(text)
-        return to_hashable(value)
-    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-        raise ValueError(str(error)) from error
+        return to_hashable(DECODER.decode(text))
+    except RecursionError as error:
+        raise ValueError(TOO_DEEP) from error
 
 
 def json_text(value: Hashable) -> str:

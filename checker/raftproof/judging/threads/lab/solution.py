@@ -11,7 +11,7 @@ from itertools import islice
 from pathlib import Path
 
 from raftproof.common.errors import UsageError, unknown_name
-from raftproof.common.files import read_file
+from raftproof.common.line_reader import read_text
 from raftproof.judging.findings.suite_judgement import SkippedPart
 from raftproof.judging.threads.goruntime.overlay import Overlay
 from raftproof.judging.threads.program import Program, folders_in, require_folder, simulation_overlay
@@ -53,7 +53,7 @@ func TestRaftproof(*raftproofTesting.T) {{
 
 
 def source_of(file: Path) -> str:
-    return read_file(file).decode(errors="surrogateescape")
+    return read_text(file, tolerates_invalid_bytes=True)
 
 
 def go_sources(folder: Path) -> dict[str, str]:

@@ -7,7 +7,7 @@ import msgspec
 
 from raftproof.common.line_reader import Lines
 from raftproof.common.saved_files import FileKind, parse_signature
-from raftproof.judging.trace.formats import require_no_history
+from raftproof.judging.trace.formats import require_json_line
 from raftproof.oracle.server_state import SpecServer
 from raftproof.oracle.trace_format import Number, TraceConfiguration
 
@@ -166,9 +166,9 @@ def read_event(lines: Lines, text: str, names: Container[str]) -> EtcdEvent:
     try:
         line = DECODER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:
-        if lines.number == 1 and parse_signature(text).file_kind is FileKind.TRACE:
+        if parse_signature(text).file_kind is FileKind.TRACE:
             raise lines.error("this is a trace in raftproof's own format: omit --format etcd") from error
-        require_no_history(lines, text)
+        require_json_line(lines, text, is_first=True)
         raise lines.error(f"invalid event of etcd's raft: {error}") from error
     event = line.event
     if line.tag != "trace":

@@ -48,7 +48,7 @@ REFUSED = [
     ("edn", "register", edn_of("write", ':value "a"', ':value ""'), 'completes "", but invoked "a"'),
     ("edn", "register", edn_of("read", ":value [1 nil]", ":key 2 :value [1 nil]"), "the :key 2 differs"),
     ("edn", "register", '{:process "c1" :type :invoke :f :write :value 1}', "invalid :process"),
-    ("text", "queue", "0 :invoke :dequeue nil\nc0 :ok :dequeue 7", "expected a process"),
+    ("text", "queue", "c0 :invoke :dequeue nil\nc0 :ok :dequeue 7", "no event could be read"),
     ("edn", "bank", edn_of("read", response=':value {0 5, "0" 5}'), "one balance for each account"),
     ("json", "etcd", f'{{"schema": "raftproof/history/1", "initial": {TWO_RECORDS}}}\n' + json_of("delete"), "two rec"),
     (
