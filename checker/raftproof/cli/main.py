@@ -199,8 +199,14 @@ def build_parser(program: Program, name: str, function: Callable[..., int]) -> C
     return parser
 
 
-OTHER_OPTIONS = {"--nodes": "--servers", "--members": "--servers", "--health": "--down", "--timeout": "--max-seconds"}
-"""Maps nonexistent options that users are likely to try to the option that the error message suggests."""
+OTHER_OPTIONS = {
+    "--nodes": ("--servers",),
+    "--members": ("--servers",),
+    "--health": ("--down",),
+    "--timeout": ("--max-seconds",),
+    "--html": ("--picture", "--save"),
+}
+"""Maps nonexistent options that users are likely to try to the options that the error message may suggest."""
 
 ADAPTER_OPTIONS = {"check": ("--adapter", "--allow"), "explorer": ("--adapter",)}
 """For each command, the options with which it explored another Raft library up to version 0.2.0."""
@@ -212,7 +218,7 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
         known = [name for parameter in parser.params for name in (*parameter.opts, *parameter.secondary_opts)]
         options = [name for name in known if name.startswith("-")]
         advice = f"{parser.program.name} {parser.name} --help lists all options"
-        if (meant := OTHER_OPTIONS.get(error.option_name)) in options:
+        if meant := next((name for name in OTHER_OPTIONS.get(error.option_name, ()) if name in options), None):
             return UsageError(f"unknown option {error.option_name!r}: did you mean {meant!r}?")
         if error.option_name in ADAPTER_OPTIONS.get(str(parser.name), ()):
             return UsageError(

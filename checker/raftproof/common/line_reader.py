@@ -127,6 +127,8 @@ class Lines:
         if line == self.number and self._latest.count("\0") > len(self._latest) // 4:
             # Whatever a parser makes of such a line is not the cause.
             what = "the line is full of NUL bytes, as when UTF-16 is appended to UTF-8: expected text in one encoding"
+        elif line == self.number and ANSI_SEQUENCE.search(self._latest):
+            what += "; the line has colour codes"
         return FormatError(self.name, line, what)
 
 

@@ -109,3 +109,9 @@ def test_a_redirected_input_is_kept() -> None:
     with open("input.html", "rb") as history:
         command = [sys.executable, "-m", "raftproof", "judge", "history", "-", "--json", "input.html"]
         assert subprocess.run(command, stdin=history, capture_output=True, check=False).returncode == 2
+
+
+@pytest.mark.parametrize(("command", "option"), [("history", "--picture"), ("adapter", "--save")])
+def test_html_leads_to_the_option_that_writes_a_page(command: str, option: str, capsys: pytest.CaptureFixture[str]):
+    assert main(["judge", command, "input", "--html", "page.html"]) == 2
+    assert f"did you mean '{option}'" in capsys.readouterr().err

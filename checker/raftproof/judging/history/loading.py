@@ -128,7 +128,7 @@ def read_lines(
         return with_model(history, FORMATS[format].read(lines, history), format, given_model, lines.poll)
     except FormatError as error:
         what = error.what if given_format or not error.line else f"{error.what} (read as --format {format})"
-        if 0 < history.first_skipped_line < error.line:
+        if 0 < history.first_skipped_line <= error.line:
             what += f". The cause may be line {history.first_skipped_line}, which looks like an event but is unreadable"
         raise FormatError(lines.name, error.line, what) from None
 

@@ -80,7 +80,8 @@ def is_jepsen_event(fields: Mapping[str, Any], is_first: bool) -> bool:
     if fields.get("type") == "invoke":
         return "index" in fields or "f" not in fields
     has_result_in_value = fields.get("type") == "ok" and is_read(fields) and "value" in fields
-    return "result" not in fields and (is_first or has_result_in_value)
+    lacks_invocation = is_first and fields.get("type") in ("ok", "fail", "info")
+    return "result" not in fields and (lacks_invocation or has_result_in_value)
 
 
 def is_read(fields: Mapping[str, Any]) -> bool:

@@ -18,7 +18,7 @@ from raftproof.common.line_reader import ANSI_SEQUENCE, INVALID_BYTE, Lines
 from raftproof.judging.history.events import ClientEvent, ClientHistory, EventType
 from raftproof.judging.history.formats.edn import Located, PlainMap, edn_value, first_value, plain_value
 from raftproof.judging.history.formats.jepsen import events_of, with_result
-from raftproof.judging.history.formats.skipped_lines import SkippedLines
+from raftproof.judging.history.formats.skipped_lines import FUNCTION, TYPE, SkippedLines
 from raftproof.judging.history.values import quoted
 
 EVENT = re.compile(
@@ -27,6 +27,9 @@ EVENT = re.compile(
     re.VERBOSE,
 )
 """Matches an event. Its prefix is bounded, so that a long line that repeats a logger's name takes linear time."""
+
+JOINED_EVENT = re.compile(rf"\d(?:\t:{TYPE}\t|\s++:{TYPE}\s++:{FUNCTION}\s)")
+"""Matches a second event in a line, which would otherwise pass for the error of the first one."""
 
 REGISTER_LOG_PREFIX = re.compile(r"INFO\s+jepsen\.util\s+-")
 EVENTS_FOR_PREFIX = 10
@@ -80,6 +83,8 @@ def client_lines(lines: Lines, history: ClientHistory) -> Iterator[re.Match[str]
             continue
         has_events = True
         skipped.pass_event()
+        if ":" in event["rest"] and JOINED_EVENT.search(event["rest"]):
+            skipped.add(line, lines.number, is_fragment=True)
         if event["process"] == ":nemesis":
             history.other_lines += 1
         else:

@@ -174,6 +174,7 @@ def test_an_event_after_a_printed_map_is_noticed(position: int, event: str, tmp_
         (PORCUPINE.replace("{", "\x1b[1m{"), "without colour codes"),
         ("process,type,f,value\n0,invoke,read,\n", "line 2: no event could be read: expected events in EDN"),
         ("0 :invoke :read nil\n0 :ok :read nil\n0,invoke,read\n0 :ok :read 1\n", "line 4: .* The cause may be line 3"),
+        (PORCUPINE.replace(":ok", "\x1b[1m:ok\x1b[0m"), "line 2: .* the line has colour codes"),
         (json_lines(OWN) * 2, "line 4: .* two histories were joined"),
         (json_lines(OWN)[:-3], "line 3: the file ends within this object"),
         (json_lines(OWN).replace('"a"}', '"a"'), "line 2: invalid JSON: expecting ',' delimiter .* 1 line further on"),
@@ -182,11 +183,18 @@ def test_an_event_after_a_printed_map_is_noticed(position: int, event: str, tmp_
             "line 2: invalid JSON: a number has more than 4,300 digits",
         ),
     ],
-    ids=range(8),
+    ids=range(9),
 )
 def test_a_refusal_names_the_cause(text: str, cause: str, tmp_path: Path) -> None:
     with pytest.raises(FormatError, match=cause):
         judge(text, tmp_path)
+
+
+@pytest.mark.parametrize("separator", ["\t", " "])
+@pytest.mark.parametrize("first", ["2 :invoke :read nil ", ":nemesis :info :stop nil"])
+def test_an_event_that_is_joined_to_another_is_noticed(first: str, separator: str, tmp_path: Path) -> None:
+    text = f"0 :invoke :read nil\n0 :ok :read nil\n1 :invoke :read nil\n{first}1 :ok :read 7\n"
+    assert judge(text.replace(" ", separator), tmp_path).verdict == "inconclusive"
 
 
 def test_an_error_in_words_counts_with_spaces_as_with_tabs(tmp_path: Path) -> None:
