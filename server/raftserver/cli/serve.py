@@ -43,14 +43,9 @@ class ServeOptions(OptionsRecord):
     name: str | None = SERVER.option("NAME", "Name of this server. [default: default]")
     data_dir: str | None = SERVER.option("DIR", "Directory for the data. [default: NAME.raftproof]")
     listen_client_urls: str | None = SERVER.option(
-        URLS,
-        "URLs to listen on for clients. [default: http://localhost:2379]",
-        "--listen-client-urls",
-        "--listen-client",
+        URLS, "URLs to listen on for clients. [default: http://localhost:2379]"
     )
-    listen_peer_urls: str | None = SERVER.option(
-        URLS, "URLs to listen on for peers. [default: http://localhost:2380]", "--listen-peer-urls", "--listen-peer"
-    )
+    listen_peer_urls: str | None = SERVER.option(URLS, "URLs to listen on for peers. [default: http://localhost:2380]")
     advertise_client_urls: str | None = SERVER.option(
         URLS, "Client URLs to publish in the member list. [default: same as --listen-client-urls]"
     )

@@ -9,7 +9,10 @@ import asyncio
 import socket
 import ssl
 import weakref
+from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
 from math import inf
 from pathlib import Path
 from time import time
@@ -91,7 +94,8 @@ class RenewingContext(ssl.SSLContext):
         An accepted connection has a `stranger`, which is charged for its input.
         """
         self.reload_if_changed()
-        return SingleUseContext(self.protocol, self._current, connected, stranger, self._warn_expired)
+        new_connection = partial(TlsConnection, connected, stranger, self._warn_expired)
+        return SingleUseContext(self.protocol, self._current, new_connection)
 
     def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
         return self.for_socket(None).wrap_bio(*arguments, **options)
@@ -115,6 +119,7 @@ class RenewingContext(ssl.SSLContext):
                 logger.warning("invalid new TLS files: the old ones stay in use", cert=cert, error=str(error))
 
 
+@dataclass(eq=False)
 class TlsConnection:
     """Stands in for the `ssl.SSLObject` of one connection, so that it can be freed before the event loop drops it.
 
@@ -124,27 +129,20 @@ class TlsConnection:
         expires_at: When the first certificate in the other side's chain expires, in seconds since the epoch.
     """
 
-    def __init__(
-        self,
-        state: ssl.SSLObject,
-        incoming: ssl.MemoryBIO,
-        outgoing: ssl.MemoryBIO,
-        connected: socket.socket | None,
-        stranger: Stranger | None,
-        warn_expired: RateLimitedWarning,
-    ) -> None:
-        self.expires_at = inf
-        self._state: ssl.SSLObject | None = state
-        self._incoming = incoming
-        self._outgoing = outgoing
-        self._connected = connected
-        self._stranger = stranger
-        self._warn_expired = warn_expired
-        self._limit = HandshakeLimit()
-        self._expiry_reason = ""
-        self._has_expired = False
-        if stranger:
-            stranger.free_tls = self.free
+    _connected: socket.socket | None
+    _stranger: Stranger | None
+    _warn_expired: RateLimitedWarning
+    _state: ssl.SSLObject | None
+    _incoming: ssl.MemoryBIO
+    _outgoing: ssl.MemoryBIO
+    _limit: HandshakeLimit = field(default_factory=HandshakeLimit)
+    expires_at: float = inf
+    _expiry_reason: str = ""
+    _has_expired: bool = False
+
+    def __post_init__(self) -> None:
+        if self._stranger:
+            self._stranger.free_tls = self.free
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._live_state(), name)
@@ -276,18 +274,9 @@ class SingleUseContext(ssl.SSLContext):
     new context for each connection, there is never a session to resume. Borrowing avoids parsing the files each time.
     """
 
-    def __init__(
-        self,
-        protocol: Any,
-        loaded: ssl.SSLContext,
-        connected: socket.socket | None,
-        stranger: Stranger | None,
-        warn_expired: RateLimitedWarning,
-    ) -> None:
+    def __init__(self, protocol: Any, loaded: ssl.SSLContext, new_connection: Callable[..., TlsConnection]) -> None:
         self._loaded = loaded
-        self._connected = connected
-        self._stranger = stranger
-        self._warn_expired = warn_expired
+        self._new_connection = new_connection
         self.minimum_version = loaded.minimum_version
         self.verify_mode = loaded.verify_mode
         self.verify_flags = loaded.verify_flags
@@ -299,7 +288,7 @@ class SingleUseContext(ssl.SSLContext):
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *arguments: Any, **options: Any) -> Any:
         state = super().wrap_bio(incoming, outgoing, *arguments, **options)
         state.context = self._loaded
-        return TlsConnection(state, incoming, outgoing, self._connected, self._stranger, self._warn_expired)
+        return self._new_connection(state, incoming, outgoing)
 
 
 def seconds_until_expiry(writer: asyncio.StreamWriter) -> float:

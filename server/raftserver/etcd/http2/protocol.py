@@ -341,8 +341,8 @@ class Http2Protocol:
     def _on_headers(self, flags: int, id: int, payload: bytes) -> Http2Event | None:
         if flags & (h2.PADDED | h2.WITH_PRIORITY):
             start = 1 if flags & h2.PADDED else 0  # after the length of the padding
-            if flags & h2.WITH_PRIORITY and h2.uint31(payload[start : start + 4]) == id:
-                raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, f"stream {id} depends on itself")
+            if flags & h2.WITH_PRIORITY:
+                self._on_priority(flags, id, payload[start:])
             payload = h2.unpadded(flags, payload)
         if flags & h2.END_HEADERS:
             return self._take_headers(flags, id, payload)

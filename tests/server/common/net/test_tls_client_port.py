@@ -15,7 +15,7 @@ from websockets.exceptions import ConnectionClosed
 from raftserver.common.net import tls
 from raftserver.common.net.tls import TlsFiles
 from raftserver.etcd.proto import rpc_pb2 as rpc
-from tests.server.certificates import Authority
+from tests.server.certificates import AUTHORITY_EXTENSIONS, Authority
 from tests.server.common.net.tls_faults import CLIENT_REFUSALS, EXPIRED, SOON, Certificates, Date, Logs, Run, install
 from tests.server.etcd.api_server import eventually, served
 from tests.server.etcd.wire.test_client_port import post, talk
@@ -249,6 +249,28 @@ def test_an_intermediate_authority_admits_only_what_it_has_signed(
                 assert "unknown ca" in await Client(one.port, context_of(stranger, version)).put()
 
     run(scenario())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("extensions", "problem"),
+    [("", None), (f"{AUTHORITY_EXTENSIONS}\nissuerAltName=DER:05:00", "is malformed")],
+    ids=["version 1", "malformed"],
+)
+def test_unusual_roots(extensions: str, problem: str | None, run: Run, logs: Logs, tmp_path: Path) -> None:
+    root = Authority(tmp_path, "root", extensions=extensions or AUTHORITY_EXTENSIONS)
+    if not extensions:
+        root.openssl("x509", "-req", "-in", "request", "-key", "root.key", "-out", "root.crt")
+    server = Authority(tmp_path).issue("server")
+    client = root.issue("client")._replace(trusted_ca=server.trusted_ca)
+
+    async def scenario() -> None:
+        async with served(server._replace(trusted_ca=root.cert)) as one:
+            assert (await Client(one.port, context_of(client)).put() == OK) == (problem is None)
+            await eventually(lambda: not len(one.server._connections))
+
+    run(scenario())
+    assert [problem in line["error"] for line in logs.warnings()] == ([True] if problem else [])
 
 
 def test_an_intermediate_authority_is_trusted_only_until_it_expires(
