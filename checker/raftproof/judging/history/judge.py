@@ -69,7 +69,7 @@ MAX_CONFIGURATIONS = 2_000_000
 MAX_EXPLANATION_STEPS = 500_000
 """The budget of search steps for finding the first impossible event. Shrinking gets the same budget again."""
 
-MAX_PROBING_STEPS = 50_000
+MAX_PROBING_STEPS = 20_000
 """The budget of search steps for finding all values that were legal just before the impossible event."""
 
 QUICK_PROBING_STEPS = 1_000

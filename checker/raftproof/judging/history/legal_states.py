@@ -25,7 +25,10 @@ from raftproof.judging.history.values import distinct
 
 MAX_LISTED_STATES = 10
 
-MAX_EXAMPLES = 3
+MAX_EXAMPLES = 5
+
+MIN_STEPS_PER_CALL = 2
+"""The search is not begun with fewer steps than this for each operation, because it would hardly ever finish."""
 
 PROBE = object()
 """The result that marks the probe."""
@@ -91,7 +94,7 @@ def find_legal_states(
         *(other for other in cut(impossible.part.calls, impossible.position) if other.number != call.number),
     ]
     texts = set(examples_of(impossible, model))
-    if len(calls) < max_steps:
+    if len(texts) <= MAX_LISTED_STATES and MIN_STEPS_PER_CALL * len(calls) < max_steps:
         search = ProbingSearch(sorted(calls, key=lambda other: other.invoked), ModelSteps(ProbedModel(model)), budget)
         with suppress(LimitError):
             for text in search.probed_states(max_steps):

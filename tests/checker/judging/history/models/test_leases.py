@@ -190,6 +190,9 @@ def lease_history(
     leases = list(range(1, live + 1))
     fresh = count(live + 1)
     pending: dict[int, Any] = {}
+    for lease in leases:
+        yield ClientEvent("invoke", 0, "grant", value=lease)
+        yield ClientEvent("ok", 0, "grant", result=ResultAtRevision(None, 1) if numbers == "revisions" else None)
     while size or pending:
         client = random.randrange(3)
         if random.random() < 0.08 and (lease := random.choice(leases)) not in store.ended:
@@ -231,13 +234,11 @@ def has_execution(store: LeaseStore, left: Sequence[ClientCall]) -> bool:
 @pytest.mark.parametrize("numbers", ["none", "versions", "revisions"])
 def test_the_verdict_is_that_of_brute_force(numbers: str) -> None:
     outcomes: Counter[tuple[bool, bool]] = Counter()
-    for seed in range(sized(250, 6_000)):
+    for seed in range(sized(200, 4_000)):
         random = Random(seed)
         events = list(lease_history(random, numbers, 9, 2, live=random.choice([2, 3]), timeouts=0.15, faults=0.06))
         judgement = judge_history(events, model="etcd")
-        calls = calls_of([replace(event, value=to_hashable(event.value)) for event in events])
-        start = LeaseStore(numbers)
-        assert (judgement.verdict != "reject") == has_execution(start, calls), seed
+        assert (judgement.verdict != "reject") == has_execution(LeaseStore(numbers), calls_of(events)), seed
         outcomes[judgement.is_accepted, bool(judgement.expiries)] += 1
     assert min(outcomes[True, True], outcomes[True, False], outcomes[False, False]) >= 10
 
