@@ -8,7 +8,7 @@ same types and the same contents at every depth.
 import enum
 import operator
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from dataclasses import is_dataclass
@@ -48,6 +48,9 @@ class KnownValues:
         if after == before:
             require_identical(self._noun, before, after)
         return self.add(after)
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self._first)
 
     def clear(self) -> None:
         self._first.clear()

@@ -11,7 +11,7 @@ from raftproof.common.argument_checks import require_type, signature_of
 from raftproof.common.errors import ModelError
 from raftproof.model.clock import Clock
 from raftproof.model.discarded_steps import refuse_discarded_steps
-from raftproof.model.process import Process, Step, Value
+from raftproof.model.process import Process, Send, Step, Value
 
 
 class Network(enum.StrEnum):
@@ -199,6 +199,28 @@ class WholeStepLabels(LabelledConstraint):
 def labelled(constraint: ActionConstraint) -> LabelledConstraint:
     """Return any constraint as a `LabelledConstraint`, so that the engines need to support only that interface."""
     return constraint if isinstance(constraint, LabelledConstraint) else WholeStepLabels(constraint)
+
+
+class DeclaredTypes(NamedTuple):
+    """The types of a process's values under any bounds, as annotations. The process must enforce them.
+
+    A class of processes may declare them in its attribute `declared_types`, which its subclasses do not inherit.
+
+    Attributes:
+        state: The state of a process.
+        input: The input of a step, including deliveries.
+        message: A message.
+        output: An item of `Step.outputs`.
+        pid_fields: The names of the fields that contain pids.
+        send: An item of `Step.sends`.
+    """
+
+    state: Any
+    input: Any
+    message: Any
+    output: Any
+    pid_fields: frozenset[str]
+    send: Any = Send
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,7 @@ from typing import Any
 
 from raftproof.checking.engine.audit.determinism import verify_deterministic
 from raftproof.checking.engine.audit.hidden_state import Variables
+from raftproof.checking.engine.audit.predicates.mistakes import refuse_declared_mistakes, refuse_observed_mistakes
 from raftproof.checking.engine.audit.unused_inputs import Usage
 from raftproof.checking.engine.counterexamples import counterexample, explained
 from raftproof.checking.engine.fair_loss import FairLossGraph
@@ -96,6 +97,7 @@ def check(
     Raises:
         UsageError: An argument is invalid, or the mode cannot decide one of the properties.
         ModelError: The model returns invalid values, is not deterministic, or violates the symmetry that it declares.
+            Or a predicate tests for a class or a name that can never occur where it looks.
 
     Examples:
         >>> from raftproof import Step, System, always
@@ -151,6 +153,7 @@ def run_check(
     properties = _with_reachability(properties)
     if mode is not None:
         mode = known_name("mode", mode, MODES)
+    refuse_declared_mistakes(properties, system)
     options = SearchOptions(SearchLimits(**limits), progress, symmetry, workers)
     attempts = [SearchAttempt("tour", system, options)] if tour else attempts_for(system, properties, mode, options)
     if first_attempt:
@@ -255,6 +258,11 @@ def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) 
     # A wrong `permute` can only hide states: a counterexample is real in any case.
     if engine.uses_symmetry and semantics.system.audit and engine.visited_all and not engine.counterexample:
         engine.verify_symmetry()
+    # A counterexample to safety shows what the predicate has seen, whereas a goal that is never reached does not.
+    kinds = {checked.name: checked.kind for checked in engine.monitor.properties}
+    kind = engine.counterexample and kinds.get(engine.counterexample.violated, PropertyKind.ALWAYS)
+    if engine.visited_all and not engine.give_up_reason and kind is not PropertyKind.ALWAYS:
+        refuse_observed_mistakes(engine.monitor.properties, semantics, lambda: engine.answers().actions)
 
 
 def _check_start(engine: Engine) -> None:

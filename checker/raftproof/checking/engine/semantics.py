@@ -120,6 +120,18 @@ class Semantics:
         to, sender, message = envelope
         self._messages[self.same_process[to], self.same_process[sender]].add(message)
 
+    def known_states(self) -> list[Value]:
+        """Return the process states that have occurred since the caches were last cleared."""
+        return [state for known in self._states.values() for state in known]
+
+    def known_inputs(self) -> list[Value]:
+        """Like `known_states`, for the inputs other than deliveries."""
+        return [input for known in self._inputs.values() for input in known]
+
+    def known_messages(self) -> list[Value]:
+        """Like `known_states`, for the messages."""
+        return [message for known in self._messages.values() for message in known]
+
     @property
     def initial_messages(self) -> list[Envelope]:
         messages: list[Envelope] = []

@@ -8,6 +8,7 @@ from typing import Any
 from msgspec import structs
 
 from raftproof.checking.engine import Counterexample, Event
+from raftproof.checking.engine.audit.predicates.mistakes import refuse_declared_mistakes
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.explorer.behaviour_cache import MAX_SHOWN_STEPS, BehaviourCache, Excerpt
 from raftproof.checking.explorer.url_replay import Cursor, SteppingSemantics
@@ -34,6 +35,7 @@ class Explorer:
     title = "Explore a system"
 
     def __init__(self, system: System, properties: Sequence[Property], narrator: Narrator | None = None) -> None:
+        refuse_declared_mistakes(properties, system)
         variables = variables_of(system)
         self._system = system
         self._starts = variables.starts if variables and variables.starts[1:] else ()

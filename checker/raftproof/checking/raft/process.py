@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from functools import cache, lru_cache
 from itertools import product
 from types import FunctionType, UnionType
-from typing import Any, get_args
+from typing import Any, Literal, get_args
 
 import msgspec
 from msgspec.structs import replace
@@ -20,7 +20,8 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.model import DEFER, Deferral, Deliver, Send, Step
+from raftproof.model import DEFER, START, Deferral, Deliver, Send, Step
+from raftproof.model.system import DeclaredTypes
 from raftspec.quorum import majority
 
 
@@ -96,6 +97,16 @@ ModelInput = core.Input | Crash | NondeterministicChoice | ExtraRequest
 
 NOT_OF_THE_CORE = Crash | NondeterministicChoice | ExtraRequest
 
+RAFT_TYPES = DeclaredTypes(
+    state=ModelNode,
+    # A step property of any model may test for START, although no server of Raft sends anything at its start.
+    input=(Deliver, *(kind for kind in get_args(ModelInput) if kind is not core.Receive), Literal[START]),
+    message=core.Message,
+    output=core.Output | Lost | WrongAnswer,
+    pid_fields=frozenset({"id", "voted_for", "leader_id", "sender", "to", "target", "votes_granted", "voters"}),
+)
+"""What a predicate can see of a server. `require_types` ensures that the rules return nothing else."""
+
 KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membership.LEARNER)
 
 OUTPUTS = get_args(core.Output)  # a tuple is much faster to hash than the union
@@ -113,6 +124,8 @@ class RaftProcess:
     This object stores no server state, so several servers can share it. It never handles a message that arrives over a
     link in `cut`. That is only an optimisation, so the system's constraint must also forbid these deliveries.
     """
+
+    declared_types = RAFT_TYPES
 
     _idle_outputs: tuple[tuple[core.Output, ...], ...] = ((), (core.RefuseNoLeader(),))
     """The outputs that do not count as an effect. No built-in property needs refusals, and they would add states."""
@@ -320,6 +333,7 @@ class RaftProcess:
 class ProcessWithRefusals(RaftProcess):
     """A server whose refusals of requests are steps too, so that a user's step property sees them."""
 
+    declared_types = RAFT_TYPES
     _idle_outputs = ((),)
 
 

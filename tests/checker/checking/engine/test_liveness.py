@@ -147,7 +147,7 @@ class Moves:
         ([Moves("ab", "ba"), Moves("az")], eventually("p", "z".__eq__), "HOLDS"),
         ([Moves("ab", "ba", "az")], eventually("p", "z".__eq__), "Steps 1 to 2 repeat forever"),
         ([Moves("az")], eventually("p", "z".__eq__, unfair="az".__eq__), "Nothing more happens"),
-        ([Moves("az")], eventually("p", "Z".__eq__), "is it misspelt?"),
+        ([Moves("az")], eventually("p", "y".__eq__), "is it misspelt?"),
         ([Moves("ab", "bz", "za")], leads_to("p", "b".__eq__, "z".__eq__), "HOLDS"),
         ([Moves("ab"), Moves("az")], leads_to("p", "b".__eq__, "z".__eq__), "VIOLATED"),
         ([Moves("az", "zb")], leads_to("p", "b".__eq__, "z".__eq__), "VIOLATED"),

@@ -12,6 +12,7 @@ from typing import Any, Literal, NamedTuple
 
 from raftproof.checking.engine.audit.determinism import MIN_CALLS, remembered, verify_deterministic
 from raftproof.checking.engine.audit.hidden_state import Variables
+from raftproof.checking.engine.audit.predicates.mistakes import refuse_declared_mistakes, refuse_observed_mistakes
 from raftproof.checking.engine.counterexamples import counterexample, explained
 from raftproof.checking.engine.execution import MAX_CACHED, Execution
 from raftproof.checking.engine.property_monitor import Monitor, require_distinct_names
@@ -206,7 +207,8 @@ def simulate(
 
     Raises:
         UsageError: An argument is invalid, or a property can only be checked by exploring all states.
-        ModelError: The model returns invalid values, or was found not to be deterministic.
+        ModelError: The model returns invalid values, or was found not to be deterministic. Or a predicate tests for a
+            class or a name that can never occur where it looks.
 
     Examples:
         >>> from raftproof import Step, System, always
@@ -219,11 +221,13 @@ def simulate(
         ['up', 'up', 'up']
     """
     refuse_unless_valid(properties, seed, steps, walks)
+    refuse_declared_mistakes(properties, system)
     simulator = Simulator(system, properties, faults or Faults(), rates or {}, measure)
     budget = Budget(SearchLimits(max_seconds=max_seconds), progress)
     try:
         simulator.run(seed, steps, walks, budget, record)
         simulator.verify_deterministic(MIN_CALLS)
+        simulator.verify_predicates()
     except KeyboardInterrupt:
         simulator.limit = INTERRUPTED
     except RuntimeError:  # the violation could not be reproduced
@@ -382,6 +386,11 @@ class Simulator:
         """Repeat the cached calls, at most `max_calls` of each function. Raises ModelError."""
         answers = remembered(self._semantics).first(max_calls)
         verify_deterministic(self._semantics, answers, self._variables)
+
+    def verify_predicates(self) -> None:
+        """Raise ModelError if no walk has found a violation, but a predicate tests for what cannot occur."""
+        if self.counterexample is None:
+            refuse_observed_mistakes(self._properties, self._semantics)
 
     def _take_steps(self, walk: RandomWalk, steps: int, walks_left: int, budget: Budget) -> None:
         while len(walk.events) < steps and walk.broken is None and not walk.is_at_its_end:

@@ -5,12 +5,13 @@ property that confused them would hold whatever the servers do.
 """
 
 from dataclasses import replace
-from typing import Any
+from typing import Any, Literal
 
 from msgspec import Struct
 
 from raftimpl.core import types as core
-from raftproof.checking.raft.process import ModelNode, core_input
+from raftproof.checking.engine.audit.predicates.mistakes import declared_arguments, refuse_mistakes
+from raftproof.checking.raft.process import RAFT_TYPES, ModelNode, core_input
 from raftproof.common.errors import ModelError
 from raftproof.model import Deliver, Property, Send, Step
 
@@ -34,6 +35,12 @@ class SentMessage(Send):
     __hash__ = Send.__hash__
 
 
+# Only an instance of `SentMessage` shows that it passes for a `core.Send`. `Literal` would unpack a bare tuple.
+SENT = (SentMessage, Literal[(SentMessage(0, None),)])
+
+CORE_TYPES = RAFT_TYPES._replace(input=(core.Receive, RAFT_TYPES.input), send=SENT)
+
+
 class UnknownDelivery(Struct, frozen=True):
     """A delivery whose class no property can know."""
 
@@ -46,7 +53,10 @@ def with_core_classes(checked: Property) -> Property:
 
     Version 0.1.0 passed a `Deliver` instead, and a property that tests for that class must not begin to hold. Such a
     property reveals itself by telling a `Deliver` from an object of an unknown class, and then keeps its old answer.
+
+    Raises ModelError if the predicate tests for something that it can never see.
     """
+    refuse_mistakes([checked], declared_arguments(CORE_TYPES))
 
     def as_seen(before: ModelNode, input: Any, step: Step) -> tuple[ModelNode, Any, Step]:
         return before, core_input(before, input), step._replace(sends=tuple(SentMessage(*sent) for sent in step.sends))

@@ -1,0 +1,184 @@
+"""In a user's own model, a test that never succeeds is an error only if the model shows that it is a mistake."""
+
+import enum
+from dataclasses import dataclass, make_dataclass
+from pathlib import Path
+from typing import Any, Literal, NamedTuple
+
+import pytest
+
+from raftproof import (
+    START,
+    Deliver,
+    ModelError,
+    Property,
+    Send,
+    Step,
+    System,
+    always,
+    always_step,
+    check,
+    eventually,
+    shared_variables,
+    simulate,
+    sometimes,
+)
+from raftproof.cli.main import main
+
+
+class Mode(enum.Enum):
+    IDLE = enum.auto()
+    ACTIVE = enum.auto()
+    BROKEN = enum.auto()
+
+
+@dataclass(frozen=True)
+class Ping:
+    number: int
+
+
+@dataclass(frozen=True)
+class Abort:
+    number: str
+
+
+class Node(NamedTuple):
+    mode: Mode = Mode.IDLE
+    color: Literal["red", "green"] = "red"
+    peer: int | None = None
+    phase: str = "start"
+    wrongly_annotated: int = "text"  # type: ignore[assignment]
+    anything: Any = Mode.IDLE
+    owner: Any = 0
+
+
+OtherPing = make_dataclass("Ping", ["number"], frozen=True)
+
+
+class Pinger:
+    """Two of these greet each other. Only with `faults` can they fail."""
+
+    def __init__(self, faults: bool = False) -> None:
+        self.faults = faults
+
+    def initial(self, pid: int) -> Step:
+        return Step(Node(), (Send(1 - pid, Ping(1)), Send(1 - pid, "stop"), Send(1 - pid, ("ack", pid))))
+
+    def inputs(self, node: Node) -> list[str]:
+        return ["wake", "stop"] if self.faults else ["wake"]
+
+    def step(self, node: Node, input: Any) -> Step | None:
+        if input == "wake":
+            return Step(node._replace(mode=Mode.ACTIVE), outputs=("awake",))
+        if input == "stop":
+            return Step(node._replace(phase="Ready", color="blue"), (Send(0, Abort("all")),))  # type: ignore[arg-type]
+        return Step(node._replace(peer=input.sender, phase="ready")) if isinstance(input.message, Ping) else None
+
+
+SYSTEM = System([Pinger()] * 2)
+
+
+def never(expression: str) -> Property:
+    names = globals() | {"START": START, "Deliver": Deliver}
+    if "node" in expression:
+        return always("P", eval(f"lambda node: not ({expression})", names))
+    return always_step("P", eval(f"lambda before, input, step: not ({expression})", names))
+
+
+MISTAKES = {
+    "isinstance(input, Ping)": "test input.message instead",
+    "input == Ping(1)": "test input.message instead",
+    "isinstance(input, Deliver) and isinstance(input.message, OtherPing)": "expected tests.",
+    "isinstance(input, Deliver) and input.message == Ping": "equals the class",
+    "isinstance(input, Deliver) and input.sender == 'p0'": "expected the number 0",
+    "input == Deliver(0, ('ACK', 0))": "expected 'ack'",
+    "input == 'Wake'": "expected 'wake'",
+    "'Awake' in step.outputs": "expected 'awake'",
+    "any(isinstance(sent, Ping) for sent in step.sends)": "test step.sends[...].message instead",
+    "any(sent.to == 'p1' for sent in step.sends)": "expected the number 1",
+    "any(isinstance(output, Send) for output in step.outputs)": "are in step.sends",
+    "node.mode == 'broken'": "expected Mode.BROKEN",
+    "node.mode == 3": "expected Mode.IDLE, Mode.ACTIVE or Mode.BROKEN",
+    "node.anything == 'broken'": "expected Mode.BROKEN",
+    "node.color == 'grean'": "expected 'red' or 'green'",
+    "node.peer == 'p1'": "expected the number 1",
+    "node.owner == 'p1'": "expected the number 1",
+    "node.phase == 'START'": "expected 'start'",
+}
+
+CORRECT = [
+    "node.phase == 'error'",
+    "node.phase == 'Ready'",
+    "node.color in ('green', 'blue')",
+    "node.mode is Mode.BROKEN",
+    "node.peer == 4",
+    "node.wrongly_annotated == 'other text'",
+    "node.anything == 'error'",
+    "node == 'crashed'",
+    "input == 'stop'",
+    "input == 'crash'",
+    "input is START and not step.sends",
+    "isinstance(input, Deliver) and isinstance(input.message, Abort) and input.message.number == 'p1'",
+    "input == Deliver(0, ('nack', 'p0'))",
+    "hasattr(input, 'message') and getattr(input.message, 'number', 0) == 'all'",
+    "'failed' in step.outputs",
+]
+
+
+@pytest.mark.parametrize(("expression", "correction"), MISTAKES.items())
+def test_a_mistake_is_refused_with_its_correction(expression: str, correction: str) -> None:
+    for run in (check, lambda *arguments: simulate(*arguments, seed=1, walks=3, steps=30)):
+        with pytest.raises(ModelError, match="which is never true") as refusal:
+            run(SYSTEM, [never(expression)])
+        assert correction in str(refusal.value)
+
+
+@pytest.mark.parametrize("expression", CORRECT)
+def test_a_test_that_could_succeed_still_holds(expression: str) -> None:
+    assert check(SYSTEM, [never(expression)]).verdict == "holds"
+    assert simulate(SYSTEM, [never(expression)], seed=1, walks=1, steps=3).verdict == "not violated"
+
+
+@pytest.mark.parametrize("expression", ["node.phase == 'Ready'", "node.color == 'blue'", "input == 'stop'"])
+def test_other_bounds_do_make_such_a_test_succeed(expression: str) -> None:
+    assert check(System([Pinger(faults=True)] * 2), [never(expression)]).verdict == "violated"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", ["reference", "bfs", "abstraction"])
+def test_every_mode_refuses_the_same_predicates(mode: Any) -> None:
+    for expression in MISTAKES:
+        with pytest.raises(ModelError, match="which is never true"):
+            check(SYSTEM, [never(expression)], mode=mode)
+    for expression in CORRECT:
+        assert check(SYSTEM, [never(expression)], mode=mode).verdict == "holds"
+
+
+@pytest.mark.parametrize("mode", ["variables", "reference"])
+@pytest.mark.parametrize(
+    "checked",
+    [
+        always("P", lambda light: light != "On"),
+        always_step("P", lambda before, action, step: action != "Switch_on"),
+        sometimes("P", lambda light: light == "On"),
+        eventually("P", lambda light: light == "On"),
+        eventually("P", lambda light: light == "on", unfair=lambda action: action == "switch-on"),
+    ],
+)
+def test_shared_variables(checked: Property, mode: Any) -> None:
+    with pytest.raises(ModelError, match=r"expected '(switch )?on'"):
+        check(shared_variables("off", {"switch on": lambda light: "on"}), [checked], mode=mode)
+
+
+MODEL = """from raftproof import always, shared_variables
+SYSTEM = shared_variables("off", {"switch": lambda light: "on"})
+PROPERTIES = [always("Dark", lambda light: light != "ON")]
+"""
+
+
+@pytest.mark.parametrize("command", ["check", "simulate"])
+def test_the_command_line_gives_one_line(command: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "light.py").write_text(MODEL)
+    assert main([command, str(tmp_path / "light.py")]) == 2
+    error = " ".join(capsys.readouterr().err.split())
+    assert "light.py:3: the predicate of 'Dark' tests whether state equals 'ON', which is never true" in error
