@@ -189,6 +189,19 @@ def nests_forever(step: Any) -> Any:
     return pair
 
 
+def by_role(nodes: Any) -> dict[str, list[Any]]:
+    groups: dict[str, list[Any]] = {}
+    for node in nodes:
+        groups.setdefault(node.server.role, []).append(node)
+    return groups
+
+
+def with_total(nodes: Any) -> dict[str, list[Any]]:
+    groups = by_role(nodes)
+    groups["all"] = list(nodes)
+    return groups
+
+
 def has_role(node: Any, role: Any) -> bool:
     if isinstance(role, str):
         return bool(node.server.role == role)
@@ -234,7 +247,7 @@ MISTAKES = {
     "issubclass(type(input), core.AppendEntries)": "test input.message instead",
     "type(input).__name__ == 'AppendEntries'": "test input.message instead",
     "type(input.message).__name__ == 'VoteRequest'": "expected RequestVote, ",
-    "hasattr(input, 'vote_granted')": "test input.message instead",
+    "hasattr(input, 'vote_granted') and input.message.vote_granted": "test input.message instead",
     "input == core.RequestVote(before.server.current_term, 0, 0)": "test input.message instead",
     "input == core.ElectionTimeout": "use isinstance",
     "input == 'crash'": "expected raftproof.checking.raft.process.Crash",
@@ -272,6 +285,10 @@ MISTAKES = {
     "(node.server.role, node.server.current_term) == ('Leader', 1)": "expected Role.LEADER",
     "{'Leader': True}.get(node.server.role)": "expected Role.LEADER",
     "operator.eq(ROLE_OF(node), LEADER)": "expected Role.LEADER",
+    "f'{node.server.role}' == 'leader'": "'Role.LEADER'",
+    "'Leader' in str(node.server.role)": "'Role.LEADER'",
+    "node.server.role.startswith('Lead')": "Role.LEADER ('leader')",
+    "'Leader' in by_role(nodes)": "expected Role.LEADER",
     "has_a_capital(node)": "expected Role.LEADER",
     "has_role(node, LEADER)": "expected Role.LEADER",
     "matches_roles(a, b)": "expected Role.LEADER",
@@ -288,6 +305,7 @@ MISTAKES = {
     "node.disk.voted_for == '1'": "expected the number 1",
     "node.server.voted_for == -1": "expected a process number from 0 or None",
     "node.server.leader_id == f's{node.server.id}'": "expected a process number",
+    "node.server.leader_id == 's' + str(node.server.id)": "expected a process number",
     "node.server.leader_id == node.server": "expected a process number",
     "'s1' in node.server.votes_granted": "expected the number 1",
     "node.server.votes_granted == {'s0', 's1'}": "expected the number",
@@ -314,6 +332,8 @@ CORRECT = [
     "node.server.voted_for == 4",
     "node.server.role == 'pre-candidate'",
     "any(entry.command == b'error' for entry in whole(node.server.log))",
+    "node.server.role.startswith('pre') or 'PRE' in str(node.server.role)",
+    "'pre-candidate' in by_role(nodes) or 'all' not in with_total(nodes)",
     "node.server.commit_index == -1",
     "node.server.log is None",
     "node.server.current_term == 2.0",
@@ -322,6 +342,7 @@ CORRECT = [
     "(2, 7) in history.elected",
     # These accompany the right test, or are parts of general code.
     "node.server.role in ('pre-candidate', 'PRE_CANDIDATE')",
+    "(node.role if hasattr(node, 'role') else node.server.role) == 'pre-candidate'",
     "not isinstance(node.applied, (list, tuple))",
     "any(isinstance(o, (core.Send, raftproof.Send)) and o.to == 9 for o in step.outputs)",
     "is_anywhere(core.TimeoutNow)(input, step)",

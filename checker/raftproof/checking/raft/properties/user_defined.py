@@ -1,7 +1,7 @@
 """Show a user's step property the same classes of inputs and outputs as `Raft.step`.
 
-The model has its own classes for deliveries and sent messages. A test for the wrong class is always false, so a
-property that confused them would hold whatever the servers do.
+The model has its own classes for deliveries and sent messages. Users know the classes of the core, so a test for
+those must work, and a test for any class that can never occur is refused.
 """
 
 from dataclasses import replace

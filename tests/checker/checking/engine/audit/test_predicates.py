@@ -117,6 +117,7 @@ CORRECT = [
     "node == 'crashed'",
     "input == 'stop'",
     "input == 'crash'",
+    "input == ('crash', 0)",
     "input is START and not step.sends",
     "isinstance(input, Deliver) and isinstance(input.message, Abort) and input.message.number == 'p1'",
     "input == Deliver(0, ('nack', 'p0'))",

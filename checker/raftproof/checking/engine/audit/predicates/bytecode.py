@@ -443,6 +443,12 @@ class Frame:
         self._operands(instruction)
         self._stack.append(record(str, ()))
 
+    def _format_value(self, instruction: dis.Instruction) -> None:
+        operands = self._operands(instruction)
+        self._stack.append(record(str, ()) if instruction.arg else self._at(instruction).text_of(*operands))
+
+    _format_simple = _format_value
+
     def _build_slice(self, instruction: dis.Instruction) -> None:
         self._operands(instruction)
         self._stack.append(SLICE)
@@ -492,6 +498,10 @@ class Frame:
 
     def _binary_subscr(self, instruction: dis.Instruction) -> None:
         self._stack.append(self._at(instruction).subscript(*self._pop(2)))
+
+    def _store_subscr(self, instruction: dis.Instruction) -> None:
+        value, collection, index = self._pop(3)
+        self._at(instruction).store(collection, index, value)
 
     def _binary_op(self, instruction: dis.Instruction) -> None:
         self._stack.append(self._at(instruction).binary(instruction.argrepr, *self._pop(2)))

@@ -73,10 +73,21 @@ class Operations(Comparisons):
             self.contains(collection, index)
         return item(collection, only_constant(index))
 
+    def store(self, collection: Value, index: Value, value: Value) -> None:
+        """Execute `collection[index] = value`."""
+        for bag in collection:
+            if isinstance(bag, Bag) and bag.values:
+                bag.add(index)
+                bag.values.add(value)
+            else:
+                forget((bag, *value))
+
     def binary(self, symbol: str, one: Value, other: Value) -> Value:
         """Apply a binary operator to classes or collections. The result for any other operands is unknown."""
         if symbol == "[]":
             return self.subscript(one, other)
+        if symbol in ("+", "%") and is_collection(one, (str,)) and len(one) == 1:
+            return record(str, ())
         if symbol == "|" and all(isinstance(only_constant(side), type | UnionType) for side in (one, other)):
             return record(tuple, [one, other])  # to `isinstance`, it is the same as a union
         if symbol == "|" and is_collection(one, (tuple,)):
@@ -157,27 +168,31 @@ class Operations(Comparisons):
 
     def _call_method(self, owner: Any, name: str, arguments: Sequence[Value]) -> Value:
         this = (owner,)
-        values = values_of(owner)
+        if name in TESTING_METHODS and len(arguments) == 1:
+            TESTING_METHODS[name](self, this, *arguments)
+            return UNKNOWN
+        if (values := values_of(owner)) is not None:
+            return self._call_on_mapping(this, values, name, arguments)
+        if name in ("append", "add", "extend", "update") and len(arguments) == 1 and isinstance(owner, Bag):
+            owner.add(arguments[0] if name in ("append", "add") else items(arguments[0]))
+            return UNKNOWN
+        if isinstance(owner, DeclaredPlace):
+            return of_place(owner.result_of_method(name))
+        is_text = name == "format" and is_collection(this, (str,))
+        return record(str, ()) if is_text else self._call_unknown([this, *arguments])
+
+    def _call_on_mapping(self, mapping: Value, values: Value, name: str, arguments: Sequence[Value]) -> Value:
         match name, arguments:
-            case "count" | "index" | "__contains__", [element]:
-                self.contains(this, element)
-            case "__eq__" | "__ne__", [other]:
-                self.equals(this, other)
-            case "issubset" | "issuperset" | "isdisjoint" | "intersection", [other]:
-                self.overlaps(this, other)
-            case "get", [key, *default] if values is not None:
-                self.looks_up(this, key)
+            case "get", [key, *default]:
+                self.looks_up(mapping, key)
                 return join(values, *(default or [NONE]))
-            case "keys" | "values" | "items", [] if values is not None:
-                pairs = record(tuple, [items(this), values])
-                return self.collection({"keys": items(this), "values": values, "items": pairs}[name])
-            case "append" | "add" | "extend" | "update", [added] if isinstance(owner, Bag) and values is None:
-                owner.add(added if name in ("append", "add") else items(added))
-            case _ if isinstance(owner, DeclaredPlace):
-                return of_place(owner.result_of_method(name))
-            case _:
-                return self._call_unknown([this, *arguments])
-        return UNKNOWN
+            case "setdefault", [key, default]:
+                self.store(mapping, key, default)
+                return join(values, default)
+            case "keys" | "values" | "items", []:
+                pairs = record(tuple, [items(mapping), values])
+                return self.collection({"keys": items(mapping), "values": values, "items": pairs}[name])
+        return self._call_unknown([mapping, *arguments])
 
     # Standard functions
 
@@ -225,6 +240,14 @@ def counter(operations: Operations, iterable: Value) -> Value:
     counts.values.add(UNKNOWN)
     return (counts,)
 
+
+TESTING_METHODS: dict[str, Callable[[Operations, Value, Value], object]] = {
+    **dict.fromkeys(("count", "index", "__contains__"), Operations.contains),
+    **dict.fromkeys(("__eq__", "__ne__"), Operations.equals),
+    **dict.fromkeys(("startswith", "endswith"), Operations.has_substring),
+    **dict.fromkeys(("issubset", "issuperset", "isdisjoint", "intersection"), Operations.overlaps),
+}
+"""The methods that compare their object with their argument."""
 
 SEVERAL = range(1, 10)
 

@@ -10,6 +10,7 @@ from raftproof.checking.engine.audit.predicates.questions import (
     Equals,
     EqualsInstance,
     HasAttribute,
+    HasSubstring,
     HasTypeName,
     IsInstance,
     Question,
@@ -81,14 +82,22 @@ class Comparisons:
         return self._ask(subject, IsInstance(kind), variable) if isinstance(kind, type) else UNKNOWN
 
     def has_attribute(self, subject: Value, name: Value) -> Value:
-        if isinstance(only_constant(name), str):
-            self._ask(subject, HasAttribute(name[0].value), name[0].variable)
-        return UNKNOWN
+        if not isinstance(only_constant(name), str):
+            return UNKNOWN
+        return self._ask(subject, HasAttribute(name[0].value), name[0].variable)
 
     def contains(self, collection: Value, element: Value) -> Value:
+        if has_only_constants(collection):
+            return self.has_substring(collection, element)
         members = tuple(member for part in collection for member in items_of(part))
         result = self.equals(element, members)
         return FALSE if result == FALSE else UNKNOWN
+
+    def has_substring(self, text: Value, part: Value) -> Value:
+        """Test a value such as a role for a part of its name."""
+        if not has_only_constants(text) or type(only_constant(part)) is not str:
+            return UNKNOWN
+        return self._ask(text, HasSubstring(part[0].value), part[0].variable)
 
     def looks_up(self, table: Value, key: Value) -> None:
         """Test a key as `table.get(key)` does. A table may have more keys than one place needs."""
@@ -172,6 +181,11 @@ def any_of(results: list[Value]) -> Value:
 
 def has_place(value: Value) -> bool:
     return any(isinstance(part, Place | TypeOf) for part in value)
+
+
+def has_only_constants(value: Value) -> bool:
+    """Return whether a value is a place whose few values are all declared, such as a role."""
+    return len(value) == 1 and isinstance(value[0], DeclaredPlace) and not value[0].hints
 
 
 def is_constant(value: Value) -> bool:

@@ -14,7 +14,14 @@ from raftproof.checking.engine.audit.predicates.bytecode import Interpreter
 from raftproof.checking.engine.audit.predicates.calls import Operations, package_of
 from raftproof.checking.engine.audit.predicates.comparisons import Answer
 from raftproof.checking.engine.audit.predicates.mentions import Mentions
-from raftproof.checking.engine.audit.predicates.places import ITEMS, OWN_PACKAGES, DeclaredPlace, ObservedPlace, Place
+from raftproof.checking.engine.audit.predicates.places import (
+    ITEMS,
+    OWN_PACKAGES,
+    DeclaredPlace,
+    ObservedPlace,
+    Place,
+    is_builtin,
+)
 from raftproof.checking.engine.audit.predicates.questions import label_of
 from raftproof.checking.engine.audit.predicates.values import Heap, Value, constant, of_place, record
 from raftproof.checking.engine.semantics import Semantics
@@ -166,14 +173,13 @@ def is_precaution(answer: Answer, possible: Collection[Answer], arguments: Argum
     """Return whether a test that never succeeds only accompanies the right one, and so hides nothing."""
     site, _, question, place, _ = answer
     wanted = question.wanted
-    is_builtin = isinstance(wanted, type) and wanted.__module__ == "builtins"
     neighbours = [other for other in possible if other.place is place and other.site.code is site.code]
     for other in neighbours:  # as in `role in ("leader", "Leader")`, or `isinstance(log, (list, tuple))`
         is_namesake = label_of(wanted) is not None and label_of(other.question.wanted) == label_of(wanted)
-        if other.site == site and (is_builtin or is_namesake):
+        if other.site == site and (is_builtin(wanted) or is_namesake):
             return True
     # A helper may distinguish more kinds of argument than this predicate gives it.
     is_dispatch = place in site.helper_arguments and any(other.question.is_about_class for other in neighbours)
     if place is None or not (is_dispatch and question.is_about_class) or place.field_that_allows(question):
         return False
-    return is_builtin or any(other.allows(question) for other in arguments.places_of_a_step())
+    return is_builtin(wanted) or any(other.allows(question) for other in arguments.places_of_a_step())

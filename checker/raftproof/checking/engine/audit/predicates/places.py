@@ -126,7 +126,7 @@ class DeclaredPlace(Place):
         """The declared classes and their subclasses, such as the messages to which a variant of Raft adds a field."""
         classes = list(dict.fromkeys(get_origin(hint) or hint for hint in self.hints))
         for kind in classes:  # it grows during the loop
-            if kind.__module__ != "builtins" and not issubclass(kind, tuple):
+            if not (is_builtin(kind) or issubclass(kind, tuple)):
                 classes += type.__subclasses__(kind)
         return classes
 
@@ -146,8 +146,8 @@ class DeclaredPlace(Place):
     def correction_with(self, question: Question, field: Place | None) -> str | None:
         """Return the correction of a test, given the field of this place in which it can succeed, if any."""
         wanted = question.wanted
-        if isinstance(question, HasAttribute):  # a variant may add attributes
-            return f"test {field.path} instead" if field else None
+        if isinstance(question, HasAttribute):  # a variant may add attributes, and a predicate may try both places
+            return f"test {field.path} instead" if field and f".{wanted}" not in field._parts else None
         if isinstance(wanted, type) and self.allows(IsInstance(wanted)):
             return "use isinstance"
         if namesakes := self._namesakes(question):
@@ -275,7 +275,8 @@ class ObservedPlace(Place):
         if self._is_ruled_out(question):
             assert self._declared is not None
             return self._declared.correction_with(question, self.field_that_allows(question))
-        if self.path == "input" and (message := self.field_that_allows(question)):
+        # Code can build a tuple or a string without mentioning its class.
+        if self.path == "input" and not is_builtin(question.wanted) and (message := self.field_that_allows(question)):
             return None if self._mentions.is_in_inputs(question.wanted) else f"test {message.path} instead"
         if self.path == f"step.outputs{ITEMS}" and question.wanted is Send:
             return "the messages of a step are in step.sends"
@@ -373,6 +374,10 @@ def results(function: Callable[[Any], Any], values: Sequence[Any]) -> list[Any]:
         except Exception:
             pass
     return applied
+
+
+def is_builtin(value: Any) -> bool:
+    return isinstance(value, type) and value.__module__ == "builtins"
 
 
 def is_users(kind: type) -> bool:

@@ -91,10 +91,11 @@ class HasAttribute(Question):
     """`hasattr(value, wanted)`, or `getattr` with a default."""
 
     def passes(self, value: Any) -> bool:
-        return hasattr(type(value), self.wanted) or self.wanted in getattr(value, "__dict__", ())
+        return self.may_pass(type(value)) or self.wanted in getattr(value, "__dict__", ())
 
     def may_pass(self, kind: type) -> bool:
-        return hasattr(kind, self.wanted) or self.wanted in getattr(kind, "__dataclass_fields__", ())
+        is_field = self.wanted in getattr(kind, "__dataclass_fields__", ())
+        return is_field or hasattr(kind, self.wanted) or any("__getattr__" in vars(base) for base in kind.__mro__)
 
     def __str__(self) -> str:
         return f"has the attribute {self.wanted!r}"
@@ -144,6 +145,21 @@ class Is(Question):
 
     def __str__(self) -> str:
         return f"is {'the class ' * isinstance(self.wanted, type)}{text_of(self.wanted)}"
+
+
+class HasSubstring(Question):
+    """`wanted in value` for strings, which `startswith` and `endswith` imply."""
+
+    is_about_class = False
+
+    def passes(self, value: Any) -> bool:
+        return not isinstance(value, str) or self.wanted in value
+
+    def may_pass(self, kind: type) -> bool:
+        return True
+
+    def __str__(self) -> str:
+        return f"contains {self.wanted!r}"
 
 
 def are_comparable(one: type, other: type) -> bool:

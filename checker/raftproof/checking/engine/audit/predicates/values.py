@@ -30,6 +30,9 @@ MAX_ALTERNATIVES = 32
 MAX_NESTING = 3
 """With these two limits, a variable can change only finitely often, so the interpretation of every loop ends."""
 
+MAX_CONSTANTS = 64
+"""A larger collection is data rather than a list of names, and comparing its items would take time."""
+
 CONTAINERS = (tuple, list, set, frozenset, dict)
 METHODS = (MethodType, BuiltinMethodType, MethodWrapperType)
 
@@ -179,7 +182,7 @@ def as_record(part: Any) -> Any:
     if not isinstance(part, Constant):
         return part
     kind = type(part.value)
-    if kind is tuple:
+    if kind is tuple and len(part.value) <= MAX_CONSTANTS:
         return Record(tuple, tuple(constant(item, part.variable) for item in part.value))
     if (names := field_names(kind)) is None:
         return part
@@ -227,7 +230,7 @@ def items(value: Value) -> Value:
 
 
 def items_of(part: Any) -> Value:
-    """Return what iteration over one alternative yields, without limiting the number of constants."""
+    """Return what iteration over one alternative yields, which may be more than `MAX_ALTERNATIVES`."""
     match part:
         case Place():
             return of_place(part.item())
@@ -237,7 +240,7 @@ def items_of(part: Any) -> Value:
             return tuple(chain(*part.fields))
         case Constant(value=None):
             return ()
-        case Constant() if isinstance(part.value, CONTAINERS):
+        case Constant() if isinstance(part.value, CONTAINERS) and len(part.value) <= MAX_CONSTANTS:
             return tuple(Constant(item, part.variable) for item in part.value)
     return UNKNOWN
 
