@@ -7,3 +7,6 @@
 
 Read `raft.stages.pipeline` first to follow a check of Raft, or `engine.reference_search` to see the simplest search.
 """
+
+OWN_PACKAGES = ("raftproof", "raftimpl", "raftspec")
+"""The packages whose classes and predicates are not the user's."""

@@ -9,8 +9,9 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from types import BuiltinFunctionType, FunctionType, MethodType, MethodWrapperType, ModuleType, UnionType
 from typing import Any, Protocol
 
+from raftproof.checking import OWN_PACKAGES
 from raftproof.checking.engine.audit.predicates.comparisons import Answer, Comparisons, Site, negated
-from raftproof.checking.engine.audit.predicates.places import OWN_PACKAGES, DeclaredPlace, Place
+from raftproof.checking.engine.audit.predicates.places import DeclaredPlace, Place
 from raftproof.checking.engine.audit.predicates.questions import Is
 from raftproof.checking.engine.audit.predicates.values import (
     NONE,
@@ -227,7 +228,7 @@ class Operations(Comparisons):
     def tuples(self, *iterables: Value) -> Value:
         return self.collection(record(tuple, map(items, iterables)))
 
-    def selections(self, iterable: Value, length: Value) -> Value:
+    def pairs_among(self, iterable: Value, length: Value) -> Value:
         return self.tuples(iterable, iterable) if only_constant(length) == 2 else UNKNOWN
 
 
@@ -270,8 +271,8 @@ STANDARD: dict[Any, tuple[Sequence[int], Callable[..., Value]]] = {
     enumerate: ([1, 2], lambda self, iterable, *_: self.tuples(UNKNOWN, iterable)),
     itertools.pairwise: ([1], lambda self, iterable: self.tuples(iterable, iterable)),
     itertools.product: (SEVERAL[1:], Operations.tuples),
-    itertools.combinations: ([2], Operations.selections),
-    itertools.permutations: ([2], Operations.selections),
+    itertools.combinations: ([2], Operations.pairs_among),
+    itertools.permutations: ([2], Operations.pairs_among),
     next: ([1, 2], lambda _, iterator, *default: join(items(iterator), *default)),
     min: ([1], lambda _, iterable: items(iterable)),
     max: ([1], lambda _, iterable: items(iterable)),

@@ -1,6 +1,6 @@
 """Refuses a property whose predicate tests for a class, a name or a process that can never occur where it looks.
 
-If a model declares its types, as Raft does, its predicates are examined before the search. Those of any other model are
+If a model declares its types, its predicates are examined before the search. Those of any other model are
 examined after a search without a counterexample, with the values that this search has produced.
 """
 
@@ -9,6 +9,7 @@ from functools import partial
 from itertools import cycle
 from typing import Any, NamedTuple
 
+from raftproof.checking import OWN_PACKAGES
 from raftproof.checking.engine.audit.determinism import ActionCalls
 from raftproof.checking.engine.audit.predicates.bytecode import Interpreter
 from raftproof.checking.engine.audit.predicates.calls import Operations, package_of
@@ -16,7 +17,6 @@ from raftproof.checking.engine.audit.predicates.comparisons import Answer
 from raftproof.checking.engine.audit.predicates.mentions import Mentions
 from raftproof.checking.engine.audit.predicates.places import (
     ITEMS,
-    OWN_PACKAGES,
     DeclaredPlace,
     ObservedPlace,
     Place,
@@ -174,7 +174,7 @@ def is_precaution(answer: Answer, possible: Collection[Answer], arguments: Argum
     site, _, question, place, _ = answer
     wanted = question.wanted
     neighbours = [other for other in possible if other.place is place and other.site.code is site.code]
-    for other in neighbours:  # as in `role in ("leader", "Leader")`, or `isinstance(log, (list, tuple))`
+    for other in neighbours:  # as in `phase in ("done", "Done")`, or `isinstance(log, (list, tuple))`
         is_namesake = label_of(wanted) is not None and label_of(other.question.wanted) == label_of(wanted)
         if other.site == site and (is_builtin(wanted) or is_namesake):
             return True

@@ -15,6 +15,7 @@ from itertools import chain
 from types import FunctionType, NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
+from raftproof.checking import OWN_PACKAGES
 from raftproof.checking.engine.audit.predicates.mentions import Mentions
 from raftproof.checking.engine.audit.predicates.questions import (
     Equals,
@@ -30,8 +31,6 @@ from raftproof.common.wording import listed
 from raftproof.model import Deliver, Send
 from raftproof.model.equality import is_standard
 from raftproof.model.system import DeclaredTypes
-
-OWN_PACKAGES = ("raftproof", "raftimpl", "raftspec", "raftserver")
 
 MAX_DEPTH = 12
 """How many attributes and items deep a place may be. A loop may go on forever in a recursive type."""
@@ -123,7 +122,7 @@ class DeclaredPlace(Place):
 
     @cached_property
     def classes(self) -> list[type]:
-        """The declared classes and their subclasses, such as the messages to which a variant of Raft adds a field."""
+        """The declared classes and their subclasses, such as the messages to which a variant adds a field."""
         classes = list(dict.fromkeys(get_origin(hint) or hint for hint in self.hints))
         for kind in classes:  # it grows during the loop
             if not (is_builtin(kind) or issubclass(kind, tuple)):

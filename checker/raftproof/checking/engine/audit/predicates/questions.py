@@ -1,4 +1,4 @@
-"""The tests that a predicate applies to a value, such as `isinstance(value, Send)` or `value == "leader"`."""
+"""The tests that a predicate applies to a value, such as `isinstance(value, Send)` or `value == "done"`."""
 
 import dataclasses
 import enum
