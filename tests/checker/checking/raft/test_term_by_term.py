@@ -1,6 +1,7 @@
 """The term-by-term search of Raft: what it reaches, and a sceptic's attempts to get a wrong HOLDS from it."""
 
 import ast
+from collections.abc import Collection
 from dataclasses import replace as with_fields
 from typing import Any
 
@@ -104,9 +105,9 @@ def test_an_edited_core_gets_the_full_audit(monkeypatch: pytest.MonkeyPatch) -> 
     assert problem_of(NO_WRITE).system(WHOLE).audit
 
 
-def reached_by_terms(bounds: Bounds, case: Case = WHOLE) -> tuple[set[Any], set[Any]]:
+def reached_by_terms(bounds: Bounds, case: Case = WHOLE, kept: Collection[str] = ()) -> tuple[set[Any], set[Any]]:
     """Return all vectors of logs, and all server states."""
-    search = AbstractionSearch(by_terms(raft_system(bounds), bounds, case), [], SearchOptions())
+    search = AbstractionSearch(by_terms(raft_system(bounds), bounds, case, kept), [], SearchOptions())
     search.run()
     assert search.visited_all
     logs = set()
@@ -142,6 +143,23 @@ def test_it_reaches_all_logs_and_server_states_of_the_real_system(options: dict[
     for vector, _ in reachable_vectors(system) if is_small else abstract_vectors(system, merges_only_networks=True):
         assert tuple(map(log_of, vector)) in logs
         assert nodes.issuperset(vector)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "options",
+    sized(
+        [{"servers": 2, "crashes": 1}, {"servers": 1, "terms": 4, "crashes": 1, "quorum_timeouts": 1}],
+        plus=[{"servers": 2, name: 1} for name in ("heartbeats", "compactions", "transfers", "quorum_timeouts")],
+    ),
+    ids=str,
+)
+def test_it_reaches_all_real_states_if_it_counts_the_events(options: dict[str, Any]) -> None:
+    bounds = with_fields(NO_WRITE, **options)
+    logs, nodes = reached_by_terms(bounds, kept=options)
+    real = [vector for vector, _ in reachable_vectors(raft_system(bounds))]
+    assert logs >= {tuple(map(log_of, vector)) for vector in real}
+    assert nodes >= {node for vector in real for node in vector}
 
 
 @pytest.mark.slow
