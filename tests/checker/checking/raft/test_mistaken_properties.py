@@ -149,10 +149,29 @@ def content(event: Any) -> Any:
 
 def content_or_itself(input: Any) -> Any:
     try:
-        value = input.message
+        return input.message
     except AttributeError:
-        value = input
-    return value
+        return input
+
+
+def is_unwrapped_later(input: Any) -> bool:
+    pending = [input]
+    for value in pending:
+        if isinstance(value, core.TimeoutNow):
+            return True
+        if hasattr(value, "message"):
+            pending.append(value.message)
+    return False
+
+
+def is_unwrapped_meanwhile(input: Any) -> bool:
+    def is_found() -> bool:
+        return isinstance(value, core.TimeoutNow)
+
+    value = input
+    is_input = is_found()
+    value = getattr(input, "message", None)
+    return is_input or is_found()
 
 
 def has_entry(value: Any) -> bool:
@@ -347,7 +366,9 @@ CORRECT = [
     "any(isinstance(o, (core.Send, raftproof.Send)) and o.to == 9 for o in step.outputs)",
     "is_anywhere(core.TimeoutNow)(input, step)",
     "isinstance(content(input), core.TimeoutNow)",
-    "isinstance(content_or_itself(input), core.TimeoutNow)",
+    "isinstance(content_or_itself(input), core.TimeoutNow | Crash)",
+    "is_unwrapped_later(input)",
+    "is_unwrapped_meanwhile(input)",
     "any(isinstance(value, core.TimeoutNow) for value in (input, *messages(step)))",
     "has_entry(input) and isinstance(input, Crash)",
     "repeats_a_receiver(step) and isinstance(input, Crash)",
