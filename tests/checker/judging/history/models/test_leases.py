@@ -93,6 +93,13 @@ def test_an_expiry_in_a_sequential_order_is_listed() -> None:
     assert [expiry.lease for expiry in judge_history(records, consistency="sequential").expiries] == [7]
 
 
+def test_only_a_transaction_that_timed_out_may_have_noticed_the_expiry() -> None:
+    unless_present = {"compare": [{"key": "a", "value": 1}], "failure": [{"f": "put", "key": "b", "value": 1}]}
+    timed_out = {"type": "invoke", "process": 1, "f": "txn", "value": unless_present}
+    records = [*records_of("put a 7 @2", has_revisions=False), timed_out, *records_of("see b @4", has_revisions=False)]
+    assert [expiry.lease for expiry in judge_history(records).expiries] == [7]
+
+
 def test_the_report_and_the_json_list_the_expiries(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "history.jsonl"
     file.write_text("\n".join(map(json.dumps, records_of(f"{BOTH}; gone a @4", has_revisions=True))), encoding="utf-8")
