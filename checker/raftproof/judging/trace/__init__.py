@@ -5,7 +5,8 @@ the traces of etcd's raft library. Both ask three independent questions about a 
 
 1. Can the received message arrive? See `network`.
 2. Do actions of the specification explain the step? See `raftproof.oracle`, `deviations` and `guards`. Special cases
-   are in `pending_writes`, `late_messages`, `read_quorums`, `voters` and `missing_servers`.
+   are in `pending_writes`, `late_messages`, `read_quorums`, `voters` and `missing_servers`, for which `recording`
+   reads ahead.
 3. Do the safety properties still hold? See `properties` and `linearizable_reads`.
 
 `safety_only_validator` asks only the third question.

@@ -228,10 +228,11 @@ class AcknowledgedWrites:
             )
 
         deviations = []
-        relays = () if before.leader or step.state.role == "leader" else missing.relays_to(step.server)
+        may_relay = not before.leader and step.state.role != "leader"
         for value, count in Counter(filter(None, step.acknowledged)).items():  # a no-op has no client
             writes = self._writes_of(value, count_committed)
-            if relays and count_committed(writes) < len(writes.waiting) + count:
+            lacks_entry = may_relay and count_committed(writes) < len(writes.waiting) + count
+            if lacks_entry and (relays := missing.relays_to(step.server)):
                 # A missing leader may have committed the write in an entry that no recorded server has seen.
                 deviations.append(uncommitted_write(value, writes, relays))
                 continue
@@ -360,14 +361,14 @@ def is_committed(
 ) -> bool:
     """Return whether an entry can never be overwritten: a quorum stores it, and would elect no server without it.
 
-    The `presumed` servers are not recorded, and count as a part of that quorum.
+    The `presumed` servers may have stored the entry in unrecorded steps, and count as a part of that quorum.
     """
     positions = {name: (log.term_at(log.last), log.last) for name, log in logs.items()}
     holders = {name for name, log in logs.items() if log.contains(entry.at, entry.term)}
     rivals = [
         (state.current_term + 1, 0) if state.leader else positions[name]  # a leader may append any number of entries
         for name, state in servers.items()
-        if name not in holders and not state.log.contains(entry.at, entry.term)
+        if name not in holders and name not in presumed and not state.log.contains(entry.at, entry.term)
     ]
     ahead = frozenset(name for name in holders if all(positions[name] > rival for rival in rivals)).union(presumed)
     # A trace need not show when a change takes effect, so any configuration that the server may be using counts.

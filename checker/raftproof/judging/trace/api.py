@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from raftproof.common.argument_checks import checks_arguments
@@ -15,6 +15,7 @@ from raftproof.judging.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidat
 from raftproof.judging.trace.formats import FORMATS, FormatName, detect_format
 from raftproof.judging.trace.guards import allowed_guards
 from raftproof.judging.trace.network import network_named
+from raftproof.judging.trace.recording import Recording
 from raftproof.judging.trace.spec_validator import TraceValidator, read_header
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
@@ -37,8 +38,8 @@ def judge_trace(
 ) -> Judgement:
     """Check a cluster's recorded trace against the Raft specification.
 
-    The check takes time linear in the number of events, and uses bounded memory. The trace formats are described in
-    docs/reference/traces.md.
+    The check takes time linear in the number of events, and uses bounded memory. After its last recorded step, a
+    server may have done anything legal. The trace formats are described in docs/reference/traces.md.
 
     Args:
         source: The trace file, with one JSON value per line and optionally gzipped, or "-" for stdin. You can also pass
@@ -93,10 +94,10 @@ def judge_trace(
     violation = None
     why = ""
     is_interrupted = False
-    with open_trace(source) as lines:
-        validator = create_validator(lines, format, network, allow, strict)
+    with open_trace(source) as lines, closing(Recording(lines)) as recording:
+        validator = create_validator(lines, recording, format, network, allow, strict)
         try:
-            violation = judge_lines(validator, lines, observe, progress)
+            violation = judge_lines(validator, lines, recording, observe, progress)
         except InconclusiveError as inconclusive:
             why = str(inconclusive)
         except KeyboardInterrupt:
@@ -128,23 +129,27 @@ def judge_trace(
 def judge_lines(
     validator: Validator,
     lines: Lines,
+    recording: Recording,
     observe: Callable[[Validator, str], None] | None,
     progress: Callable[[int, float], None] | None,
 ) -> Violation | None:
     """Check the lines of a trace, and return the first violation, or None. Raises FormatError and InconclusiveError."""
     started = time.monotonic()
-    for text in lines:
+    for text in recording:
         number = lines.number
         require_sent_in_time(validator, lines, [text])
         try:
             violation = validator.line(lines, text)
         except InconclusiveError as error:
-            require_sent_in_time(validator, lines, lines)
+            require_sent_in_time(validator, lines, recording)
             raise InconclusiveError(f"{error} (line {number})") from error
+        except FormatError:
+            require_sent_in_time(validator, lines, recording)
+            raise
         if observe:
             observe(validator, text)
         if violation is not None:
-            require_sent_in_time(validator, lines, lines)
+            require_sent_in_time(validator, lines, recording)
             return violation
         if progress and number % PROGRESS_EVERY == 0:
             progress(validator.checked, time.monotonic() - started)
@@ -173,12 +178,17 @@ def open_trace(source: str | Path | Iterable[Record]) -> Iterator[Lines]:
 
 
 def create_validator(
-    lines: Lines, format: FormatName | None, network: Network | None, allow: Collection[str], strict: bool
+    lines: Lines,
+    recording: Recording,
+    format: FormatName | None,
+    network: Network | None,
+    allow: Collection[str],
+    strict: bool,
 ) -> Validator:
     if (format or detect_format(lines)) != "etcd":
-        return TraceValidator(read_header(lines), network, allow=allow, strict=strict, is_recording=True)
+        return TraceValidator(read_header(lines), network, allow=allow, strict=strict, has_ended=recording.has_ended)
     for name in allow:
         if name not in GUESS_NAMES:
             expected = " or ".join(GUESS_NAMES)
             raise UsageError(f"invalid --allow {name!r} for a trace in the etcd format: expected {expected}")
-    return EtcdTraceValidator(network or Network.DUPLICATING)
+    return EtcdTraceValidator(network or Network.DUPLICATING, recording.has_ended)

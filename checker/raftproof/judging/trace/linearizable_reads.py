@@ -26,12 +26,16 @@ class LinearizableReads:
         """For each server and pending read, the log entry that the answer must include in order to be linearizable."""
         self._has_forgotten = False
 
+    def is_from_unknown_state(self, step: TraceStep, applied: int) -> bool:
+        """Return whether `step` answers a read with more entries than any recorded state machine has applied."""
+        return any(answer.applied > max(self._most_applied, applied) for answer in step.answers)
+
     def check(self, step: TraceStep, applied: int, acknowledged: int, may_be_relayed: bool) -> None:
         """Raise StepViolation if `step` answers a read with stale data.
 
         `applied` is the number of entries that the step's server has applied, and `acknowledged` is the index of the
         latest write that a client was told about before this step. `may_be_relayed` says that an answer may come from
-        a server that is not recorded.
+        an unrecorded step of another server.
         """
         if step.read is not None:
             is_unapplied = acknowledged > self._most_applied

@@ -1,13 +1,13 @@
-"""Decide what a recording still proves if it has no steps of some servers.
+"""Decide what a recording still proves if it lacks all steps of some servers, or their last steps.
 
-A missing server may have taken any legal step, but it knows only what was sent to it, and it changes no rule for the
-recorded servers. So it excuses the messages that arrive from it, but not what their receivers do with them.
+A server is *missing* from the line on after which the trace has none of its steps. It may have taken any legal step
+since, but it knows only what it had and what was sent to it, and it changes no rule for the recorded servers. So it
+excuses the messages that arrive from it, but not what their receivers do with them.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 
-from raftproof.judging.judgement import Deviation
 from raftproof.judging.trace.properties import EntryId, violation
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.action_inference import FROM_LEADER, OF_ANY_TERM, Content, LeaderNotice, content_of
@@ -27,32 +27,43 @@ class UnprovedDeviation(StepViolation):
 
 
 class MissingServers:
-    """What the recorded steps reveal about the servers that have no steps so far.
+    """What the recorded steps reveal about the servers that have no further steps.
 
-    `known` has the names of all servers, and `recorded` has the states of the others. The caller updates both.
+    `known` has the names of all servers, and `recorded` has the last state of those with steps. The caller updates
+    both. `has_ended` is `Recording.has_ended`, or None if the judge drives the servers and so sees all their steps.
+    Its first call reads the rest of the trace, so ask which servers are missing only if a step needs an excuse.
     """
 
-    def __init__(self, known: Collection[str], recorded: Mapping[str, SpecServer]) -> None:
+    def __init__(
+        self, known: Collection[str], recorded: Mapping[str, SpecServer], has_ended: Callable[[str], bool] | None
+    ) -> None:
         self._known = known
         self._recorded = recorded
-        self._excused: dict[tuple[frozenset[str], str], Deviation] = {}
+        self._has_ended = has_ended
+        self._first_gap: tuple[str, frozenset[str]] | None = None
         self._votes: dict[tuple[str, int], str] = {}
         self._leaders: dict[int, str] = {}
         self._relays = defaultdict[str, set[str]](set)
-        self._last_shared: dict[int, int] = {}
-        """For each term, the last of its entries that a missing server has sent or may have received."""
+        self._last_shared: dict[tuple[str, int], int] = {}
+        """For each server and term, the last entry of the term that the server may have received."""
+
+    def __contains__(self, server: str) -> bool:
+        return self._has_ended is not None and self._has_ended(server)
 
     @property
     def names(self) -> frozenset[str]:
-        return frozenset(self._known).difference(self._recorded)
+        return frozenset(server for server in self._known if server in self)
 
     def relays_to(self, server: str) -> frozenset[str]:
         """Return the missing servers from which custom messages may have brought `server` the answer for a client."""
-        return self.names & self._relays[server]
+        return frozenset(relay for relay in self._relays[server] if relay in self)
 
-    def note_custom(self, message: msg.Other) -> None:
-        """Remember that the receiver of a custom message may now know whatever its sender knew."""
-        self._relays[message.to] |= {message.sender, *self._relays[message.sender]}
+    def note_received(self, message: msg.Message) -> None:
+        """Remember a vote, and that the receiver of a custom message may now know whatever its sender knew."""
+        if type(message) is msg.Other:
+            self._relays[message.to] |= {message.sender, *self._relays[message.sender]}
+        elif type(message) is msg.RequestVoteResponse and message.granted:
+            self._votes.setdefault((message.sender, message.term), message.to)
 
     def leader_of(self, term: int) -> str | None:
         """Return the first missing server that has acted as the leader of `term`, or None."""
@@ -68,14 +79,18 @@ class MissingServers:
 
     def possible_holders(self, entry: EntryId) -> frozenset[str]:
         """Return the missing servers that may store an entry. Once one of them has it, it can pass it on."""
-        return self.names if entry.at <= self._last_shared.get(entry.term, 0) else frozenset()
+        names = self.names
+        was_shared = any(entry.at <= self._last_shared.get((server, entry.term), 0) for server in names)
+        logs = (self._recorded[server].log for server in names if server in self._recorded)
+        return names if was_shared or any(log.contains(entry.at, entry.term) for log in logs) else frozenset()
 
-    def note_shared(self, content: Content) -> None:
-        """Remember the entries in a message from or to a missing server."""
+    def note_shared(self, server: str, content: Content) -> None:
+        """Remember the entries in a message to `server`, or in one that it has sent in an unrecorded step."""
         if type(content) is Append:
             entries = content.entries
             for first, term in zip(entries.firsts, entries.terms, strict=True):
-                self._last_shared[term] = max(entries.end_of_run(first), self._last_shared.get(term, 0))
+                if (last := entries.end_of_run(first)) > self._last_shared.get((server, term), 0):
+                    self._last_shared[server, term] = last
 
     def receive(self, message: msg.Message, logs: Iterable[SpecLog], is_installed: bool) -> Content:
         """Return the content of a missing server's message that demands the least of its receiver.
@@ -95,36 +110,40 @@ class MissingServers:
             case msg.InstallSnapshot(index=index, index_term=term):
                 log = next((log for log in (own, *others) if log.contains(index, term)), SpecLog())
                 if is_installed and log.last < index:
-                    raise InconclusiveError(
-                        f"nothing was recorded for server {message.sender}, so the entries of its snapshot are unknown"
-                    )
+                    gap = describe_missing({message.sender}, self._recorded)
+                    raise InconclusiveError(f"{gap}, so the entries of its snapshot are unknown")
         content = content_of(message, SpecServer(0 if type(message) in OF_ANY_TERM else message.term, log=log))
-        self.note_shared(content)
+        self.note_shared(message.sender, content)
         return content
 
     def _check_vote(self, vote: msg.RequestVoteResponse) -> None:
-        first = self._votes.setdefault((vote.sender, vote.term), vote.to)
+        first = self._votes.get((vote.sender, vote.term), vote.to)
         if first != vote.to:
             reason = f"servers {first} and {vote.to} have both received the vote of {vote.sender} in term {vote.term}"
             raise violation(properties.ONE_VOTE_PER_TERM, reason)
 
-    def excuse(self, deviation: Deviation, missing: frozenset[str]) -> None:
-        """Set aside a deviation that steps of the `missing` servers could justify."""
-        self._excused.setdefault((missing, deviation.guard), deviation)
-
-    def withdraw_excuses(self, starting: str) -> Iterator[Deviation]:
-        """Yield the deviations that lose their excuse, because the last server that they needed starts only now."""
-        for missing, guard in list(self._excused):
-            if missing <= {*self._recorded, starting}:
-                yield self._excused.pop((missing, guard))
+    def excuse(self, where: str, missing: frozenset[str]) -> None:
+        """Note that the step at `where` is legal only if the `missing` servers have taken unrecorded steps."""
+        self._first_gap = self._first_gap or (where, missing)
 
     def describe_gap(self) -> str:
-        """Say which step cannot be checked without the missing servers, or return "" if there is none."""
-        if not self._excused:
+        """Name the first step that cannot be checked without the missing servers, or return "" if there is none."""
+        if self._first_gap is None:
             return ""
-        missing = sorted({server for servers, _ in self._excused for server in servers} - self._recorded.keys())
-        first, *_ = self._excused.values()
-        return (
-            f"nothing was recorded for {'servers' if missing[1:] else 'server'} {', '.join(missing)}, so "
-            f"{first.first.where} cannot be checked: merge the traces of all servers"
+        where, missing = self._first_gap
+        return f"{describe_missing(missing, self._recorded)}, so {where} cannot be checked"
+
+
+def describe_missing(missing: Collection[str], recorded: Collection[str]) -> str:
+    """Say which of the `missing` servers have no steps, and whose recordings have ended."""
+    clauses = []
+    if silent := sorted(server for server in missing if server not in recorded):
+        clauses.append(f"nothing was recorded for {'servers' if silent[1:] else 'server'} {', '.join(silent)}")
+    if ended := sorted(server for server in missing if server in recorded):
+        names = ", ".join(ended)
+        clauses.append(
+            f"the recordings of servers {names} have ended"
+            if ended[1:]
+            else f"the recording of server {names} has ended"
         )
+    return " and ".join(clauses)

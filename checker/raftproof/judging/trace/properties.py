@@ -250,7 +250,7 @@ class SafetyProperties:
                 del self._leaders[term]
 
     def note_unrecorded_leader(self, server: str, term: int) -> None:
-        """Remember that a server without steps leads `term`, because it has sent a message that only leaders send."""
+        """Remember that a missing server leads `term`, because it has sent a message that only leaders send."""
         self._in_office[server] = max(term, self._in_office.get(server, 0))
 
     def leader_of(self, term: int) -> str | None:

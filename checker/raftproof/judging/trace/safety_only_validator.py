@@ -5,7 +5,7 @@ no deviations from the specification.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -39,7 +39,7 @@ DURABILITY = {
 class SafetyValidator:
     """Checks the safety properties after each step of a cluster. `network` replaces the one in the header.
 
-    `is_recording` is true for a file, which may lack servers and optional fields.
+    `has_ended` is given for a file, which may lack steps and optional fields: see `MissingServers`.
 
     Attributes:
         checked: The number of steps that were judged and not rejected.
@@ -50,7 +50,9 @@ class SafetyValidator:
         assumptions: The premises under which an accepted trace is safe.
     """
 
-    def __init__(self, header: msg.TraceHeader, network: Network | None = None, is_recording: bool = False) -> None:
+    def __init__(
+        self, header: msg.TraceHeader, network: Network | None = None, has_ended: Callable[[str], bool] | None = None
+    ) -> None:
         members = msg.TraceConfiguration(frozenset(header.servers), learners=frozenset(header.learners))
         self.checked = 0
         self.deviations: dict[str, Deviation] = {}
@@ -60,11 +62,12 @@ class SafetyValidator:
         self._when_appended = header.configuration_from == "appended"
         self._servers: dict[str, SpecServer] = {}
         self._names = [*header.servers, *header.learners]
-        self._missing = MissingServers(self._names if is_recording else (), self._servers)
+        self._is_recording = has_ended is not None
+        self._missing = MissingServers(self._names, self._servers, has_ended)
         self._initial = SpecServer(configuration=members, configurations=(AppliedConfiguration(0, members),))
         self._properties = SafetyProperties()
         self._reads = LinearizableReads()
-        self.client_writes = AcknowledgedWrites(is_recording)
+        self.client_writes = AcknowledgedWrites(self._is_recording)
         self._snapshots = DuplicatingNetwork()
         self._pasts = defaultdict[str, ServerPast](ServerPast)
         self._last_sends: dict[str, tuple[msg.Message, ...]] = {}
@@ -102,7 +105,7 @@ class SafetyValidator:
         self, violation: StepViolation, step: msg.TraceStep, before: SpecServer | None, number: int
     ) -> Violation:
         """Turn a StepViolation into a `Violation` for the report. It names a wrong or escaped message."""
-        where = f"step {number:,}" + (f" (line {self._line:,})" if self._line else "")
+        where = self._where(number)
         remark = ""
         if step.sends and guard_of(violation).name in GUARDS_OF_SENDS:
             remark = f", and sends {messages_text(step.sends)}"
@@ -112,6 +115,9 @@ class SafetyValidator:
         return Violation(
             where, f"{step}{remark}", violation.action, violation.reason, known, reported(step), violation.precondition
         )
+
+    def _where(self, number: int) -> str:
+        return f"step {number:,}" + (f" (line {self._line:,})" if self._line else "")
 
     def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
         """Check one step, and raise StepViolation if it is wrong. `before` is None for a server's first step."""
@@ -136,6 +142,7 @@ class SafetyValidator:
         else:
             properties.check(step.server, known, after, self._without_old_guarantees(step, after), starts)
         if step.message is not None:
+            self._missing.note_received(step.message)
             properties.check_received(step.message, known, after, step.state.configuration)
         self.client_writes.note_logs(step, known)
         if starts or step.applied is not None or step.read is not None or step.answers:
@@ -252,7 +259,7 @@ class SafetyValidator:
         """Return the server's full state after `step`, rebuilding its log from `before` and the reported changes."""
         state = step.state
         message = step.message
-        content = self._snapshot_content(message) if type(message) is msg.InstallSnapshot else None
+        content = self._snapshot_content(step, message) if type(message) is msg.InstallSnapshot else None
         log = before.log if step.log is None and content is None else self._log_after(before.log, step, content)
         if state.last != log.last:
             require_known(step, log)
@@ -281,12 +288,22 @@ class SafetyValidator:
                 self._snapshots.send((sent.sender, sent.to), without_id(sent), content)
         return after
 
-    def _snapshot_content(self, message: msg.InstallSnapshot) -> Content:
+    def _snapshot_content(self, step: msg.TraceStep, message: msg.InstallSnapshot) -> Content:
         try:
             content: Content = self._snapshots.receive((message.sender, message.to), without_id(message))
         except StepViolation:
+            if message.sender in self._missing:
+                return self._receive_from_missing(step, message)
             return self._content_if_sent_now(message)
         return content
+
+    def _receive_from_missing(self, step: msg.TraceStep, message: msg.Message) -> Content:
+        """Return what the message that `step` receives may carry, if it was sent in an unrecorded step."""
+        before = self._servers[step.server]
+        logs = [self._log_after(before.log, step, None), self._properties.committed]
+        logs += (server.log for server in self._servers.values())
+        is_installed = step.log is None and step.state.last_committed > before.last_committed
+        return self._missing.receive(message, logs, is_installed)
 
     def _content_if_sent_now(self, message: msg.Message) -> Content:
         """Guess what a message carries, such as a snapshot's entries, from its sender's current state.
@@ -297,8 +314,10 @@ class SafetyValidator:
 
     def _check_reads(self, step: msg.TraceStep) -> None:
         applied = self._properties.applied_by(step.server)
-        may_be_relayed = bool(step.answers and self._missing.relays_to(step.server))
-        self._reads.check(step, applied, self.client_writes.last_index, may_be_relayed)
+        is_unknown = self._reads.is_from_unknown_state(step, applied)
+        if relays := self._missing.relays_to(step.server) if is_unknown else None:
+            self._missing.excuse(self._where(self.checked + 1), relays)
+        self._reads.check(step, applied, self.client_writes.last_index, may_be_relayed=bool(relays))
 
     def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
         """Return `step`, with the initial members filled in if a joining server reports an empty configuration.

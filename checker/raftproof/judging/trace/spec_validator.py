@@ -9,7 +9,7 @@ deviate, so the judgement goes on from the reported state. If it violates a safe
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Hashable, Iterable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import replace as with_fields
 from functools import partial
 from typing import NamedTuple
@@ -95,9 +95,9 @@ class TraceValidator(SafetyValidator):
         allow: Collection[str] = (),
         strict: bool = False,
         confirmations: ReadConfirmations | None = None,
-        is_recording: bool = False,
+        has_ended: Callable[[str], bool] | None = None,
     ) -> None:
-        super().__init__(header, network, is_recording)
+        super().__init__(header, network, has_ended)
         network = network or header.network
         self._network = NETWORKS[network]()
         # This second network keeps delivered messages. It distinguishes a message that arrives too often or too late
@@ -113,7 +113,6 @@ class TraceValidator(SafetyValidator):
         self._writes: dict[str, DiskGuarantees] = {}
         self._allowed = allowed_guards(allow)
         self._is_strict = strict
-        self._is_recording = is_recording
         self._confirmations = confirmations
         self._actions.servers = self._names  # the list grows when a step mentions another server
 
@@ -127,13 +126,15 @@ class TraceValidator(SafetyValidator):
         """The reasons why the verdict is inconclusive: data or servers that the trace lacks, but that a check needs."""
         gaps = list(self.client_writes.doubts.values())
         is_decided = any(not deviation.is_allowed for deviation in self.deviations.values())
-        if not is_decided and (gap := self._missing.describe_gap()):  # otherwise, a caveat names the servers
+        if not is_decided and (gap := self._missing.describe_gap()):  # otherwise, it is a caveat
             gaps.append(gap)
         return tuple(gaps)
 
     @property
     def caveats(self) -> tuple[str, ...]:
-        caveats = list(self._properties.find_caveats(self._missing.names))
+        caveats = list(self._properties.find_caveats(set(self._names) - self._servers.keys()))
+        if gap := self._missing.describe_gap():
+            caveats.append(gap)
         if self._properties.lacks_data:
             caveats.append('no entry has "data", so the commands were not compared')
         if entry := self._properties.copy_without_data:
@@ -225,35 +226,36 @@ class TraceValidator(SafetyValidator):
         guard = guard_of(violation)
         if any(earlier.guard == guard for earlier in self._false_guards):
             return  # a guard counts once per step, even if the message to each follower violates it
+        if guard.name not in self._allowed and (missing := self._could_justify(violation)):
+            self._missing.excuse(self._where(self.checked + 1), missing)
+            return
         step = self._step
         false_guard = FalseGuard(guard, violation, step, self._servers.get(step.server), self.checked + 1)
-        if guard.name not in self._allowed and (missing := self._could_justify(violation)):
-            self._missing.excuse(self._deviation(false_guard), missing)
-            return
         self._false_guards.append(false_guard)
         if self._is_strict and guard.name not in self._allowed:
             raise violation
-        self._count_deviation(self.deviations.get(guard.name) or self._deviation(false_guard))
-
-    def _count_deviation(self, deviation: Deviation) -> None:
-        known = self.deviations.get(deviation.guard)
-        self.deviations[deviation.guard] = with_fields(known, count=known.count + 1) if known else deviation
+        known = self.deviations.get(guard.name)
+        self.deviations[guard.name] = (
+            with_fields(known, count=known.count + 1) if known else self._deviation(false_guard)
+        )
 
     def _could_justify(self, violation: StepViolation) -> frozenset[str]:
-        """Return the servers that the trace has not shown yet, but whose steps could justify a deviation."""
+        """Return the missing servers whose unrecorded steps could justify a deviation."""
         if type(violation) is UnprovedDeviation:
             return violation.missing
-        step, missing = self._step, self._missing.names
+        step = self._step
         if violation.guard == "skip-terms":  # they may have started an election in that term
-            return missing
+            return self._missing.names
         if not may_be_interrupted(step):
             return frozenset()
         # The step does not report its input, which may have been their entries or their votes.
-        before = self._servers[step.server]
+        before, missing = self._servers[step.server], self._missing.names
         if violation.guard == "lead-without-a-quorum":
             return missing if before.configuration.is_quorum(before.votes_granted | missing) else frozenset()
-        is_new_log = violation.guard == "log-changes-without-entries"
-        return missing if is_new_log and not self._properties.leader_of(step.state.term) else frozenset()
+        if violation.guard != "log-changes-without-entries":
+            return frozenset()
+        leader = self._properties.leader_of(step.state.term)
+        return missing & {leader} if leader else missing
 
     def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
         """Check `step` against the specification, note its deviations, and return the server's state after it."""
@@ -281,8 +283,6 @@ class TraceValidator(SafetyValidator):
         server = super()._state_before_first_start(step)
         self._actions.reached.add(server.current_term)
         self._writes[step.server] = DiskGuarantees(server.current_term)
-        for deviation in self._missing.withdraw_excuses(step.server):
-            self._count_deviation(deviation)
         return server
 
     def _check_content(self, step: msg.TraceStep, prev: int, entries: Sequence[msg.TracedEntry], is_sent: bool) -> None:
@@ -470,19 +470,15 @@ class TraceValidator(SafetyValidator):
         link = (message.sender, message.to)
         message = without_id(message)
         self._network.send(link, message, content)
-        if self._is_recording and message.to not in self._servers:
+        if self._is_recording:
             self._actions.add_server(message.to)
-            self._missing.note_shared(content)
+            self._missing.note_shared(message.to, content)
         if self._all_sent is not None:
             self._all_sent.send(link, message, content)
 
     def _receive(self, message: msg.Message) -> Content:
         """Remove a received message from the simulated network, and return what it carried when it was sent."""
         message = without_id(message)
-        if message.sender not in self._servers and type(message) in FROM_LEADER:
-            self._properties.note_unrecorded_leader(message.sender, message.term)
-        elif type(message) is msg.Other:
-            self._missing.note_custom(message)
         try:
             content: Content = self._network.receive((message.sender, message.to), message)
         except StepViolation:
@@ -492,41 +488,39 @@ class TraceValidator(SafetyValidator):
     def _receive_unexpected(self, message: msg.Message) -> Content:
         """Record a deviation for a message that should not have arrived, and return its likely content.
 
-        The message was either never sent, or was duplicated or reordered by a network that should not do so.
+        The message was either never sent, or was duplicated or reordered by a network that should not do so. A missing
+        sender may instead have sent it, or sent it again, in an unrecorded step.
         """
         sender = message.sender
         self._actions.add_server(sender)
-        missing = self._missing.names & {sender}
+        missing = frozenset([sender] if sender in self._missing else [])
         try:
-            content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)
+            content: Content = (self._all_sent or self._network).receive((sender, message.to), message)
         except StepViolation:
-            # A finding from before the first such message does not depend on the order of the lines, and must stay.
-            has_finding = any(found.is_unsafe and not found.is_allowed for found in self.deviations.values())
-            if (self.unsent or not has_finding) and len(self.unsent) < MAX_REMEMBERED:
-                self.unsent.setdefault(message, self._line)
             reason, excusing = "the sender has sent no such message", missing
-            if missing and not self._missing.may_have_sent(message):
+            if not missing:
+                self._note_unsent(message)
+            elif not self._missing.may_have_sent(message):
                 reason, excusing = f"server {sender} acknowledges an entry that was never sent to it", frozenset()
             self._note_deviation(UnprovedDeviation("Network", reason, "receive-what-nobody-sent", excusing))
-            return self._receive_from_missing(message) if missing else self._content_if_sent_now(message)
-        self._note_deviation(
-            StepViolation(
-                "Network", "the message has already arrived, or a later one has", "repeat-or-reorder-messages"
-            )
-        )
+            return self._receive_from_missing(self._step, message) if missing else self._content_if_sent_now(message)
+        reason = "the message has already arrived, or a later one has"
+        self._note_deviation(UnprovedDeviation("Network", reason, "repeat-or-reorder-messages", missing))
         return content
 
-    def _receive_from_missing(self, message: msg.Message) -> Content:
-        """Return what a message may carry if its sender has no steps in the recording."""
-        step = self._step
-        before = self._servers[step.server]
-        logs = [self._log_after(before.log, step, None), self._properties.committed]
-        logs += (server.log for server in self._servers.values())
-        is_installed = step.log is None and step.state.last_committed > before.last_committed
-        content = self._missing.receive(message, logs, is_installed)
+    def _note_unsent(self, message: msg.Message) -> None:
+        # A finding from before the first such message does not depend on the order of the lines, and must stay.
+        has_finding = any(found.is_unsafe and not found.is_allowed for found in self.deviations.values())
+        if (self.unsent or not has_finding) and len(self.unsent) < MAX_REMEMBERED:
+            self.unsent.setdefault(message, self._line)
+
+    def _receive_from_missing(self, step: msg.TraceStep, message: msg.Message) -> Content:
+        content = super()._receive_from_missing(step, message)
         leader = self._properties.leader_of(message.term) or self._missing.leader_of(message.term)
-        if leader != message.sender and type(message) in FROM_LEADER:
-            self._note_second_leader(message.sender, leader, message.term)
+        if type(message) in FROM_LEADER:
+            self._properties.note_unrecorded_leader(message.sender, message.term)
+            if leader != message.sender:
+                self._note_second_leader(message.sender, leader, message.term)
         return None if leader not in (None, message.sender) and type(content) is LeaderNotice else content
 
     def _note_second_leader(self, missing: str, leader: str | None, term: int) -> None:

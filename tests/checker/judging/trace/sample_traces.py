@@ -1,5 +1,6 @@
 """Small legal traces in our own format, written by hand: one for each thing that a cluster does."""
 
+from collections.abc import Sequence
 from typing import Any
 
 Record = dict[str, Any]
@@ -55,6 +56,13 @@ def entry(term: int, data: str | None = None, **more: Any) -> Record:
 
 def log(keep: int, *entries: Record) -> Record:
     return {"keep": keep, "entries": list(entries)}
+
+
+def going_on(records: Sequence[Record]) -> list[Record]:
+    """Return the records, followed by an idle step of each other server, so that no recording ends early."""
+    last = {record["server"]: record for record in records if "server" in record}
+    del last[records[-1]["server"]]
+    return [*records, *(step(server, "other", record["state"]) for server, record in last.items())]
 
 
 FIRST = entry(1, "first")

@@ -34,6 +34,7 @@ from tests.checker.judging.trace.sample_traces import (
     ask,
     entry,
     gets,
+    going_on,
     header,
     log,
     message,
@@ -239,6 +240,7 @@ STEPS: dict[str, tuple[list[Record], list[str]]] = {
 @pytest.mark.parametrize("what", STEPS)
 def test_each_false_guard_must_be_allowed(what: str, tmp_path: Path) -> None:
     records, names = STEPS[what]
+    records = going_on(records)
     judgement = judged(tmp_path, records, allow=names, strict=True)
     assert judgement.is_accepted, str(judgement)
     assert [deviation.guard for deviation in judgement.deviations] == names
@@ -253,7 +255,7 @@ def test_each_false_guard_must_be_allowed(what: str, tmp_path: Path) -> None:
 def test_actions_stand_for_their_harmless_guards(what: str, tmp_path: Path) -> None:
     records, names = STEPS[what]
     unsafe = [name for name in names if GUARDS[name].is_needed]
-    judgement = judged(tmp_path, records, allow=[*ACTIONS, "Network"])
+    judgement = judged(tmp_path, going_on(records), allow=[*ACTIONS, "Network"])
     assert judgement.verdict == ("deviates" if unsafe else "accept"), str(judgement)
     summary = str(judgement).splitlines()[0].split(".jsonl: ")[1]
     assert summary.startswith("no property is violated")

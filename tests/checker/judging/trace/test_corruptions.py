@@ -18,6 +18,7 @@ import pytest
 from raftproof.judging.judgement import Judgement
 from raftproof.judging.trace.api import judge_trace
 from tests.checker.judging.trace.corruptions import KINDS, Corruption, Trace, corruptions, why_legal
+from tests.checker.judging.trace.etcd_events import going_on
 from tests.checker.judging.trace.invariants import BEGINNINGS, Broken, first_broken
 from tests.checker.judging.trace.shown import Event
 from tests.conftest import ROOT
@@ -51,7 +52,7 @@ def class_of(corruption: Corruption) -> tuple[Class, Broken | None]:
 
 def judged(directory: Path, corruption: Corruption, broken: Broken | None) -> Judgement:
     """Judge a trace up to the first event that breaks an invariant, because by then it has to be rejected."""
-    events = corruption.events[: broken.place + 1] if broken else corruption.events
+    events = going_on(corruption.events[: broken.place + 1]) if broken else corruption.events
     file = directory / "corrupted.ndjson"
     file.write_text("\n".join(map(line_of, events)), encoding="utf-8")
     return judge_trace(file, "etcd")
@@ -85,7 +86,7 @@ def test_impossible_corruptions_are_rejected_in_time_and_legal_ones_accepted(see
         context = f"{corruption}, {kind} by {broken}:\n{judgement}"
         if kind == "impossible":
             assert judgement.verdict == "reject", context
-            assert corruption.place <= judgement.checked, context
+            assert corruption.place <= judgement.checked <= broken.place, context
         elif kind == "legal":
             assert judgement.is_accepted, context
         elif kind == "begins late":

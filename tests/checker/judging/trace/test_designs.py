@@ -34,6 +34,7 @@ from tests.checker.judging.trace.sample_traces import (
     ask,
     entry,
     gets,
+    going_on,
     header,
     log,
     state,
@@ -192,7 +193,7 @@ TRACES: dict[str, tuple[list[Record], list[str]]] = {
 @pytest.mark.parametrize("name", TRACES)
 def test_only_unsafe_variants_deviate(name: str, tmp_path: Path) -> None:
     records, expected = TRACES[name]
-    judgement = judged(tmp_path, records)
+    judgement = judged(tmp_path, going_on(records))
     assert [deviation.guard for deviation in judgement.deviations] == expected, str(judgement)
     assert judgement.verdict == ("deviates" if expected else "accept"), str(judgement)
 

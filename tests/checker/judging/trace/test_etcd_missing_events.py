@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.checker.judging.trace.corruptions import changed
-from tests.checker.judging.trace.etcd_events import judge_events, parse_events
+from tests.checker.judging.trace.etcd_events import going_on, judge_events, parse_events
 from tests.checker.judging.trace.shown import Event
 from tests.checker.judging.trace.test_etcd_applications import CASES, broken_rule, load, named
 
@@ -44,8 +44,10 @@ def test_a_missing_follower_explains_its_own_messages_but_no_commit_without_them
 def test_a_server_that_nobody_has_proposed_is_not_missing(tmp_path: Path) -> None:
     events = load("09-change-ok")
     response = named(events, "ReceiveAppendEntriesResponse")[-1] | {key: events[-1][key] for key in ("state", "conf")}
-    assert judge_events([*events, changed(response, "msg", "from", "4")], tmp_path).verdict == "inconclusive"
-    assert broken_rule(judge_events([*events, changed(response, "msg", "from", "5")], tmp_path)) == "Network"
+    proposed, stranger = ([*events, changed(response, "msg", "from", sender)] for sender in "45")
+    assert judge_events(going_on(proposed), tmp_path).verdict == "inconclusive"
+    assert broken_rule(judge_events(going_on(stranger), tmp_path)) == "Network"
+    assert judge_events(stranger, tmp_path).verdict == "inconclusive"  # the others may have added it since
 
 
 def test_only_a_missing_server_explains_a_term_without_an_election(tmp_path: Path) -> None:
@@ -92,7 +94,9 @@ def test_a_snapshot_may_be_newer_than_the_requested_one_but_must_be_committed(tm
     events.append(events[-1] | {"name": request["name"], "msg": snapshot})
     arrival = events[8] | {"name": "ReceiveAppendEntriesRequest", "msg": snapshot}
     assert judge_events([*events, changed(arrival, "msg", "entries", 2)], tmp_path).is_accepted
-    assert broken_rule(judge_events([*events, changed(arrival, "msg", "entries", 3)], tmp_path)) == "AppendEntries"
+    uncommitted = [*events, changed(arrival, "msg", "entries", 3)]
+    assert broken_rule(judge_events(going_on(uncommitted), tmp_path)) == "AppendEntries"
+    assert judge_events(uncommitted, tmp_path).verdict == "inconclusive"  # the leader may have committed it since
 
 
 def test_an_entry_without_a_proposal_is_a_guess_and_a_second_one_is_rejected(tmp_path: Path) -> None:

@@ -21,6 +21,7 @@ from tests.checker.judging.trace.sample_traces import (
     ask,
     entry,
     gets,
+    going_on,
     header,
     log,
     message,
@@ -266,7 +267,7 @@ PAIRS = {
 @pytest.mark.parametrize("name", PAIRS)
 def test_an_exception_excuses_only_the_correct_run(name: str, side: str) -> None:
     ending, expected = getattr(PAIRS[name], side)
-    judgement = judge_trace([*PAIRS[name].beginning, *ending])
+    judgement = judge_trace(going_on([*PAIRS[name].beginning, *ending]))
     outcome = (
         [judgement.violation.requirement] if judgement.violation else ["inconclusive"] * bool(judgement.open_conditions)
     )

@@ -18,6 +18,7 @@ from tests.checker.judging.trace.sample_traces import (
     entry,
     file_of,
     gets,
+    going_on,
     header,
     log,
     message,
@@ -92,7 +93,8 @@ class Run:
         return self
 
     def judged(self, without: str = "", **options: Any) -> Judgement:
-        return judge_trace([header(), *(each for each in self.steps if each["server"] not in without)], **options)
+        recorded = (each for each in self.steps if each["server"] not in without)
+        return judge_trace(going_on([header(), *recorded]), **options)
 
 
 def outcome(judgement: Judgement) -> tuple[str, ...]:
@@ -186,7 +188,7 @@ def test_a_missing_server_must_complete_a_quorum_to_excuse_an_acknowledgement() 
     run.steps[-1:] = [*others, gets(vote("ca", 1), state(1, "a", "candidate", 0, 0)), run.steps[-1]]
     run.propose("w1").then("heartbeat", sends=[append("ac", 1, (0, 0), run.entries, 0)], acknowledged=["w1"])
     recorded = (each for each in run.steps if each["server"] != "c")
-    assert outcome(judge_trace([header(servers=[*"abcd"]), *recorded])) == ("deviates", UNCOMMITTED)
+    assert outcome(judge_trace(going_on([header(servers=[*"abcd"]), *recorded]))) == ("deviates", UNCOMMITTED)
 
 
 HAS_FIRST = state(1, "a", "follower", 0, 1)
@@ -267,13 +269,15 @@ def test_missing_voters_may_have_elected_a_candidate_that_crashed(servers: str, 
     others = [step(name, "start", of_b(0, last=0)) for name in servers[1:-1]]
     campaign = step("a", "timeout", state(1, "a", "candidate", 0, 0))
     crash = step("a", "other", HAS_FIRST, log=log(0, FIRST))
-    assert outcome(judge_trace([header(servers=[*servers]), STARTED[0], *others, campaign, crash])) == expected
+    records = [header(servers=[*servers]), STARTED[0], *others, campaign, crash]
+    assert outcome(judge_trace(going_on(records))) == expected
 
 
 def test_only_a_missing_server_can_have_reached_an_unknown_term() -> None:
     jump = step("b", "heartbeat", of_b(5, last=0))
-    assert outcome(judge_trace([header(), *STARTED[:2], jump])) == ("inconclusive",)
-    assert outcome(judge_trace([header(), *STARTED, jump])) == ("deviates", "skip-terms")
+    assert outcome(judge_trace(going_on([header(), *STARTED[:2], jump]))) == ("inconclusive",)
+    assert outcome(judge_trace([header(), *STARTED, jump])) == ("inconclusive",)
+    assert outcome(judge_trace(going_on([header(), *STARTED, jump]))) == ("deviates", "skip-terms")
 
 
 def test_a_server_that_starts_later_explains_no_earlier_message() -> None:

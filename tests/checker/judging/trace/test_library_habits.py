@@ -21,6 +21,7 @@ from tests.checker.judging.trace.sample_traces import (
     STARTED,
     append,
     gets,
+    going_on,
     header,
     log,
     state,
@@ -100,7 +101,8 @@ def test_only_intermediate_logs_are_explained(before, possible, impossible):
 
 def test_an_entry_that_nobody_sent_is_still_unsafe(tmp_path):
     records = [header(), *STARTED, step("c", "other", state(1, None, "follower", 0, 1), log=log(0, FIRST))]
-    assert [deviation.guard for deviation in judged(tmp_path, records).deviations] == ["log-changes-without-entries"]
+    judgement = judged(tmp_path, going_on(records))
+    assert [deviation.guard for deviation in judgement.deviations] == ["log-changes-without-entries"]
 
 
 @pytest.mark.slow
@@ -137,7 +139,7 @@ def test_an_entry_of_term_0_is_blamed_on_the_library(do):
 def test_an_entry_that_loses_its_term_on_the_way_is_a_deviation(tmp_path):
     damaged = append("ab", 1, (0, 0), [FIRST | {"term": 0}], 0)
     received = gets(damaged, state(1, "a", "follower", 0, 1), success("ba", 1, 1), log=log(0, FIRST))
-    judgement = judged(tmp_path, [header(), *ELECTION, received])
+    judgement = judged(tmp_path, going_on([header(), *ELECTION, received]))
     assert judgement.verdict == "deviates"
     assert judgement.deviations[0].guard == "receive-what-nobody-sent"
 
@@ -169,4 +171,5 @@ def test_a_new_leader_may_crash_between_its_first_entries():
 def test_a_candidate_that_appends_without_a_vote_is_still_unsafe(tmp_path, role):
     campaign = step("a", "timeout", state(1, "a", "candidate", 0, 0))
     records = [header(), *STARTED, campaign, step("a", "other", state(1, "a", role, 0, 1), log=log(0, FIRST))]
-    assert [deviation.guard for deviation in judged(tmp_path, records).deviations] == ["lead-without-a-quorum"]
+    judgement = judged(tmp_path, going_on(records))
+    assert [deviation.guard for deviation in judgement.deviations] == ["lead-without-a-quorum"]

@@ -27,6 +27,7 @@ from tests.checker.judging.trace.sample_traces import (
     ask,
     entry,
     gets,
+    going_on,
     header,
     log,
     message,
@@ -49,7 +50,7 @@ C_LEADS = state(2, "c", "leader", 0, 1)
 
 def findings(directory: Path, steps: list[Record], **settings: object) -> list[str]:
     """Return the false guards of a trace, followed by the violated property."""
-    judgement = judged(directory, [header(**settings), *steps])
+    judgement = judged(directory, going_on([header(**settings), *steps]))
     assert judgement.verdict != "inconclusive", judgement
     violated = [judgement.violation.requirement] if judgement.violation else []
     return [deviation.guard for deviation in judgement.deviations] + violated

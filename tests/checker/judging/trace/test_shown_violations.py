@@ -14,6 +14,7 @@ from tests.checker.judging.trace.sample_traces import (
     ask,
     entry,
     gets,
+    going_on,
     header,
     log,
     message,
@@ -26,7 +27,7 @@ from tests.checker.judging.trace.sample_traces import (
 
 def findings(steps: list[Record], **settings: object) -> list[str]:
     """Return the false guards of a trace, followed by the violated property."""
-    judgement = judge_trace([header(**settings), *steps])
+    judgement = judge_trace(going_on([header(**settings), *steps]))
     assert judgement.verdict != "inconclusive", judgement
     violated = [judgement.violation.requirement] if judgement.violation else []
     return [deviation.guard for deviation in judgement.deviations] + violated

@@ -29,6 +29,7 @@ from tests.checker.judging.trace.sample_traces import (
     entry,
     file_of,
     gets,
+    going_on,
     header,
     log,
     message,
@@ -175,6 +176,7 @@ def test_a_change_breaks_a_rule(
 
 def require_difference(directory: Path, records: list[Record], steps: int, rule: str, answer: str) -> None:
     """Check that a trace is rejected by `rule` after some steps if judged strictly, and its answer if not."""
+    records = going_on(records)
     strict = judged(directory, records, strict=True)
     assert strict.violation is not None
     assert (strict.violation.requirement, strict.checked) == (rule, steps), str(strict)

@@ -7,8 +7,9 @@ Each kind of event has a handler, which returns the server's possible states aft
 none is left. After such a deviation from the specification, the server's state is unknown, so the check stops and
 rejects the trace.
 
-A trace that lacks a server can still prove a violation. That server may have sent any vote, acknowledgement or vote
-request, so we assume these and go on. Its entries have unknown terms, so after them only the elections are checked.
+A trace that lacks a server, or its last events, can still prove a violation. That server may have sent any vote,
+acknowledgement or vote request, so we assume these and go on. Its entries have unknown terms, so after them only the
+elections are checked.
 """
 
 from collections import Counter
@@ -48,6 +49,7 @@ from raftproof.judging.trace.etcd.possible_states import (
     require_match,
 )
 from raftproof.judging.trace.etcd.snapshots import INITIAL_TERM, ApplicationSnapshots, without_snapshot
+from raftproof.judging.trace.missing_servers import describe_missing
 from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.judging.trace.properties import SafetyProperties
 from raftproof.judging.trace.statistics import EtcdTraceDetails
@@ -60,7 +62,7 @@ from raftproof.oracle.server_state import AppliedConfiguration, SpecServer, Term
 from raftproof.oracle.trace_format import TraceConfiguration
 
 STORAGE = "servers fsync their votes and entries before they acknowledge them"
-COMPLETE = "no events are missing from the trace, and server ids are never reused"
+COMPLETE = "no events are missing before a server's last one, and server ids are never reused"
 BATCHES = "a membership change comes first among the entries that were appended with it"
 
 REJECTED_CHANGES = "rejected-changes"
@@ -100,12 +102,18 @@ class SentContents(msgspec.Struct):
 
 
 class EtcdTraceValidator:
-    """Checks an etcd trace against the specification, event by event. `checked` counts the accepted events."""
+    """Checks an etcd trace against the specification, event by event. `checked` counts the accepted events.
+
+    `has_ended` is `Recording.has_ended`. By default, every server that has started is assumed to be recorded in full.
+    """
 
     unit = "events"
     against = "the specification (raftspec.raft) and the safety properties in Figure 3 of the Raft paper"
 
-    def __init__(self, network: Network = Network.DUPLICATING) -> None:
+    def __init__(
+        self, network: Network = Network.DUPLICATING, has_ended: Callable[[str], bool] = lambda _: False
+    ) -> None:
+        self._has_ended = has_ended
         self._network = NETWORKS[network]()
         self._actions = ActionEvaluator(leads_to)
         self._properties = SafetyProperties()
@@ -115,7 +123,10 @@ class EtcdTraceValidator:
         self._elections = ElectionFacts()
         self._proposed_servers: set[str] = set()
         self._missing: set[str] = set()
-        """The servers that must have had unrecorded events for the trace to be legal."""
+        """The servers without events that must have had some for the trace to be legal."""
+        self._first_gap = ""
+        """Describes the first event that needs unrecorded events of a server whose recording has ended."""
+        self._line = 0
         self.why_unknown = ""
         """Why the states of the servers can no longer be followed, or "" if they can."""
         self._events = 0
@@ -139,15 +150,16 @@ class EtcdTraceValidator:
         node = self._nodes.get(event.nid)
         before = node.alternatives[0].server if node else None
         self._events += 1
+        self._line = lines.number
         try:
             if not self.why_unknown:
-                self._follow(event, node, lines.number)
+                self._follow(event, node)
             self._elections.check(event)
         except StepViolation as violation:
             is_unexpected = violation.action == "Network" and event.name.startswith("Receive")
             if is_unexpected and event.msg and not self._ever_sent.latest(without_snapshot(event.msg)):
                 self.unsent[without_snapshot(event.msg)] = lines.number
-            where = f"event {self._events:,} (line {lines.number:,})"
+            where = self._where
             known = before.described() if before and not self.why_unknown else {}
             return Violation(
                 where, str(event), violation.action, violation.reason, known, event.described(), violation.precondition
@@ -157,11 +169,15 @@ class EtcdTraceValidator:
             self._kinds[event.name] += 1
         return None
 
-    def _follow(self, event: EtcdEvent, node: EtcdServer | None, line: int) -> None:
+    @property
+    def _where(self) -> str:
+        return f"event {self._events:,} (line {self._line:,})"
+
+    def _follow(self, event: EtcdEvent, node: EtcdServer | None) -> None:
         try:
             self._judge(self._snapshots.normalize(event), node)
         except InconclusiveError as error:
-            self.why_unknown = f"{error} (line {line})"
+            self.why_unknown = f"{error} (line {self._line})"
 
     def messages_sent_in(self, lines: Lines, text: str) -> list[Hashable]:
         """Return the messages that a line sends, without judging it. An invalid line sends none."""
@@ -195,15 +211,27 @@ class EtcdTraceValidator:
     @property
     def open_conditions(self) -> tuple[str, ...]:
         conditions = []
-        if self._missing:
-            servers = f"server{'s' * (len(self._missing) > 1)} {listed(sorted(self._missing))}"
+        if silent := sorted(self._missing):
+            servers = f"server{'s' * (len(silent) > 1)} {listed(silent)}"
             conditions.append(f"the events of {servers} are missing: merge all servers' traces in time order")
+        if self._first_gap:
+            conditions.append(self._first_gap)
         return (*conditions, self.why_unknown) if self.why_unknown else tuple(conditions)
 
     @property
     def _silent_servers(self) -> set[str]:
         """The servers that the trace names as members or proposes to add, but of which it has no event so far."""
         return (self._proposed_servers | self._configurations.first_voters) - self._nodes.keys()
+
+    def _find_missing(self) -> set[str]:
+        """Return the servers that may have had unrecorded events, because they have none, or no further ones."""
+        return self._silent_servers | set(filter(self._has_ended, self._nodes))
+
+    def _excuse(self, missing: set[str]) -> None:
+        """Note that the current event is legal only if the `missing` servers have had unrecorded events."""
+        self._missing |= missing - self._nodes.keys()
+        if not self._first_gap and (ended := missing & self._nodes.keys()):
+            self._first_gap = f"{describe_missing(ended, self._nodes)}, so {self._where} cannot be checked"
 
     @property
     def allowable_conditions(self) -> tuple[OpenCondition, ...]:
@@ -368,9 +396,9 @@ class EtcdTraceValidator:
             node.alternatives = [one._replace(server=replace(one.server, current_term=1)) for one in node.alternatives]
             return node.after(event)
         node.phase = StartPhase.RUNNING
-        if event.state.term not in self._actions.reached and event.state.term and self._silent_servers:
+        if event.state.term not in self._actions.reached and event.state.term and (missing := self._find_missing()):
             # A missing server may have begun this term, and announced it in a message that no trace records.
-            self._missing |= self._silent_servers
+            self._excuse(missing)
             self._actions.reached.add(event.state.term)
 
         def follow(sequence: ActionSequence) -> None:
@@ -502,13 +530,28 @@ class EtcdTraceValidator:
     def _take_from_network(self, message: EtcdMessage) -> Append | None:
         """Return the entries of an arriving message. Raises StepViolation if its sender has not sent it."""
         sender = message.source
-        if sender not in self._nodes and (sender in self._silent_servers or not self._configurations.first_voters):
-            self._missing.add(sender)
-            if message.type in FROM_LEADER:
-                raise InconclusiveError(f"the entries that server {sender} sends are unknown")
-            self._actions.reached.add(message.term)
-            self._has_first_election |= message.term == 1
-            return None
+        try:
+            return self._take_recorded(message)
+        except StepViolation:
+            if not self._may_be_missing(sender):
+                raise
+        self._excuse({sender})
+        if message.type in FROM_LEADER:
+            raise InconclusiveError(f"the entries that server {sender} sends are unknown")
+        self._actions.reached.add(message.term)
+        self._has_first_election |= message.term == 1
+        return None
+
+    def _may_be_missing(self, server: str) -> bool:
+        if server in self._nodes:
+            return self._has_ended(server)
+        first_voters = self._configurations.first_voters
+        if server in self._silent_servers or not first_voters:
+            return True
+        return not self._find_missing().isdisjoint({*first_voters, *self._nodes})  # one of them may have added it
+
+    def _take_recorded(self, message: EtcdMessage) -> Append | None:
+        sender = message.source
         sent: SentContents = self._network.receive((sender, message.to), without_snapshot(message))
         append = self._snapshots.received(message) if message.type == "MsgSnap" else sent.append
         if message.type in NEEDS_DISK:
