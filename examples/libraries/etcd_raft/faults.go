@@ -120,11 +120,12 @@ func (f fault) beforeReceiving(s *server, message raftMessage) (sent []raftMessa
 	}
 	sent = s.settle()
 	s.forgetVote()
-	tracer := s.tracer
-	s.tracer = nil
+	if t, isTraced := s.tracer.(*tracer); isTraced {
+		t.isMuted = true
+		defer func() { t.isMuted = false }()
+	}
 	s.start()
 	s.settle()
-	s.tracer = tracer
 	return sent
 }
 

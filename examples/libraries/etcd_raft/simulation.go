@@ -89,7 +89,7 @@ func (s *simulation) join(storage *disk) *server {
 	server := &server{
 		id: uint64(len(s.servers) + 1), config: s.config, fault: s.fault, disk: storage, with: s.with,
 	}
-	server.tracer = &tracer{server, s.out}
+	server.tracer = &tracer{server: server, out: s.out}
 	s.servers = append(s.servers, server)
 	server.start()
 	return server

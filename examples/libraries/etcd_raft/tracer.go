@@ -9,8 +9,9 @@ import (
 
 // A tracer writes what the library says of a server, one JSON object per line, as etcd's own tests do.
 type tracer struct {
-	server *server
-	out    *bufio.Writer
+	server  *server
+	out     *bufio.Writer
+	isMuted bool // during a restart that a fault hides
 }
 
 type tracedLine struct {
@@ -20,6 +21,9 @@ type tracedLine struct {
 
 // TraceEvent implements raft.TraceLogger.
 func (t *tracer) TraceEvent(event *raft.TracingEvent) {
+	if t.isMuted {
+		return
+	}
 	t.server.fault.lieAboutEvent(t.server, event)
 	line, err := json.Marshal(tracedLine{"trace", event})
 	must(err)
