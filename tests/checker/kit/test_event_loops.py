@@ -20,6 +20,7 @@ from raftproof.judging.adapter.schedules.scripted import ScriptedCluster
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.text import report_text
 from raftproof.kit.projects import STYLES
+from raftproof.oracle.trace_format import RequestVoteResponse
 from tests.checker.judging.adapter.adapters import replayed
 from tests.checker.kit.test_exceptions import build_programs
 from tests.support import toolchains
@@ -38,6 +39,19 @@ FAILS_AT_A_TIMEOUT = {
     "javascript": ("this.requestVote(peer));", "this.missing(peer));"),
     "java": ("peers.forEach(this::requestVote);", 'match.get("missing").intValue();'),
 }
+
+READS_A_VOTE = {
+    "python": 'self.adopt_term(reply["term"])\n        if reply["vote_granted"]',
+    "javascript": "this.adoptTerm(reply.term);\n    if (reply.granted",
+    "java": "adoptTerm(reply.term());\n            if (reply.ok() && role == Role.CANDIDATE",
+}
+
+DELAYS = {
+    "python": 'asyncio.get_running_loop().call_later(0.02, self.adopt_term, reply["term"])\n        ',
+    "javascript": "setTimeout(() => this.adoptTerm(reply.term), 20);\n",
+    "java": "executor.schedule(() -> adoptTerm(reply.term()), 20, MILLISECONDS);\n",
+}
+"""Code that reads the term of a vote after 20 ms, in place of reading it at once."""
 
 
 @pytest.fixture(scope="module", params=sized(["python", "javascript"], STYLES["event-loop"]))
@@ -160,6 +174,24 @@ def test_the_narration_names_the_call_that_was_counted_as_a_vote(language: str, 
     assert shown.title == "Election Safety is violated"
     assert shown.sentences[1] == "server 1 becomes leader of term 1 when its RequestVote call to server 3 fails"
     assert shown.sentences[3] == "server 2 becomes leader of term 1 when its RequestVote call to server 1 times out"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_read", [True, False])
+def test_a_task_may_read_a_reply_late_but_must_not_ignore_it(language: str, is_read: bool, tmp_path: Path) -> None:
+    code = READS_A_VOTE[language]
+    changed = (DELAYS[language] if is_read else "") + code.partition("\n")[2].lstrip()
+    with closing(AdapterProcess(variant(language, (code, changed), tmp_path))) as adapter:
+        cluster = ScriptedCluster(adapter, "123")
+        for server in "331":
+            cluster.ask("timeout", server)
+        cluster.execute_at("unreachable", "1", member="2")
+        cluster.pass_on("1", "3")
+        cluster.waiting[:] = [message for message in cluster.waiting if type(message) is RequestVoteResponse]
+        cluster.pass_on("3", "1")
+        cluster.ask("timeout", "1")
+    assert cluster.states["1"].term == 2 + is_read
+    assert list(cluster.deviations) == ([] if is_read else ["adopt-a-newer-term"])
 
 
 @pytest.mark.slow

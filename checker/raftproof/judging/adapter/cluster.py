@@ -335,7 +335,7 @@ class AdapterCluster:
                 response = self._ask(request | dict(extra) if extra else request)
                 if response.steps is None:
                     return self._on_unsupported(event, response.unsupported or "")
-                self.duties.note_open_calls(response.open_calls)
+                self.duties.note_tasks(event.server, response)
                 self._note_response(event, message, response.steps)
                 self.duties.note_threads(event.server, response.waits)
         except StoppedError as error:

@@ -268,8 +268,10 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     """For an error: whether the kit was used wrongly, so that the error says nothing about the library."""
     waits: bool = False
     """For a server with threads: whether a thread waits for a remote call, or is still busy with a client's write."""
-    open_calls: tuple[int, ...] = ()
-    """For a server whose tasks may collect several replies: the numbers of its open calls, and of those to retry."""
+    open_calls: tuple[int, ...] | None = None
+    """For a server whose tasks may read a reply late: the numbers of its open calls, and of those to retry."""
+    was_idle: bool = False
+    """With `open_calls`: whether the last step came from an election timer that was all that the server waited for."""
     unsupported: str | None = None
     implementation: str | None = msgspec.field(default=None, name="peer")
     header: TraceHeader | None = None

@@ -114,6 +114,12 @@ final class EventLoop {
         return due.mapToLong(Timer::deadline).reduce(now, Math::max);
     }
 
+    /** Returns whether exactly one timer is set, and it has at least this delay. Each open call has a timer, too. */
+    boolean waitsOnlyForTimer(long minDelay) {
+        var set = timers.stream().filter(timer -> !timer.handle().isDone()).limit(2).toList();
+        return set.size() == 1 && set.get(0).delay() >= minDelay;
+    }
+
     /** Advances to the next timer and runs it. If no timer is due by `until`, the clock advances to that time. */
     Timer fireNext(long until) {
         while (!timers.isEmpty() && timers.peek().handle().isDone()) timers.remove();

@@ -138,7 +138,7 @@ abstract class EventLoopServer extends Server {
      */
     @SuppressWarnings("unchecked")
     final <T> CompletableFuture<T> call(String peer, Object request, Duration timeout) {
-        var call = new RemoteCall(name, peer, request, new CompletableFuture<>(), loop.now + timeout.toNanos());
+        var call = new RemoteCall(callCount++, name, peer, request, new CompletableFuture<>(), loop.now + timeout.toNanos());
         if (peer.equals(name)) {
             loop.execute(() -> handle(call));
         } else {
@@ -163,7 +163,8 @@ abstract class EventLoopServer extends Server {
 
     private record OneWayMessage(String sender, Object content) {}
 
-    private record RemoteCall(String caller, String peer, Object request, CompletableFuture<Object> reply, long deadline) {}
+    private record RemoteCall(
+            int number, String caller, String peer, Object request, CompletableFuture<Object> reply, long deadline) {}
 
     private record RemoteReply(RemoteCall call, Object result) {}
 
@@ -188,7 +189,10 @@ abstract class EventLoopServer extends Server {
     final EventLoop loop;
     private final List<RemoteCall> calls = new ArrayList<>();
     private final Map<String, Long> disconnectedUntil = new HashMap<>();
+    private int callCount;
     private RemoteCall failedCall;
+    /** Whether the last visible timer of the latest request was all that the server waited for. */
+    private boolean wasIdle;
     /** Until this time, a follower is known not to campaign, because it has heard from its leader. */
     private long mayIdleUntil;
 
@@ -205,6 +209,14 @@ abstract class EventLoopServer extends Server {
 
     private static int ticksOf(long nanos) {
         return (int) Math.ceil(nanos / (double) tickNanos() - 1e-6);
+    }
+
+    @Override
+    final Json respond(Cluster.Request request) {
+        wasIdle = false;
+        var response = super.respond(request);
+        var open = calls.stream().filter(this::isWaiting).map(RemoteCall::number).toList();
+        return response.containsKey("steps") ? response.with("open_calls", open, "was_idle", wasIdle) : response;
     }
 
     @Override
@@ -319,11 +331,14 @@ abstract class EventLoopServer extends Server {
      * the sent messages. Returns whether that has ended it.
      */
     private boolean fireTimers(long until, Predicate<List<Json>> isEnough) throws Exception {
-        for (EventLoop.Timer timer; !hasCrashed() && (timer = loop.fireNext(until)) != null; ) {
+        while (!hasCrashed()) {
+            boolean isIdle = loop.waitsOnlyForTimer(timing.minElection().toNanos());
+            var timer = loop.fireNext(until);
+            if (timer == null) break;
             boolean isVisible = hasOutput() || hasCrashed() || failedCall != null || applied().size() != machine.size();
-            if ((isVisible || !withoutMembers(state()).equals(withoutMembers(shown)))
-                    && isEnough.test(reportStep(Json.of("timer", timer.toString())))) {
-                return true;
+            if (isVisible || !withoutMembers(state()).equals(withoutMembers(shown))) {
+                wasIdle = isIdle;
+                if (isEnough.test(reportStep(Json.of("timer", timer.toString())))) return true;
             }
         }
         return false;

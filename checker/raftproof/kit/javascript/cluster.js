@@ -43,7 +43,7 @@ class Cluster {
     const reason = member.server.unsupported?.[request.do] ?? this.#library.unsupported?.[request.do];
     if (reason) return { unsupported: reason };
     if (!member.knows(request.do)) return { unsupported: `this adapter does not know ${request.do}` };
-    return { steps: await member.execute(request) };
+    return { steps: await member.execute(request), ...member.waiting };
   }
 
   #newMember(name) {

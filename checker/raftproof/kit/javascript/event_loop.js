@@ -11,6 +11,7 @@ class RemoteCall {
     Object.assign(this, { server, peer, request, deadline: server.host.clock.now + timeoutMs });
     this.reply = new Promise((resolve, reject) => Object.assign(this, { resolve, reject }));
     this.timer = setTimeout(() => this.fail("ETIMEDOUT", `no reply from server ${peer}`), timeoutMs);
+    this.number = this.timer.id;
     server.waitingCalls.add(this);
   }
 

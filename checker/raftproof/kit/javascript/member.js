@@ -68,6 +68,11 @@ class Member {
     return this.knows("timeout") ? [] : ["own_timers"];
   }
 
+  /** The fields of a response that say what the server still waits for. */
+  get waiting() {
+    return {};
+  }
+
   knows(request) {
     return Boolean(this.server[REQUESTS[request]?.method]);
   }

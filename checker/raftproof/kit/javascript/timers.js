@@ -50,6 +50,8 @@ class LoopMember extends Member {
   #mayIdleUntil = 0;
   /** The number of the first timer that the latest step has set. */
   #firstTimerOfStep = 0;
+  /** Whether the last visible timer of the latest request was all that the server waited for. */
+  #wasIdle = false;
 
   constructor(server, messages, timing) {
     super(server, messages);
@@ -76,6 +78,10 @@ class LoopMember extends Member {
     };
   }
 
+  get waiting() {
+    return { open_calls: [...this.server.waitingCalls].map((call) => call.number), was_idle: this.#wasIdle };
+  }
+
   get now() {
     return this.server.host.clock.now;
   }
@@ -89,6 +95,7 @@ class LoopMember extends Member {
   }
 
   async execute(request) {
+    this.#wasIdle = false;
     const { message } = this.messages.sent[request.message] ?? {};
     if (request.do === "timeout") return this.#reportEach(request, this.#untilTimeout());
     if (request.do === "heartbeat") return this.#reportEach(request, this.#untilHeartbeat());
@@ -201,12 +208,14 @@ class LoopMember extends Member {
   async *#fireTimers(until) {
     const { clock } = this.server.host;
     for (let timer; (timer = clock.nextTimer())?.deadline <= until + ROUNDING_MS; ) {
+      const isIdle = clock.timers.size === 1 && timer.delay >= this.#timing.minElection; // each open call has a timer
       clock.now = Math.max(clock.now, timer.deadline);
       this.#firstTimerOfStep = clock.nextNumber;
       this.#fire(timer);
       await this.#idle();
       if (!(await this.#hasVisibleEffect())) continue;
       await this.settle();
+      this.#wasIdle = isIdle;
       yield { timer: timer.description, ...this.#takeFailure() };
     }
     clock.now = Math.max(clock.now, until);

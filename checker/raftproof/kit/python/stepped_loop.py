@@ -156,6 +156,11 @@ class SteppedLoop(asyncio.BaseEventLoop):
         due = (timer for timer in self._timers if timer.deadline <= until + ROUNDING_S)
         return max([self.now, *(timer.deadline for timer in due if not timer.handle.cancelled())])
 
+    def waits_only_for_timer(self, min_delay: float) -> bool:
+        """Return whether exactly one timer is set, and it has at least this delay. Each open call has a timer, too."""
+        delays = [timer.delay for timer in self._timers if not timer.handle.cancelled()]
+        return len(delays) == 1 and delays[0] >= min_delay
+
     def fire_next(self, until: float) -> Timer | None:
         """Advance to the next timer and run it, unless it is due after `until`.
 

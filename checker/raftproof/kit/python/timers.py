@@ -77,7 +77,7 @@ class ObservedLoopServer(ObservedServer):
         self._may_idle_until = 0.0
         """The time until which a follower is known not to campaign, because it has heard from its leader."""
         self._was_idle = False
-        """Whether no call was open before the last visible timer of the latest request."""
+        """Whether the last visible timer of the latest request was all that the server waited for."""
 
     @property
     def capabilities(self) -> list[str]:
@@ -105,14 +105,9 @@ class ObservedLoopServer(ObservedServer):
 
     @property
     def waiting(self) -> Json:
-        if self._was_idle and self._state["role"] == "candidate":
-            return {}  # no earlier reply can be waiting for the calls of a new campaign
-        calls = self._open_calls()
-        return {"open_calls": calls} if calls else {}
-
-    def _open_calls(self) -> list[int]:
         retried = {number for task, number in self.server.retried_calls.items() if not task.done()}
-        return [*(call.number for call in self.server.waiting_calls), *retried]
+        calls = [*(call.number for call in self.server.waiting_calls), *retried]
+        return {"open_calls": calls, "was_idle": self._was_idle}
 
     @property
     def callbacks(self) -> int:
@@ -251,8 +246,10 @@ class ObservedLoopServer(ObservedServer):
         server, host = self.server, self.server.host
         self._seed()
         server.failed_calls.clear()  # an earlier input may have cancelled calls that it no longer needed
-        is_idle = not self._open_calls()
-        while timer := server.loop.fire_next(until):
+        while True:
+            is_idle = server.loop.waits_only_for_timer(self._timing.min_election)
+            if not (timer := server.loop.fire_next(until)):
+                return
             self._raise_errors()
             tells_client = host.answers or host.refused or host.acknowledged
             has_output = host.sent or tells_client or host.has_crashed or server.failed_calls
@@ -262,7 +259,6 @@ class ObservedLoopServer(ObservedServer):
                 self._raise_errors()
                 self._was_idle = is_idle
                 yield {"timer": str(timer), **(self._failure_of(server.failed_calls[0]) if server.failed_calls else {})}
-                is_idle = not self._open_calls()
 
     def _has_changed(self) -> bool:
         has_applied = hasattr(self.server, "applied") and len(self.server.applied()) != len(self._applied)

@@ -26,8 +26,9 @@ from raftproof.judging.adapter.reference import ReferenceServer
 from raftproof.kit import Cluster, EventLoopServer, LibraryTiming, blocking_call
 from raftproof.kit.projects import TEMPLATES
 from raftproof.testing import assert_follows_raft, script
+from raftproof.testing.cluster_schedules import RandomSchedule
 from tests.checker.judging.adapter.adapters import is_rejected, sampled
-from tests.support.seeds import discover
+from tests.support.seeds import SEED_OFFSET, discover
 from tests.support.sizes import sized
 
 TEMPLATE = TEMPLATES / "python_event_loop"
@@ -395,10 +396,102 @@ def test_a_gathered_reply_may_be_read_late_but_must_not_be_ignored(cluster_of: C
         assert_follows_raft(cluster_of(IgnoresGatheredReplies, timing=timing), events)
 
 
-def test_a_reply_is_due_at_once_if_no_other_call_is_open(cluster_of: Callable[..., Cluster]) -> None:
-    events = script(REFUSAL.replace("RequestVote 2->3", "unreachable 2 member='1'; RequestVote 2->3"))
+def test_a_reply_is_due_at_the_next_campaign_if_the_server_waits_for_nothing_else(
+    cluster_of: Callable[..., Cluster],
+) -> None:
+    events = script(REFUSAL.replace("RequestVote 2->3", "unreachable 2 member='1'; RequestVote 2->3") + "; timeout 2")
     with pytest.raises(AssertionError, match="neglected duty: adopt-a-newer-term"):
         assert_follows_raft(cluster_of(IgnoresGatheredReplies, timing=LibraryTiming(0.05, 0.15, 0.3)), events)
+
+
+class PollsItsReplies(Raft):
+    """A main loop picks up the replies of all calls, which is the same as a slower network."""
+
+    period_s = 0.02
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.direct_call = self.call
+        self.call = self.call_through_inbox
+        self.inbox = []
+        self.main_loop = asyncio.create_task(self.poll())
+
+    async def call_through_inbox(self, peer, request):
+        reply = await self.direct_call(peer, request)
+        self.inbox.append(turn := asyncio.Event())
+        await turn.wait()
+        return self.read(request, reply)
+
+    async def poll(self):
+        while True:
+            await asyncio.sleep(self.period_s)
+            while self.inbox:
+                self.inbox.pop(0).set()
+
+    def read(self, request, reply):
+        return reply
+
+
+class PollsButIgnoresTerms(PollsItsReplies):
+    def read(self, request, reply):
+        return reply | {"term": request["term"]}
+
+
+ELECTION = "timeout 1; RequestVote 1->2; RequestVoteResponse 2->1; tick 1"
+
+UNREAD_REFUSALS = {
+    "candidate": REFUSAL.replace("RequestVote 2->3", "unreachable 2 member='1'; RequestVote 2->3") + "; timeout 2" * 2,
+    "leader": f"{ELECTION}; timeout 3; timeout 3; AppendEntries 1->3; unreachable 1 member='2'; "
+    "AppendEntriesResponse 3->1" + "; heartbeat 1" * 10,
+}
+
+
+@pytest.mark.parametrize("role", UNREAD_REFUSALS)
+def test_a_polled_reply_may_be_read_late_but_must_not_be_ignored(role: str, cluster_of: Callable[..., Cluster]) -> None:
+    events = script(UNREAD_REFUSALS[role])
+    timing = LibraryTiming(0.05, 0.15, 0.3)
+    assert_follows_raft(cluster_of(PollsItsReplies, timing=timing), events)
+    with pytest.raises(AssertionError, match="neglected duty: adopt-a-newer-term"):
+        assert_follows_raft(cluster_of(PollsButIgnoresTerms, timing=timing), events)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("period_s", sized([0.02], plus=[0.011, 0.06]))
+def test_a_raft_that_polls_its_replies_passes_random_runs(period_s: float, cluster_of: Callable[..., Cluster]) -> None:
+    library = type("Polls", (PollsItsReplies,), {"period_s": period_s})
+    cluster = cluster_of(library, timing=LibraryTiming(0.05, 0.15, 0.3))
+    for seed in range(sized(5, 100)):
+        assert_follows_raft(cluster, RandomSchedule(1000 * SEED_OFFSET + seed, 3 + seed % 3))
+
+
+def test_an_election_timer_may_fire_before_the_next_poll(cluster_of: Callable[..., Cluster]) -> None:
+    class CampaignsFirst(PollsItsReplies):
+        period_s = 0.32  # the campaigns are at 0.15 and 0.3
+
+        def reset_election_timer(self):
+            self.set_timer("election", asyncio.get_running_loop().call_later(0.15, self.campaign))
+
+    calls = "timeout 2; unreachable 2 member='1'; RequestVote 2->3; RequestVoteResponse 3->2"
+    events = script(f"timeout 3; timeout 3; {calls}; timeout 2")
+    assert_follows_raft(cluster_of(CampaignsFirst, timing=LibraryTiming(0.05, 0.15, 0.35)), events)
+
+
+class AsksOneAfterTheOther(Gathers):
+    call_timeout = 1.0
+
+    async def ask_all(self):
+        request = {"type": "RequestVote", "term": self.term, "last_log_index": 0, "last_log_term": 0}
+        replies = []
+        for peer in self.peers:
+            with suppress(OSError):
+                replies.append(await self.call(peer, request))
+        self.read(replies)
+
+
+def test_a_reply_may_wait_for_calls_that_follow_one_another(cluster_of: Callable[..., Cluster]) -> None:
+    refusal = "timeout 2; " * 6 + "timeout 1; RequestVote 1->2; RequestVoteResponse 2->1"
+    events = script(f"{refusal}; unreachable 1 member='3'; timeout 1; timeout 1", servers=4)
+    assert_follows_raft(cluster_of(AsksOneAfterTheOther, timing=LibraryTiming(0.05, 0.15, 0.3)), events)
 
 
 async def in_the_same_task(call):

@@ -38,16 +38,15 @@ class Due(NamedTuple):
         peer: The other server that is concerned, if there is one.
         is_met_later: Set if the server may also act a little later. For the next few heartbeat rounds, this function is
             called after each input to see whether it has.
-        is_met_by_thread: Set if the duty follows from a reply or a write, which a thread may read much later. For a
-            server with threads, this function takes the place of `is_met_later`. It also applies to the replies that
-            a task collects.
+        is_met_when_read: Set if the duty follows from a reply or a write, which a thread or a task may read much later.
+            For a server with threads, this function takes the place of `is_met_later`.
         values: The numbers that the text of a neglect shows, as "{0}", "{1}" and so on.
     """
 
     is_met: bool
     peer: str | None = None
     is_met_later: Callable[[Turn], bool] | None = None
-    is_met_by_thread: Callable[[Turn], bool] | None = None
+    is_met_when_read: Callable[[Turn], bool] | None = None
     values: tuple[int, ...] = ()
 
 

@@ -240,14 +240,14 @@ def adopt_a_newer_term(turn: Turn) -> Iterator[Due]:
 
     def has_adopted(later: Turn) -> bool:
         # A server that has adopted the term campaigns for a later one.
-        return later.after.term > message.term if later.campaigns_after_its_calls else later.after.term >= message.term
+        return later.after.term > message.term if later.campaigns_when_idle else later.after.term >= message.term
 
     is_awaited = turn.input in TO_LEADER if server.role == "leader" else turn.input is AWAITED_VOTE.get(server.role)
     if message.term > server.term and server.is_member(message.sender) and server.is_member(turn.server):
         is_refusal = is_awaited and not is_grant(message)
         if turn.input in FROM_LEADER or (is_refusal and turn.answered_request):
             due = Due(turn.after.term >= message.term, turn.sender, values=(turn.after.term, message.term))
-            yield due._replace(is_met_by_thread=has_adopted) if is_refusal else due
+            yield due._replace(is_met_when_read=has_adopted) if is_refusal else due
 
 
 @duty(

@@ -14,7 +14,7 @@ from raftproof.judging.adapter.duties.inferred_state import ServerMemory
 from raftproof.judging.adapter.duties.reported_state import ReportedServer
 from raftproof.judging.adapter.duties.run_history import TO_LEADER, VOTE_REQUESTS, RunHistory, RunTime
 from raftproof.judging.adapter.duties.turns import Input
-from raftproof.judging.adapter.protocol import ClusterEvent
+from raftproof.judging.adapter.protocol import AdapterResponse, ClusterEvent
 from raftproof.oracle import trace_format as msg
 
 GRACE_ROUNDS = 2
@@ -76,9 +76,9 @@ class UnreadInput:
 
     A thread may first collect other replies, wait for a lock, or leave the input to a thread that polls. So the
     deadline begins only when no thread waits for a call or has a write, and it lasts for the longest election timeout.
-    A task may collect replies too, but only if other calls are open when the duty falls due. Its deadline begins when
-    these `awaited_calls` have ended, so that later calls cannot postpone it forever. It is over at once if the server
-    begins a new term when it has nothing left to wait for.
+    A task gets as long. But it can wait only for the `awaited_calls`, which were open when the duty fell due or
+    continue one that was, so that the calls of later timers cannot postpone its deadline forever. The deadline is over
+    at once if the server campaigns when it has nothing to wait for but its election timer.
     """
 
     duty: Duty
@@ -114,6 +114,8 @@ class DutyMonitor:
         self._open_turns: dict[str, Turn] = {}
         self._grace_periods: dict[str, GracePeriod] = {}
         self._unread: dict[str, list[UnreadInput]] = {}
+        self._open_calls: dict[str, frozenset[int]] = {}
+        """For each server that runs on an event loop, the calls for which its tasks wait."""
         self._delivered: set[object] = set()
         self._removed: set[str] = set()
         """The servers that have seen their own removal. They have no duties, because some libraries then shut down."""
@@ -129,14 +131,22 @@ class DutyMonitor:
         has_reads = leadership is not None and bool(leadership.reads)
         return has_reads or leader in self._grace_periods or leader in self._open_turns
 
-    def note_open_calls(self, calls: Collection[int]) -> None:
-        """Note the calls for which a server's tasks wait after the event that is observed next."""
-        self.history.open_calls = frozenset(calls)
+    def note_tasks(self, server: str, response: AdapterResponse) -> None:
+        """Note what the tasks of a server on an event loop wait for. Call this before `observe`."""
+        if response.open_calls is None:
+            return
+        self.history.was_idle = response.was_idle
+        before = self._open_calls.get(server, frozenset())
+        now = self._open_calls[server] = frozenset(response.open_calls)
+        begins_campaign = any(step.event == "timeout" for step in response.steps or ())
+        for unread in () if begins_campaign else self._unread.get(server, ()):
+            if unread.awaited_calls & (before - now):  # its task may ask one peer after the other
+                unread.awaited_calls |= now - before
 
     def note_threads(self, server: str, are_waiting: bool) -> None:
         """Start the deadlines for the duties that a server has yet to meet, unless its threads or tasks still wait."""
         for unread in () if are_waiting else self._unread.get(server, ()):
-            if unread.awaited_calls.isdisjoint(self.history.open_calls):
+            if unread.awaited_calls.isdisjoint(self._open_calls.get(server, ())):
                 unread.last_tick = min(unread.last_tick, self._ticks[server] + self.history.clock.max_election_ticks)
 
     def observe(
@@ -227,18 +237,18 @@ class DutyMonitor:
     def _check(self, turn: Turn, waits_for_disk: bool) -> None:
         for duty in duties_at(turn.input, turn.before.role == "leader", waits_for_disk):
             for due in duty.check(turn):
-                if not (due.is_met or turn.refused) and self._may_be_unread(due):
-                    unread = UnreadInput(duty, due, turn, self.history.open_calls)
+                if not (due.is_met or turn.refused) and self._may_be_unread(due, turn.server):
+                    unread = UnreadInput(duty, due, turn, self._open_calls.get(turn.server, frozenset()))
                     self._unread.setdefault(turn.server, []).append(unread)
                 elif due.is_met or due.is_met_later is None or turn.refused:
                     self._count(duty, due, turn)
                 else:
                     self._grace_periods.setdefault(turn.server, GracePeriod(duty, due, turn))
 
-    def _may_be_unread(self, due: Due) -> bool:
+    def _may_be_unread(self, due: Due, server: str) -> bool:
         """Return whether the server may not have read the input yet: a thread's reply or write, or a task's reply."""
-        may_be_collected = due.is_met_later is None and bool(self.history.open_calls)
-        return due.is_met_by_thread is not None and ("threads" in self.history.can or may_be_collected)
+        is_reply_for_a_task = due.is_met_later is None and server in self._open_calls
+        return due.is_met_when_read is not None and ("threads" in self.history.can or is_reply_for_a_task)
 
     def _continue_grace(self, grace: GracePeriod, turn: Turn) -> None:
         assert grace.due.is_met_later is not None
@@ -250,10 +260,10 @@ class DutyMonitor:
             self._grace_periods[turn.server] = grace
 
     def _continue_unread(self, unread: UnreadInput, turn: Turn) -> None:
-        assert unread.due.is_met_by_thread is not None
-        is_met = unread.due.is_met_by_thread(turn)
+        assert unread.due.is_met_when_read is not None
+        is_met = unread.due.is_met_when_read(turn)
         is_overdue = turn.at.tick > unread.last_tick  # a single timeout may take almost no time
-        if is_met or is_overdue or turn.campaigns_after_its_calls:
+        if is_met or is_overdue or turn.campaigns_when_idle:
             self._count(unread.duty, unread.due._replace(is_met=is_met), unread.began)
         else:
             self._unread.setdefault(turn.server, []).append(unread)

@@ -103,7 +103,7 @@ def back_off(turn: Turn) -> Iterator[Due]:
             for request in requests[:1]:
                 is_met_late = partial(leaves_rejected_index, peer, rejected)
                 values = (request.prev_index, rejected)
-                yield Due(request.prev_index < rejected, peer, is_met_by_thread=is_met_late, values=values)
+                yield Due(request.prev_index < rejected, peer, is_met_when_read=is_met_late, values=values)
 
 
 def leaves_rejected_index(peer: str, rejected: int, turn: Turn) -> bool:
@@ -148,7 +148,7 @@ def commit_in_time(turn: Turn) -> Iterator[Due]:
             if index > leadership.inherited and leader.is_quorum([peer for peer in matches if matches[peer] >= index]):
                 is_met_late = partial(commits_or_steps_down, index)
                 values = (turn.after.state.commit, index)
-                yield Due(turn.after.state.commit >= index, is_met_by_thread=is_met_late, values=values)
+                yield Due(turn.after.state.commit >= index, is_met_when_read=is_met_late, values=values)
                 return
 
 

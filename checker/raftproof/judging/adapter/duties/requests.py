@@ -32,7 +32,7 @@ def appends_soon(turn: Turn, peer: str | None = None) -> Due:
     def is_settled(later: Turn) -> bool:
         return appends(later) or value in later.refused or not later.stays_leader
 
-    return Due(appends(turn), peer, is_met_later=appends, is_met_by_thread=is_settled)
+    return Due(appends(turn), peer, is_met_later=appends, is_met_when_read=is_settled)
 
 
 @duty(

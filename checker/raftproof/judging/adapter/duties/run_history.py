@@ -70,7 +70,7 @@ class RunHistory:
         written: The values that clients have proposed.
         shows_values: Whether some entry's data has contained a written value. An adapter may report hashes instead.
         has_transfers: Whether any server was asked for a transfer.
-        open_calls: The calls for which the tasks of the latest event's server wait.
+        was_idle: `AdapterResponse.was_idle` of the latest event.
     """
 
     def __init__(self, options: ClusterOptions, can: Collection[str], clock: DeclaredClock, has_ticks: bool) -> None:
@@ -86,7 +86,7 @@ class RunHistory:
         self.written: set[str] = set()
         self.shows_values = False
         self.has_transfers = False
-        self.open_calls = frozenset[int]()
+        self.was_idle = False
         self._by_id: dict[object, SentMessage] = {}
         self._by_link: dict[tuple[str, str], list[SentMessage]] = defaultdict(list)
 

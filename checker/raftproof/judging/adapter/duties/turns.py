@@ -86,10 +86,10 @@ class ObservedTurn:
         self.is_heartbeat = self.input == "heartbeat" or (self.input == "tick" and bool(self.replicates_to))
 
     @property
-    def campaigns_after_its_calls(self) -> bool:
-        """Whether a server without threads becomes a candidate, and has no earlier call to wait for any more."""
-        may_wait = self.history.open_calls or "threads" in self.history.can or not self.is_unambiguous
-        return self.after.role == "candidate" and self.after.term > self.before.term and not may_wait
+    def campaigns_when_idle(self) -> bool:
+        """Whether a server on an event loop becomes a candidate, and had no task left that could read a reply."""
+        is_new_campaign = self.after.role == "candidate" and self.after.term > self.before.term
+        return is_new_campaign and self.history.was_idle and self.is_unambiguous
 
     @property
     def delivery(self) -> SentMessage:
