@@ -1,49 +1,35 @@
-"""Merge the trace files of the servers (`raftserver.node.driver.trace_recorder`) into one trace.
-
-The lines are ordered by logical clock, so a message is sent before it is received. Steps that waited for records which
-did not survive a crash are omitted: no other server can have seen their effects.
-"""
+"""Merge the trace files of the servers (`raftserver.node.driver.trace_recorder`) into one trace."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from heapq import merge
+from contextlib import closing
 
 import msgspec
 
 from raftimpl import trace_encoding
-from raftserver.node.driver.trace_recorder import Line
-
-DECODER = msgspec.json.Decoder(Line)
-
-START = b'"event":"start"'
+from raftproof.judging.trace.server_files import STEP, ServerFiles
+from raftproof.oracle.trace_format import TraceStep
 
 
 def merge_traces(parts: Sequence[Iterable[bytes]], names: Sequence[str], source: str) -> Iterator[bytes]:
     """Yield the lines of a trace in the format raftproof/trace/1. `parts` are the lines of each server's file.
 
-    Raises msgspec.DecodeError for an invalid line. The last line of a file may be torn; it is ignored.
+    The files are complete, because all servers have stopped. So the trace ends with an idle step of each server, which
+    keeps the judge from excusing a bug by steps that might have followed.
+
+    Raises ValueError for an invalid line. The last line of a file may be torn; it is ignored.
     """
     yield msgspec.json.encode(trace_encoding.header(names, source=source)) + b"\n"
-    steps_by_server = []
-    for server, part in enumerate(parts):
-        steps_by_server.append([(line.clock, server, line.step) for line in durable_lines(part)])
-    for _clock, _server, step in merge(*steps_by_server):
-        yield bytes(step) + b"\n"
-
-
-def durable_lines(part: Iterable[bytes]) -> list[Line]:
-    """Return the lines of a server's file, without the steps that a crash has undone."""
-    kept: list[Line] = []
-    for text in part:
-        if not text.endswith(b"\n"):
-            break
-        line = DECODER.decode(text)
-        if START in bytes(line.step)[:64]:  # the fields of a step have a fixed order
-            # A start says how many log records the server has recovered. Steps that needed more are undone.
-            while kept and kept[-1].records > line.records:
-                kept.pop()
-        kept.append(line)
-    return kept
+    with closing(ServerFiles()) as files:
+        for line in (line for part in parts for line in part if line.endswith(b"\n")):
+            files.add(line)
+        last_steps = {}
+        for _, text in files.steps():
+            step = STEP.decode(text)
+            last_steps[step.server] = step
+            yield f"{text}\n".encode()
+    for server, step in last_steps.items():
+        yield msgspec.json.encode(TraceStep(server, "other", step.state)) + b"\n"
 
 
 def count_events(trace: Iterable[bytes]) -> Counter[str]:

@@ -56,7 +56,9 @@ class Server:
 
 def events(servers: list[Server]) -> list[str]:
     trace = merge_traces([server.lines for server in servers], NAMES, "a test")
-    return [f"{told['server']} {told['event']}" for told in map(msgspec.json.decode, trace) if "event" in told]
+    steps = [f"{told['server']} {told['event']}" for told in map(msgspec.json.decode, trace) if "event" in told]
+    assert steps[-3:] == ["a other", "b other", "c other"]
+    return steps[:-3]
 
 
 def test_a_message_is_sent_before_it_arrives() -> None:
@@ -97,6 +99,14 @@ def test_a_leader_that_has_sent_its_entry_keeps_the_step_although_it_loses_the_r
     assert "LoseEntries 1" in str(judgement)
 
 
+def test_a_vote_that_nobody_sent_is_a_finding_even_in_the_last_step(tmp_path: Path) -> None:
+    a, b, c = (Server(number) for number in range(3))
+    a.take(ElectionTimeout())
+    a.take(Receive(1, RequestVoteResponse(1, True)))
+    (tmp_path / "trace").write_bytes(b"".join(merge_traces([a.lines, b.lines, c.lines], NAMES, "")))
+    assert [deviation.guard for deviation in judge_trace(tmp_path / "trace").deviations] == ["receive-what-nobody-sent"]
+
+
 def test_a_step_that_is_nothing_to_anybody_is_not_noted() -> None:
     server = Server(0)
     server.take(HeartbeatTimeout())
@@ -110,7 +120,7 @@ def test_a_torn_line_is_cut_off(tmp_path: Path) -> None:
     recorder.close()
     whole = path.read_bytes()
     path.write_bytes(whole + b'{"clock":2,"rec')
-    assert len(list(merge_traces([path.read_bytes().splitlines(keepends=True), [], []], NAMES, ""))) == 2
+    assert len(list(merge_traces([path.read_bytes().splitlines(keepends=True), [], []], NAMES, ""))) == 3
     recorder = open_recorder(path, NAMES)
     assert recorder.started(CLUSTER.start(0), 0) == 2
     recorder.close()

@@ -16,7 +16,10 @@ NOT_COVERED = "liveness, and any behaviour that this trace does not record"
 
 
 def trace(
-    file: str = o.argument("FILE", 'The trace file, optionally gzipped; "-" reads stdin.'),
+    files: list[str] = o.argument(
+        "FILE...",
+        'The trace file, optionally gzipped; "-" reads stdin. After `raftserver serve --trace`, give every file.',
+    ),
     format: str | None = JUDGING.option(
         "FORMAT",
         "The trace format: raftproof (see `raftproof docs reference/traces`), or etcd for etcd's raft library. "
@@ -54,13 +57,14 @@ def trace(
       raftproof judge trace cluster.jsonl
       raftproof judge trace etcd.ndjson --network unordered
       raftproof judge trace huge.ndjson.gz
+      raftproof judge trace a.trace b.trace c.trace
     """
     require_writable(json)
     trace_format = known_name("format", format, FORMATS) if format is not None else None
     chosen_network = parse_network(network) if network else None
     try:
         with counter_on_stderr("judge trace", "events") as progress:
-            judgement = judge_trace(file, trace_format, chosen_network, progress, allow=allow or (), strict=strict)
+            judgement = judge_trace(files, trace_format, chosen_network, progress, allow=allow or (), strict=strict)
     except JudgeInterrupt as interrupt:
         judgement = interrupt.judgement
     code = exit_code(judgement.conclusion)

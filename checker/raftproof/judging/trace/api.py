@@ -1,9 +1,10 @@
 """judge_trace: judge a trace, which is a file or a sequence of records."""
 
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
+from typing import Any
 
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import FormatError, UsageError, known_name
@@ -16,18 +17,25 @@ from raftproof.judging.trace.formats import FORMATS, FormatName, detect_format
 from raftproof.judging.trace.guards import allowed_guards
 from raftproof.judging.trace.network import network_named
 from raftproof.judging.trace.recording import Recording
+from raftproof.judging.trace.server_files import ServerFiles, is_server_file
 from raftproof.judging.trace.spec_validator import TraceValidator, read_header
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.trace_format import TraceHeader
 
 PROGRESS_EVERY = 1_000
+
+NOT_MERGEABLE = (
+    "only the files of `raftserver serve --trace` can be merged: expected one file with the steps of all servers, "
+    "in time order"
+)
 
 Validator = TraceValidator | EtcdTraceValidator
 
 
 @checks_arguments
 def judge_trace(
-    source: str | Path | Iterable[Record],
+    source: str | Path | Sequence[str | Path] | Iterable[Record],
     format: FormatName | None = None,
     network: Network | str | None = None,
     progress: Callable[[int, float], None] | None = None,
@@ -43,7 +51,8 @@ def judge_trace(
 
     Args:
         source: The trace file, with one JSON value per line and optionally gzipped, or "-" for stdin. You can also pass
-            an iterable of records, which are dicts with the same content as those lines.
+            an iterable of records, which are dicts with the same content as those lines, or a list of the files that
+            the servers of one cluster have written with `raftserver serve --trace`.
         format: "raftproof" for our own format, or "etcd" for traces from etcd's raft library. By default, the format is
             detected from the first line.
         network: The kind of network to assume. Defaults to the kind that the trace declares, or else "duplicating",
@@ -94,8 +103,8 @@ def judge_trace(
     violation = None
     why = ""
     is_interrupted = False
-    with open_trace(source) as lines, closing(Recording(lines)) as recording:
-        validator = create_validator(lines, recording, format, network, allow, strict)
+    with open_recording(source, format) as (lines, recording, header):
+        validator = create_validator(header, recording, network, allow, strict)
         try:
             violation = judge_lines(validator, lines, recording, observe, progress)
         except InconclusiveError as inconclusive:
@@ -135,7 +144,7 @@ def judge_lines(
 ) -> Violation | None:
     """Check the lines of a trace, and return the first violation, or None. Raises FormatError and InconclusiveError."""
     started = time.monotonic()
-    for text in recording:
+    for count, text in enumerate(recording, 1):
         number = lines.number
         require_sent_in_time(validator, lines, [text])
         try:
@@ -151,7 +160,7 @@ def judge_lines(
         if violation is not None:
             require_sent_in_time(validator, lines, recording)
             return violation
-        if progress and number % PROGRESS_EVERY == 0:
+        if progress and count % PROGRESS_EVERY == 0:
             progress(validator.checked, time.monotonic() - started)
     return None
 
@@ -169,6 +178,44 @@ def require_sent_in_time(validator: Validator, lines: Lines, texts: Iterable[str
 
 
 @contextmanager
+def open_recording(
+    source: str | Path | Iterable[Any], format: FormatName | None
+) -> Iterator[tuple[Lines, Recording, TraceHeader | None]]:
+    """Open a trace, and return its lines, its steps and its header. A trace in etcd's format has no header."""
+    first, others = split_files(source)
+    with open_trace(first) as lines, ExitStack() as stack:
+        merged = None
+        header = None
+        if format != "etcd" and is_server_file(lines):
+            files = stack.enter_context(closing(ServerFiles()))
+            read_server_files(files, lines, others)
+            merged = files.steps()
+            header = files.header
+        elif others:
+            raise FormatError(lines.name, 0, NOT_MERGEABLE)
+        elif (format or detect_format(lines)) != "etcd":
+            header = read_header(lines)
+        yield lines, stack.enter_context(closing(Recording(lines, merged))), header
+
+
+def split_files(source: Any) -> tuple[str | Path | Iterable[Record], Sequence[str | Path]]:
+    """Return the first file of a list and the other ones. Any other source is returned as it is, without others."""
+    is_list = isinstance(source, list | tuple) and source and all(isinstance(item, str | Path) for item in source)
+    return (source[0], source[1:]) if is_list else (source, ())
+
+
+def read_server_files(files: ServerFiles, first: Lines, others: Iterable[str | Path]) -> None:
+    """Read all files. `first` then stands for the merged trace, so it gets the names of all."""
+    files.read(first)
+    for other in others:
+        with open_trace(other) as lines:
+            files.read(lines)
+        first.name += f", {lines.name}"
+    if not files.first_voters:
+        raise FormatError(first.name, 0, "no line names the initial members: expected each file from its beginning")
+
+
+@contextmanager
 def open_trace(source: str | Path | Iterable[Record]) -> Iterator[Lines]:
     if isinstance(source, str | Path):
         with explain_wrong_kind(source, FileKind.TRACE), open_lines(str(source)) as lines:
@@ -178,15 +225,10 @@ def open_trace(source: str | Path | Iterable[Record]) -> Iterator[Lines]:
 
 
 def create_validator(
-    lines: Lines,
-    recording: Recording,
-    format: FormatName | None,
-    network: Network | None,
-    allow: Collection[str],
-    strict: bool,
+    header: TraceHeader | None, recording: Recording, network: Network | None, allow: Collection[str], strict: bool
 ) -> Validator:
-    if (format or detect_format(lines)) != "etcd":
-        return TraceValidator(read_header(lines), network, allow=allow, strict=strict, has_ended=recording.has_ended)
+    if header is not None:
+        return TraceValidator(header, network, allow=allow, strict=strict, has_ended=recording.has_ended)
     for name in allow:
         if name not in GUESS_NAMES:
             expected = " or ".join(GUESS_NAMES)

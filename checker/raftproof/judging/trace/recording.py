@@ -1,7 +1,7 @@
 """Read the steps of a trace in order, and find out on demand whose recording has ended."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from tempfile import TemporaryFile
 from typing import IO, Any
 
@@ -35,9 +35,10 @@ class Recording:
     read once. Otherwise the rest of it moves to a temporary file, because stdin and iterators cannot be read twice.
     """
 
-    def __init__(self, lines: Lines) -> None:
+    def __init__(self, lines: Lines, merged: Iterable[tuple[int, str]] | None = None) -> None:
+        """Iterate over `lines`, or else over the `merged` lines of several files, which come with their numbers."""
         self._lines = lines
-        self._texts = self._read()
+        self._texts = self._read(merged)
         self._current = ""
         self._saved: IO[bytes] | None = None
         self._steps_left = Counter[str]()
@@ -61,8 +62,11 @@ class Recording:
             self._save_rest()
         return not self._steps_left[server]
 
-    def _read(self) -> Iterator[str]:
-        yield from self._lines  # begins at the first step, after the caller has read the header
+    def _read(self, merged: Iterable[tuple[int, str]] | None) -> Iterator[str]:
+        if merged is None:
+            yield from self._lines  # begins at the first step, after the caller has read the header
+        for self._lines.number, text in merged or ():
+            yield text
 
     def _save_rest(self) -> None:
         number = self._lines.number

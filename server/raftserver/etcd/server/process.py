@@ -247,11 +247,11 @@ def recorder_for(path: str, members: Members) -> StepRecorder | None:
     if not path:
         return None
     try:
-        names = [f"s{number}" for number in range(MAX_SERVER_ID + 1)]  # of those that have joined, on all servers
+        names = [f"#{number}" for number in range(MAX_SERVER_ID + 1)]  # not all servers know a later member's name
         for server in members.servers:
             if server.number < members.initial_size:
                 names[server.number] = server.name
-        return open_recorder(Path(path), names)
+        return open_recorder(Path(path), names, members.initial_size)
     except OSError as error:
         reason = "expected a file, not a symbolic link" if error.errno == errno.ELOOP else error.strerror
         raise ConfigurationError(f"cannot write --trace {path}: {reason}") from error

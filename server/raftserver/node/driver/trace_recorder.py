@@ -5,7 +5,7 @@ contain every step that another server could have observed, even if servers were
 
 The files may also contain steps that a crash undid before they became visible. To identify such steps, each step's
 `records` field holds the number of the last record that must be durable before the step is visible, and each restart
-logs how many records it recovered. `raftserver.torture.trace_merge` drops undone steps when it merges the files,
+logs how many records it recovered. `raftproof judge trace` drops undone steps when it merges the files,
 except where a leader sent its entries before writing them.
 
 Timestamps come from a Lamport clock, which increases with each step and exceeds the clock of every received message.
@@ -26,20 +26,29 @@ from raftserver.node.storage.files import FILE_MODE, open_for_owner
 ENCODER = msgspec.json.Encoder()
 
 
-class Line(msgspec.Struct, frozen=True):
-    """A step (`trace_encoding.step_record`), its logical time, and the last record on disk that it needs."""
+class Line(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A step (`trace_encoding.step_record`), its logical time, and the last record on disk that it needs.
+
+    A start also names the initial voters in `servers`, because no step shows them.
+    """
 
     clock: int
     records: int
     step: msgspec.Raw
+    servers: tuple[str, ...] = ()
 
 
 class StepRecorder:
-    """Writes a node's steps to a file. `names` lists all servers, and `clock` is the last line's logical time."""
+    """Writes a node's steps to a file.
 
-    def __init__(self, file: BinaryIO, names: Sequence[str], clock: int = 0) -> None:
+    `names` lists all servers, of which the first `initial_size` (by default all) are the initial voters. `clock` is the
+    last line's logical time.
+    """
+
+    def __init__(self, file: BinaryIO, names: Sequence[str], clock: int = 0, initial_size: int | None = None) -> None:
         self._file = file
         self._names = names
+        self._first_voters = tuple(names[:initial_size])
         self._last = clock
         self._unwritten: list[Line] = []  # written once per iteration of the driver, to save system calls
 
@@ -48,7 +57,7 @@ class StepRecorder:
         self._last += 1
         start = trace_encoding.start_record(self._names, state, Log((), state.log.snapshot))
         start.setdefault("log", {"keep": state.log.last_index})  # a leader may have lost all entries after its snapshot
-        self._add_line(self._last, records, start)
+        self._add_line(self._last, records, start, self._first_voters)
         self.flush()
         return self._last
 
@@ -59,8 +68,8 @@ class StepRecorder:
             return
         self._add_line(clock, records, trace_encoding.step_record(self._names, before, input, step.state, step.outputs))
 
-    def _add_line(self, clock: int, records: int, step: trace_encoding.Json) -> None:
-        self._unwritten.append(Line(clock, records, msgspec.Raw(ENCODER.encode(step))))
+    def _add_line(self, clock: int, records: int, step: trace_encoding.Json, servers: tuple[str, ...] = ()) -> None:
+        self._unwritten.append(Line(clock, records, msgspec.Raw(ENCODER.encode(step)), servers))
 
     def flush(self, visible_after: int | None = None) -> None:
         """Write the recorded steps to the operating system, so that they survive a crash of this process.
@@ -79,7 +88,7 @@ class StepRecorder:
         self._file.close()
 
 
-def open_recorder(path: Path, names: Sequence[str]) -> StepRecorder:
+def open_recorder(path: Path, names: Sequence[str], initial_size: int | None = None) -> StepRecorder:
     """Continue a trace file, or create one. An incomplete last line is removed.
 
     The trace contains the commands, so only its owner may read it, and it must not be a symbolic link.
@@ -91,7 +100,7 @@ def open_recorder(path: Path, names: Sequence[str]) -> StepRecorder:
         clock = truncate_incomplete_line(file)
         with suppress(PermissionError):  # the file may belong to another user, who has chosen its mode
             os.fchmod(file.fileno(), FILE_MODE)
-        return StepRecorder(file, names, clock)
+        return StepRecorder(file, names, clock, initial_size)
     except BaseException:
         file.close()
         raise

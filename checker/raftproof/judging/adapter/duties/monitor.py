@@ -138,9 +138,10 @@ class DutyMonitor:
         self.history.was_idle = response.was_idle
         before = self._open_calls.get(server, frozenset())
         now = self._open_calls[server] = frozenset(response.open_calls)
-        begins_campaign = any(step.event == "timeout" for step in response.steps or ())
-        for unread in () if begins_campaign else self._unread.get(server, ()):
-            if unread.awaited_calls & (before - now):  # its task may ask one peer after the other
+        # A task that asks one peer after the other makes its next call in the step in which the last one ends.
+        calls_on = any(step.sends and (step.message or step.failed_call) for step in response.steps or ())
+        for unread in self._unread.get(server, ()) if calls_on else ():
+            if unread.awaited_calls & (before - now):
                 unread.awaited_calls |= now - before
 
     def note_threads(self, server: str, are_waiting: bool) -> None:
