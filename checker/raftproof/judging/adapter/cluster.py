@@ -5,6 +5,7 @@ from typing import Any, Literal, NamedTuple, get_args
 
 from msgspec.structs import replace
 
+from raftproof.common.wording import printable
 from raftproof.judging.adapter.clocks import (
     ASSUMED_CLOCK,
     MAX_AWAITED_TIMEOUTS,
@@ -161,7 +162,7 @@ class AdapterCluster:
         # With pending writes, each write is a separate event, so there is no need to crash in the middle of a step.
         self.can = frozenset(response.can) - ({"crash_after"} if self.has_pending_writes else set())
         self.can -= {"check_quorum", "hears_leader"} if setup.options.ticks else set()  # the library's timers decide
-        self.cannot = response.cannot
+        self.cannot = {name: printable(reason) for name, reason in response.cannot.items()}
         self.declared_options = response.options
         self.declared_clock = response.clock
         self.has_ticks = setup.options.ticks or "own_timers" in self.can
@@ -357,7 +358,7 @@ class AdapterCluster:
         self.executed.pop()
         self.request_counts.pop()
         if event.do not in ("timeout", "heartbeat") or not self.has_ticks:
-            self.unsupported[event.do] = reason
+            self.unsupported[event.do] = printable(reason)
             return False
         self.made_of_ticks.add(event.do)
         self._note_unbounded_drift()

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from raftproof.common.report.junit import JunitCase
 from raftproof.common.report.model import ReportRow
-from raftproof.common.wording import counted, listed, listed_briefly, server_phrase
+from raftproof.common.wording import counted, listed, listed_briefly, printable, server_phrase
 from raftproof.judging.adapter.baseline.file_format import is_accepted, severity_of
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.protocol import StackFrame
@@ -246,13 +246,14 @@ def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
     skipped: dict[str, list[str]] = {}
     for question in judgement.questions:
         if question.answer == "no":
-            yield ReportRow("failed", f"{question.question} {question.reason}\n{condition}. If not, {question.advice}.")
+            reason = printable(question.reason)
+            yield ReportRow("failed", f"{question.question} {reason}\n{condition}. If not, {question.advice}.")
             if question.schedule and question is first_failure:  # later failures often have the same cause
                 yield ReportRow("schedule", "\n".join(["of the last run for this question:", *question.schedule]))
         elif question.answer == "known":
             skipped.setdefault("a known finding has ended its run", []).append(question.question)
         elif question.answer == "not_asked":
-            skipped.setdefault(question.reason, []).append(question.question)
+            skipped.setdefault(printable(question.reason), []).append(question.question)
     for reason, (first, *others) in skipped.items():
         more = f"; likewise {counted(len(others), 'other question')}" if others else ""
         yield ReportRow("skipped", f"{first} {reason}{more}")

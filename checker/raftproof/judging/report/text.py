@@ -9,7 +9,7 @@ from textwrap import shorten
 
 from raftproof.common.report.model import ReportRow
 from raftproof.common.report.wrapping import text_columns, wrapped
-from raftproof.common.wording import counted, join_lines, span
+from raftproof.common.wording import counted, join_lines, printable, span
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE
 from raftproof.judging.findings.symptoms import VIOLATIONS
 from raftproof.judging.report.content import (
@@ -111,7 +111,7 @@ def list_item(finding: ShownFinding) -> Iterable[str]:
     # Without a cause, only the symptom connects the variants, so they may be other bugs.
     may_differ = finding.variants and finding.kind in ("panic", "stall")
     variants = f"; {counted(len(finding.variants), 'variant')}" if may_differ else ""
-    return wrapped(f"{finding.main.title} ({finding.outline}{variants})", f"{finding.number:3}. ")
+    return wrapped(printable(f"{finding.main.title} ({finding.outline}{variants})"), f"{finding.number:3}. ")
 
 
 def note_lines(section: CoverageSection, columns: int, is_brief: bool) -> Iterator[str]:
@@ -184,9 +184,11 @@ def narration_block(
     name: str, shown: ShownReproduction, variants: Sequence[ReportRow], columns: int, brief_steps: int | None = None
 ) -> Iterator[str]:
     is_brief = brief_steps is not None
-    yield from wrapped(shown.title, name and f"{name}. ", columns=columns)
-    yield from wrapped(shown.reason, INDENT, columns=columns)
-    yield from row_lines([*shown.rows, *([UNFINISHED] if shown.is_unfinished else []), *variants], columns)
+    # These texts quote the library's errors, in which a newline could forge a line of the report.
+    yield from wrapped(printable(shown.title), name and f"{name}. ", columns=columns)
+    yield from wrapped(printable(shown.reason), INDENT, columns=columns)
+    rows = [*shown.rows, *([UNFINISHED] if shown.is_unfinished else []), *variants]
+    yield from row_lines([ReportRow(label, printable(text)) for label, text in rows], columns)
     if shown.narration:
         yield from narration_lines(shown.narration, brief_steps or FULL_STEPS, columns, is_brief)
     if shown.traceback:  # unwrapped, so that a terminal can open the files
