@@ -150,6 +150,26 @@ def test_a_planted_bug_fails(bug: str) -> None:
 
 
 @pytest.mark.slow
+def test_a_request_in_a_plain_list_is_an_error_of_the_adapter() -> None:
+    class PollsAList(TEMPLATE):
+        def start(self):
+            super().start()
+            self.inbox = []
+            while True:
+                time.sleep(0.02)
+                while self.inbox:
+                    sender, request, reply = self.inbox.pop(0)
+                    reply.set_result(self.raft.handle(sender, request))
+
+        def respond(self, sender, request):
+            self.inbox.append((sender, request, reply := Future()))
+            return reply.result()
+
+    with pytest.raises(UsageError, match="server 3 handles the RequestVote of server 1 only at a later timer"):
+        assert_follows_raft(PollsAList, script("timeout 1; RequestVote 1->3; timeout 3"))
+
+
+@pytest.mark.slow
 def test_a_thread_may_read_a_reply_late_but_must_not_ignore_it() -> None:
     refusal = (
         "timeout 3; timeout 3; timeout 3; timeout 3; timeout 3; timeout 2; RequestVote 2->3; RequestVoteResponse 3->2"

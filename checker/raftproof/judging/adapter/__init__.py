@@ -20,6 +20,7 @@ Judging what has happened:
 Talking to an adapter:
 
 - `protocol` defines the requests and responses, and `capabilities` asks which of them an adapter supports.
+  `late_requests` notices an adapter that reports a receipt too early.
 - `startup` starts an adapter, and `child_process` manages its child process.
 
 `reference` is not part of the judge: it contains the adapters for our own Raft.

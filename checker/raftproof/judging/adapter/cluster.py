@@ -20,6 +20,7 @@ from raftproof.judging.adapter.duties.elections import campaign_at_timeout
 from raftproof.judging.adapter.duties.monitor import DutyMonitor, Neglect
 from raftproof.judging.adapter.duties.reported_state import ReportedServer, view_of
 from raftproof.judging.adapter.duties.run_history import RunHistory
+from raftproof.judging.adapter.late_requests import require_handled_on_receipt
 from raftproof.judging.adapter.network import SentMessages
 from raftproof.judging.adapter.protocol import (
     BEGIN,
@@ -602,6 +603,10 @@ class AdapterCluster:
                 if self.validator.deviations and (deviations := self.validator.step_deviations):
                     executed.deviations.extend(deviations)
                     self.step_deviations[len(self.steps) - 1] = deviations
+            if self.violation is None and step.timer and executed.deviations:
+                events = (earlier for earlier in self.executed[:-1] if earlier.event.server == step.server)
+                reactions = ((earlier.message, earlier.steps) for earlier in events)
+                require_handled_on_receipt(step, self.validator.step_deviations, reactions)
 
     def _update(self, step: TraceStep) -> None:
         server = step.server

@@ -476,6 +476,25 @@ def test_an_election_timer_may_fire_before_the_next_poll(cluster_of: Callable[..
     assert_follows_raft(cluster_of(CampaignsFirst, timing=LibraryTiming(0.05, 0.15, 0.35)), events)
 
 
+def test_a_request_that_is_handled_at_a_later_timer_is_an_error_of_the_adapter(
+    cluster_of: Callable[..., Cluster],
+) -> None:
+    async def respond_late(self: Any, sender: str, request: Any) -> Any:
+        await asyncio.sleep(0.02)
+        return self.raft.handle(sender, request)
+
+    async def vote_for_another(self: Any, sender: str, request: Any) -> Any:
+        asyncio.get_running_loop().call_later(0.02, self.raft.handle, "3", request)
+        await asyncio.Event().wait()
+
+    events = script("timeout 1; RequestVote 1->2; tick 2")
+    timing = LibraryTiming(0.05, 0.15, 0.3)
+    with pytest.raises(UsageError, match="server 2 handles the RequestVote of server 1 only at a later timer"):
+        assert_follows_raft(cluster_of(respond=respond_late, timing=timing), events)
+    with pytest.raises(AssertionError, match=r"unsafe deviation: UpdateTerm\.vote"):
+        assert_follows_raft(cluster_of(respond=vote_for_another, timing=timing), events)
+
+
 class AsksOneAfterTheOther(Gathers):
     call_timeout = 1.0
 
