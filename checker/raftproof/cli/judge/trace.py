@@ -16,10 +16,7 @@ NOT_COVERED = "liveness, and any behaviour that this trace does not record"
 
 
 def trace(
-    files: list[str] = o.argument(
-        "FILE...",
-        'The trace file, optionally gzipped; "-" reads stdin. After `raftserver serve --trace`, give every file.',
-    ),
+    files: list[str] = o.argument("FILE...", 'The trace file, optionally gzipped; "-" reads stdin.'),
     format: str | None = JUDGING.option(
         "FORMAT",
         "The trace format: raftproof (see `raftproof docs reference/traces`), or etcd for etcd's raft library. "
@@ -40,6 +37,8 @@ def trace(
     raftproof matches each recorded event to an action of the specification, and infers any state that the trace omits.
     The trace is rejected if it violates a safety property, for example by having two leaders in one term. The report
     then shows the event, the property, and the server's state before the event.
+
+    If your servers ran with `raftserver serve --trace`, give the files of all servers, which are then merged.
 
     A server can also break a guard of the specification without violating a safety property. The report lists such
     steps as deviations. A deviation is marked "unsafe" if Raft's safety proof relies on that guard. Traces in the etcd
