@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import pytest
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Sequence
     from pathlib import Path
 
     from raftproof import AdapterJudgement, CourseJudgement, ThreadsJudgement
@@ -64,12 +64,16 @@ class Judge:
         return judged(lambda: judge_history(source, **options), allow_inconclusive)
 
     def trace(
-        self, source: str | Path | Iterable[Record], *, allow_inconclusive: bool = False, **options: Any
+        self,
+        source: str | Path | Sequence[str | Path] | Iterable[Record],
+        *,
+        allow_inconclusive: bool = False,
+        **options: Any,
     ) -> Judgement:
         """Check a cluster's recorded trace against the Raft specification.
 
         Args:
-            source: A trace file, or an iterable of records.
+            source: A trace file, an iterable of records, or a list of the files of `raftserver serve --trace`.
             allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.judge_trace`.
 

@@ -144,7 +144,7 @@ def judge_lines(
 ) -> Violation | None:
     """Check the lines of a trace, and return the first violation, or None. Raises FormatError and InconclusiveError."""
     started = time.monotonic()
-    for count, text in enumerate(recording, 1):
+    for text in recording:
         number = lines.number
         require_sent_in_time(validator, lines, [text])
         try:
@@ -160,7 +160,7 @@ def judge_lines(
         if violation is not None:
             require_sent_in_time(validator, lines, recording)
             return violation
-        if progress and count % PROGRESS_EVERY == 0:
+        if progress and number % PROGRESS_EVERY == 0:
             progress(validator.checked, time.monotonic() - started)
     return None
 
