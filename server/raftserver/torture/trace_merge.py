@@ -7,8 +7,7 @@ from contextlib import closing
 import msgspec
 
 from raftimpl import trace_encoding
-from raftproof.judging.trace.server_files import STEP, ServerFiles
-from raftproof.oracle.trace_format import TraceStep
+from raftproof.judging.trace.server_files import OUTLINE, ServerFiles, StepOutline
 
 
 def merge_traces(parts: Sequence[Iterable[bytes]], names: Sequence[str], source: str) -> Iterator[bytes]:
@@ -25,11 +24,11 @@ def merge_traces(parts: Sequence[Iterable[bytes]], names: Sequence[str], source:
             files.add(line)
         last_steps = {}
         for _, text in files.steps():
-            step = STEP.decode(text)
+            step = OUTLINE.decode(text)
             last_steps[step.server] = step
             yield f"{text}\n".encode()
     for server, step in last_steps.items():
-        yield msgspec.json.encode(TraceStep(server, "other", step.state)) + b"\n"
+        yield msgspec.json.encode(StepOutline(server, "other", step.state)) + b"\n"
 
 
 def count_events(trace: Iterable[bytes]) -> Counter[str]:

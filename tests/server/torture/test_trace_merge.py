@@ -128,6 +128,12 @@ def test_a_torn_line_is_cut_off(tmp_path: Path) -> None:
     assert [msgspec.json.decode(line)["clock"] for line in path.read_bytes().splitlines()] == [1, 2]
 
 
+def test_an_impossible_value_in_a_step_is_left_to_the_judge() -> None:
+    (start,) = Server(0).lines
+    _, merged, _ = merge_traces([[start.replace(b'"commit":0', b'"commit":-1')]], NAMES, "")
+    assert b'"commit":-1' in merged
+
+
 def test_garbage_is_no_trace() -> None:
     with pytest.raises(msgspec.DecodeError):
         list(merge_traces([[b"garbage\n"]], NAMES, ""))

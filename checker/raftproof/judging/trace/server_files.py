@@ -35,8 +35,16 @@ class TimedStep(msgspec.Struct, frozen=True):
     servers: tuple[msg.ServerName, ...] = ()
 
 
+class StepOutline(msgspec.Struct, frozen=True):
+    """The part of a step that merging needs. Whether the rest is valid is for the validator to say."""
+
+    server: str
+    event: str
+    state: msgspec.Raw
+
+
 TIMED_STEP = msgspec.json.Decoder(TimedStep)
-STEP = msgspec.json.Decoder(msg.TraceStep)
+OUTLINE = msgspec.json.Decoder(StepOutline)
 
 NUMBERED_SERVER = re.compile(r'(?<=[\[{,:])"#\d+"')
 
@@ -103,7 +111,7 @@ class ServerFiles:
     def add(self, text: str | bytes, number: int = 0) -> None:
         """Add the step in line `number` of a file. Raises ValueError if the line is invalid."""
         timed = TIMED_STEP.decode(text)
-        step = STEP.decode(timed.step)
+        step = OUTLINE.decode(timed.step)
         if timed.clock <= self._clocks.get(step.server, 0):
             raise ValueError(f"the clock of server {step.server} goes back: expected each step once, and in order")
         if timed.servers:
