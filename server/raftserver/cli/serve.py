@@ -192,7 +192,11 @@ def serve(options: ServeOptions) -> int:
     source = f"--config-file {config_file}" if config_file else "the options"
     try:
         if config_file:
-            defaults = dict(options_in(read_file(Path(config_file), MAX_CONFIG_FILE_BYTES), source))
+            in_file = dict(options_in(read_file(Path(config_file), MAX_CONFIG_FILE_BYTES), source))
+            for name in ("trusted-ca-file", "peer-trusted-ca-file"):  # without one, no certificate would be required
+                if name in defaults and not (in_file | given).get(name):
+                    raise UsageError(f"{source} ignores the ETCD_* variable for {name}: set it in the file instead")
+            defaults = in_file
         configuration = configuration_of(options_of(defaults | given, source, unknown_variables))
     except ConfigurationError as error:
         raise UsageError(str(error)) from error

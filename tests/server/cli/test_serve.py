@@ -7,6 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from raftserver.cli.main import main
+from raftserver.etcd.server import process
+
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_server_that_is_still_loading_ends_as_asked(number: signal.Signals, tmp_path: Path) -> None:
@@ -16,3 +19,18 @@ def test_a_server_that_is_still_loading_ends_as_asked(number: signal.Signals, tm
         f"main.__globals__['has_extra'] = lambda: os.kill(os.getpid(), {int(number)}); sys.exit(main())"
     )
     assert subprocess.run([sys.executable, "-c", program], cwd=tmp_path, check=False).returncode == 0
+
+
+@pytest.mark.parametrize("prefix", ["", "peer-"])
+@pytest.mark.parametrize("is_in_file", [False, True])
+def test_a_file_does_not_silently_drop_the_authority_of_a_variable(
+    prefix: str, is_in_file: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(process, "run", lambda _: 0)
+    monkeypatch.setenv(f"ETCD_{prefix}trusted-ca-file".upper().replace("-", "_"), "ca.crt")
+    file = tmp_path / "config"
+    kinds = ["cert", "key", "trusted-ca"] if is_in_file else ["cert", "key"]
+    lines = [f"{prefix}{kind}-file: {file}" for kind in kinds]
+    file.write_text("\n".join([*lines, f"listen-{prefix or 'client-'}urls: https://localhost:1"]))
+    assert main(["serve", "--config-file", str(file)]) == (0 if is_in_file else 2)
+    assert (f"ignores the ETCD_* variable for {prefix}trusted-ca-file" in capsys.readouterr().err) != is_in_file
