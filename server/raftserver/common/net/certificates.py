@@ -52,10 +52,15 @@ def read_certificates(file: Path) -> list[Certificate]:
 
 
 def lacks_basic_constraints(der: bytes) -> bool:
-    """Return whether a certificate has extensions but no basic constraints. Raises ValueError if it is malformed."""
+    """Return whether a certificate is known to have extensions but no basic constraints.
+
+    cryptography refuses flaws of encoding that OpenSSL and etcd accept. Such a flaw in an authority that the operator
+    trusts must not stop a cluster, and OpenSSL still requires that the authority may sign certificates.
+    """
     from cryptography.x509 import BasicConstraints
 
-    with parsed(der) as certificate:
+    kinds = []
+    with suppress(ValueError), parsed(der) as certificate:
         kinds = [type(extension.value) for extension in certificate.extensions]
     return bool(kinds) and BasicConstraints not in kinds  # version 1 has no extensions, and etcd accepts such a root
 

@@ -252,13 +252,9 @@ def require_authority(trusted: Any) -> None:
 
     OpenSSL requires them only of the other authorities. Its strict mode would also refuse much that etcd accepts.
     """
-    try:
-        if not lacks_basic_constraints(ssl.PEM_cert_to_DER_cert(trusted.public_bytes())):
-            return
-        fault = "cannot sign others"
-    except ValueError as malformed:
-        fault = f"is malformed ({malformed})"
-    problem = f"the trusted certificate '{subject_of(trusted.get_info())}' {fault}"
+    if not lacks_basic_constraints(ssl.PEM_cert_to_DER_cert(trusted.public_bytes())):
+        return
+    problem = f"the trusted certificate '{subject_of(trusted.get_info())}' cannot sign others"
     # OpenSSL tries only the first authority with the right name and key, so adding the new one is not enough.
     advice = "reissue it with basicConstraints=CA:TRUE, and remove the old one from the CA file"
     error = ssl.SSLCertVerificationError(ssl.SSL_ERROR_SSL, f"{problem}: {advice}")

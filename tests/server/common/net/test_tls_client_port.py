@@ -22,6 +22,9 @@ from tests.server.etcd.wire.test_client_port import post, talk
 
 WATCH = b'{"create_request": {"key": "YQ=="}}'
 
+FLAW = "issuerAltName=DER:05:00"
+"""An extension that cryptography cannot decode, and that OpenSSL ignores."""
+
 each_version = pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3], ids=["1.2", "1.3"])
 
 
@@ -253,11 +256,16 @@ def test_an_intermediate_authority_admits_only_what_it_has_signed(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("extensions", "problem"),
-    [("", None), (f"{AUTHORITY_EXTENSIONS}\nissuerAltName=DER:05:00", "is malformed")],
-    ids=["version 1", "malformed"],
+    ("extensions", "is_accepted"),
+    [
+        ("", True),
+        (f"{AUTHORITY_EXTENSIONS}\n{FLAW}", True),
+        (f"basicConstraints=CA:FALSE\n{FLAW}", False),
+        (FLAW, False),
+    ],
+    ids=["version 1", "flawed authority", "flawed other certificate", "flawed without constraints"],
 )
-def test_unusual_roots(extensions: str, problem: str | None, run: Run, logs: Logs, tmp_path: Path) -> None:
+def test_unusual_roots(extensions: str, is_accepted: bool, run: Run, tmp_path: Path) -> None:
     root = Authority(tmp_path, "root", extensions=extensions or AUTHORITY_EXTENSIONS)
     if not extensions:
         root.openssl("x509", "-req", "-in", "request", "-key", "root.key", "-out", "root.crt")
@@ -266,11 +274,9 @@ def test_unusual_roots(extensions: str, problem: str | None, run: Run, logs: Log
 
     async def scenario() -> None:
         async with served(server._replace(trusted_ca=root.cert)) as one:
-            assert (await Client(one.port, context_of(client)).put() == OK) == (problem is None)
-            await eventually(lambda: not len(one.server._connections))
+            assert (await Client(one.port, context_of(client)).put() == OK) == is_accepted
 
     run(scenario())
-    assert [problem in line["error"] for line in logs.warnings()] == ([True] if problem else [])
 
 
 def test_an_intermediate_authority_is_trusted_only_until_it_expires(
