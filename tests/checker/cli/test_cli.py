@@ -253,7 +253,6 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--candidates", "1:0,1:1"], "a term occurs twice"),
         (["check", "--candidates", "9:0"], "invalid term 9 in candidates"),
         (["check", "--cut", "0-0"], "invalid --cut s0-s0: expected two different servers"),
-        (["check", "--no-lossy"], "may always lose messages"),
         (["check", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
         ([*BFS, "--graph", "x.svg"], "invalid --graph x.svg: expected a name that ends in .graphml, .dot, .gv"),
         ([*BFS, "--graph", "dot"], "invalid --graph dot: expected a name that ends in"),

@@ -127,7 +127,7 @@ class Bounds:
             properties that assume majority quorums.
         network: Kind of network: duplicating (may repeat, reorder and lose messages), unordered (may reorder messages),
             or fifo (delivers messages in order).
-        lossy: Let an unordered or fifo network lose messages.
+        lossy: Let the network lose messages.
         candidates: Maps a term to the only server that may be a candidate in that term. In terms that are not listed,
             any server may be a candidate.
         cut: Pairs of servers between which no message arrives.
@@ -363,7 +363,7 @@ class Bounds:
 
         losses = "messages lost" if self.lossy else "no message lost"
         if self.network is Network.DUPLICATING:
-            losses = "may lose, repeat or reorder messages"
+            losses = f"may {'lose, ' if self.lossy else ''}repeat or reorder messages"
         parts = [
             *map(phrase, dict.fromkeys([*MAIN_BOUNDS, "reads", "heartbeats", *self.changed])),
             f"at most {counted(self.batch, 'entry', 'entries')} per message" if with_batch else "",
@@ -466,8 +466,6 @@ def number_faults(bounds: Bounds) -> Iterator[str]:
 
 
 def combination_faults(bounds: Bounds) -> Iterator[str]:
-    if bounds.network is Network.DUPLICATING and not bounds.lossy:
-        yield "invalid network 'duplicating': it may always lose messages; expected unordered or fifo if not lossy"
     if bounds.promotions_only and (bounds.joint or not (bounds.spares and bounds.learners)):
         yield "invalid promotions_only: expected spares and learners, and no joint consensus"
     if bounds.replacements_only and (bounds.learners or not (bounds.spares and bounds.joint)):

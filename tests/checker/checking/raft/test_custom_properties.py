@@ -82,6 +82,14 @@ def test_other_kinds_of_property() -> None:
     assert check_raft(SMALL, properties=[elects]).verdict == check(raft_system(SMALL), [elects]).verdict == "violated"
 
 
+def test_liveness_may_assume_reliable_delivery() -> None:
+    elects = eventually("Elects", lambda node: node.server.role is Role.LEADER)
+    results = [check_raft(SMALL, properties=[elects], candidates={1: 0}, lossy=lossy) for lossy in (True, False)]
+    assert [result.verdict for result in results] == ["violated", "holds"]
+    assert "s1 never gets RequestVote" in describe(results[0])
+    assert "duplicating network (may repeat or reorder messages)" in " ".join(describe(results[1]).split())
+
+
 @pytest.mark.parametrize("name", ["Election Safety", "Linearizable Reads"])
 def test_the_name_of_a_built_in_property_is_refused(name: str) -> None:
     with pytest.raises(UsageError, match="is the name of a built-in property"):

@@ -34,7 +34,7 @@ from raftproof.checking.raft.system import raft_system
 from raftproof.common.errors import ModelError, UsageError
 from raftproof.common.randomness import Rng
 from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
-from raftproof.model import DEFER, Deferral, Deliver, Property, Step
+from raftproof.model import DEFER, Deferral, Deliver, Network, Property, Step
 
 MAX_SERVERS_FOR_ANY_JOINT_CHANGE = 6
 """The largest cluster in which a run may try any of the about 3^n joint changes. Larger ones only replace a voter."""
@@ -77,6 +77,8 @@ def draw_bounds(rng: Rng) -> Bounds:
             bounds = Bounds(**{name: value for name, value in drawn.items() if name not in pointless})
         except UsageError:
             continue
+        if bounds.network is Network.DUPLICATING and not bounds.lossy:
+            continue  # to a safety property, this is the same network as the lossy one
         has_all_joint_changes = bounds.joint and not bounds.replacements_only
         if bounds.all_servers <= (MAX_SERVERS_FOR_ANY_JOINT_CHANGE if has_all_joint_changes else MAX_SERVERS):
             return bounds
