@@ -73,7 +73,9 @@ class SearchLimits:
 
 
 def _require_at_least(name: str, value: float | None, least: int) -> None:
-    if value is not None and not least <= value < math.inf:
+    if isinstance(value, float) and not math.isfinite(value):
+        raise UsageError(f"{name} must be a finite number, not {value}")
+    if value is not None and value < least:
         raise UsageError(f"{name} must be at least {least}, not {value}")
 
 

@@ -286,7 +286,8 @@ def check_raft(
     Raises:
         UsageError: An argument is invalid, a property is unknown or does not apply within the bounds, or a bound is
             "any" although the other bounds or the properties need a search that counts events.
-        ModelError: One of your predicates raises an exception, or does not return True or False.
+        ModelError: One of your predicates raises an exception, does not return True or False, or tests for a class,
+            a role or a server that can never occur.
 
     Examples:
         >>> check_raft(servers=2, terms=1, writes=0).verdict
