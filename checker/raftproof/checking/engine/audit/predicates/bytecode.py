@@ -55,7 +55,7 @@ MAX_CALL_DEPTH = 20
 ONLY_POPS = re.compile(
     "POP_|DELETE_|JUMP|END_FOR|NOP|NOT_TAKEN|RESUME|EXTENDED_ARG|MAKE_CELL|COPY_FREE_VARS|TO_BOOL|RERAISE|RAISE_VARARGS"
 )
-ONLY_PUSHES = re.compile("GET_LEN|MATCH_|LOAD_ASSERTION_ERROR|LOAD_COMMON_CONSTANT|LOAD_CLOSURE")
+ONLY_PUSHES = re.compile("GET_LEN|MATCH_|LOAD_ASSERTION_ERROR|LOAD_CLOSURE")
 ENDS_A_PATH = re.compile("RETURN_VALUE|RETURN_CONST|RERAISE|RAISE_VARARGS|JUMP_FORWARD|JUMP_BACKWARD")
 JUMPS = frozenset((*dis.hasjrel, *dis.hasjabs))
 
@@ -317,6 +317,11 @@ class Frame:
         self._stack.append(constant(instruction.argval))
 
     _load_small_int = _load_const
+
+    def _load_common_constant(self, instruction: dis.Instruction) -> None:
+        """Python 3.15 loads None, True and -1 in this way. In 3.14, `argval` is only the number of a built-in name."""
+        is_literal = instruction.argrepr == repr(instruction.argval) and not callable(instruction.argval)
+        self._stack.append(constant(instruction.argval) if is_literal else UNKNOWN)
 
     def _load_global(self, instruction: dis.Instruction) -> None:
         name = instruction.argval
