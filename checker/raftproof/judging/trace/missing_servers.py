@@ -26,12 +26,19 @@ class UnprovedDeviation(StepViolation):
         self.missing = frozenset(missing)
 
 
+class UnknownSnapshotError(InconclusiveError):
+    """Raised when a server installs a missing server's snapshot, whose entries no recorded log contains."""
+
+
 class MissingServers:
     """What the recorded steps reveal about the servers that have no further steps.
 
     `known` has the names of all servers, and `recorded` has the last state of those with steps. The caller updates
     both. `has_ended` is `Recording.has_ended`, or None if the judge drives the servers and so sees all their steps.
     Its first call reads the rest of the trace, so ask which servers are missing only if a step needs an excuse.
+
+    Attributes:
+        unknown_logs: The servers that count as missing because they have installed unknown entries, with the reason.
     """
 
     def __init__(
@@ -40,6 +47,7 @@ class MissingServers:
         self._known = known
         self._recorded = recorded
         self._has_ended = has_ended
+        self.unknown_logs: dict[str, str] = {}
         self._first_gap: tuple[str, frozenset[str]] | None = None
         self._votes: dict[tuple[str, int], str] = {}
         self._leaders: dict[int, str] = {}
@@ -48,7 +56,7 @@ class MissingServers:
         """For each server and term, the last entry of the term that the server may have received."""
 
     def __contains__(self, server: str) -> bool:
-        return self._has_ended is not None and self._has_ended(server)
+        return server in self.unknown_logs or (self._has_ended is not None and self._has_ended(server))
 
     @property
     def names(self) -> frozenset[str]:
@@ -96,7 +104,7 @@ class MissingServers:
         """Return the content of a missing server's message that demands the least of its receiver.
 
         `logs` begins with the receiver's log. `is_installed` says that the receiver reports no entries, but has
-        committed more. Raises StepViolation for a second vote, and InconclusiveError for an unknown snapshot.
+        committed more. Raises StepViolation for a second vote, and UnknownSnapshotError for an unknown snapshot.
         """
         own, *others = logs
         log = own
@@ -110,8 +118,8 @@ class MissingServers:
             case msg.InstallSnapshot(index=index, index_term=term):
                 log = next((log for log in (own, *others) if log.contains(index, term)), SpecLog())
                 if is_installed and log.last < index:
-                    gap = describe_missing({message.sender}, self._recorded)
-                    raise InconclusiveError(f"{gap}, so the entries of its snapshot are unknown")
+                    gap = self._describe({message.sender})
+                    raise UnknownSnapshotError(f"{gap}, so the entries of its snapshot are unknown")
         content = content_of(message, SpecServer(0 if type(message) in OF_ANY_TERM else message.term, log=log))
         self.note_shared(message.sender, content)
         return content
@@ -131,7 +139,12 @@ class MissingServers:
         if self._first_gap is None:
             return ""
         where, missing = self._first_gap
-        return f"{describe_missing(missing, self._recorded)}, so {where} cannot be checked"
+        advice = "" if missing <= self._recorded.keys() else ": merge the traces of all servers"
+        return f"{self._describe(missing)}, so {where} cannot be checked{advice}"
+
+    def _describe(self, missing: Collection[str]) -> str:
+        without_steps = [server for server in missing if server not in self.unknown_logs]
+        return describe_missing(without_steps, self._recorded) or f"the log of server {min(missing)} is unknown"
 
 
 def describe_missing(missing: Collection[str], recorded: Collection[str]) -> str:

@@ -264,6 +264,14 @@ class SafetyProperties:
 
     # Elections
 
+    def check_elections(self, step: msg.TraceStep) -> None:
+        """Check what does not depend on the log of the step's server: its office, and the votes that it sends."""
+        if step.state.role == "leader" and step.sends:  # a crash may undo an office that no message has revealed
+            self._check_leader(step.server, step.state.term)
+        for message in step.sends:
+            if type(message) is msg.RequestVoteResponse and message.granted and message.term == step.state.term:
+                self._check_vote(step.server, message.term, message.to)
+
     def _check_vote(self, server: str, term: int, candidate: str | None) -> None:
         """Check that a server votes once in a term, and never forgets its vote."""
         latest = self._votes.get(server)

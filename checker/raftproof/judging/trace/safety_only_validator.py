@@ -16,7 +16,7 @@ from raftproof.judging.trace.acknowledged_writes import AcknowledgedWrites
 from raftproof.judging.trace.guards import GUARDS_OF_SENDS, guard_of
 from raftproof.judging.trace.late_messages import ServerPast, possible_disks, undo_steps
 from raftproof.judging.trace.linearizable_reads import LinearizableReads
-from raftproof.judging.trace.missing_servers import MissingServers
+from raftproof.judging.trace.missing_servers import MissingServers, UnknownSnapshotError
 from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.judging.trace.properties import SafetyProperties
 from raftproof.model import Network
@@ -83,6 +83,11 @@ class SafetyValidator:
         """
         return []
 
+    @property
+    def why_unknown(self) -> str:
+        """Why the log of some server cannot be followed any more, or "" if all can."""
+        return next(iter(self._missing.unknown_logs.values()), "")
+
     def log_of(self, server: str) -> SpecLog:
         return self._servers[server].log if server in self._servers else SpecLog()
 
@@ -93,8 +98,14 @@ class SafetyValidator:
         """
         before = self._servers.get(step.server)
         try:
-            self._judge(step, before)
+            if step.server in self._missing.unknown_logs:
+                self._properties.check_elections(step)
+            else:
+                self._judge(step, before)
+        except UnknownSnapshotError as error:  # the other servers may still prove a violation
+            self._missing.unknown_logs[step.server] = f"{error} ({self._where(self.checked + 1)})"
         except StepViolation as violation:
+            before = None if step.server in self._missing.unknown_logs else before
             return self._described(violation, step, before, self.checked + 1)
         if step.sends and step.event != "start":
             self._last_sends[step.server] = step.sends

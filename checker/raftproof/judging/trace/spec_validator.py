@@ -128,7 +128,7 @@ class TraceValidator(SafetyValidator):
         is_decided = any(not deviation.is_allowed for deviation in self.deviations.values())
         if not is_decided and (gap := self._missing.describe_gap()):  # otherwise, it is a caveat
             gaps.append(gap)
-        return tuple(gaps)
+        return (*gaps, self.why_unknown) if self.why_unknown else tuple(gaps)
 
     @property
     def caveats(self) -> tuple[str, ...]:

@@ -14,7 +14,6 @@ from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.trace.safety_only_validator import SafetyValidator
 from raftproof.judging.trace.spec_validator import TraceValidator
 from raftproof.kit import Cluster
-from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace_format import TraceHeader, TraceStep
 from tests.checker.judging.adapter.designs.catalogue import DESIGNS
 from tests.checker.judging.trace import etcd_events
@@ -156,9 +155,26 @@ def test_the_safety_validator_takes_no_snapshot_from_the_last_recorded_state() -
     snapshot = message("InstallSnapshot", "ac", 3, index=1, index_term=2)
     steps = msgspec.convert([*ELECTION, gets(snapshot, state(3, None, "follower", 1, 1))], list[TraceStep])
     validator = SafetyValidator(msgspec.convert(header(), TraceHeader), has_ended=lambda server: server == "a")
-    assert not any(map(validator.step, steps[:-1]))
-    with pytest.raises(InconclusiveError, match="the entries of its snapshot are unknown"):
-        validator.step(steps[-1])
+    assert not any(map(validator.step, steps))
+    assert "the entries of its snapshot are unknown" in validator.why_unknown
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected"),
+    [
+        ([step("c", "timeout", state(4, "c", "candidate", 1, 1), ask("cb", 4, 1, 2)),
+          gets(ask("cb", 4, 1, 2), state(4, "c", "follower", 0, 0), vote("bc", 4))], INCONCLUSIVE),
+        ([step("b", "start", state(0, None, "follower", 0, 0))], ("reject", "Terms Never Go Back")),
+        ([step("c", "other", state(1, "c", "leader", 1, 1), append("cb", 1, (1, 2), [], 1))],
+         ("reject", "Election Safety")),
+        ([step("c", "other", state(4, voted, "follower", 1, 1), vote(f"c{voted}", 4)) for voted in "ab"],
+         ("reject", "One Vote per Term")),
+    ],
+    ids=["a correct run", "another server", "a second leader", "a second vote"],
+)  # fmt: skip
+def test_a_violation_is_found_after_an_unknown_snapshot(steps: list[Record], expected: tuple[str, ...]) -> None:
+    installation = gets(message("InstallSnapshot", "ac", 3, index=1, index_term=2), state(3, None, "follower", 1, 1))
+    assert outcome(judge_trace([header(), *ELECTION, installation, *steps])) == expected
 
 
 def test_a_snapshot_from_an_ended_recording_has_the_entries_of_a_recorded_log() -> None:

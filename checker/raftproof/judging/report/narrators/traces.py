@@ -253,7 +253,7 @@ def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Nar
     window = TraceWindow(end)
 
     def observe(validator: TraceValidator | EtcdTraceValidator, line: str) -> None:
-        if isinstance(validator, EtcdTraceValidator) and validator.why_unknown:
+        if validator.why_unknown:
             return  # the logs cannot be drawn
         window.add(validator, DECODER.decode(line).event if format == "etcd" else STEP.decode(line))
 
