@@ -23,6 +23,7 @@ from raftproof import UsageError
 from raftproof.checking.raft import MUTANTS
 from raftproof.judging.adapter import AdapterJudgement, ScriptedCluster, judge_adapter
 from raftproof.judging.adapter.reference import ReferenceServer
+from raftproof.judging.adapter.reproductions.reproduction import deviation_symptoms
 from raftproof.kit import Cluster, EventLoopServer, LibraryTiming, blocking_call
 from raftproof.kit.projects import TEMPLATES
 from raftproof.testing import assert_follows_raft, script
@@ -453,6 +454,14 @@ def test_a_polled_reply_may_be_read_late_but_must_not_be_ignored(role: str, clus
     assert_follows_raft(cluster_of(PollsItsReplies, timing=timing), events)
     with pytest.raises(AssertionError, match="neglected duty: adopt-a-newer-term"):
         assert_follows_raft(cluster_of(PollsButIgnoresTerms, timing=timing), events)
+
+
+def test_an_ignored_reply_is_classified_by_the_reply_and_not_by_its_deadline(
+    cluster_of: Callable[..., Cluster],
+) -> None:
+    cluster = cluster_of(PollsButIgnoresTerms, timing=LibraryTiming(0.05, 0.15, 0.3))
+    ((symptom, _),) = deviation_symptoms(script(UNREAD_REFUSALS["leader"]).run(cluster).cluster)
+    assert symptom.deviation.place == "a leader at AppendEntriesResponse of a newer term"
 
 
 @pytest.mark.slow

@@ -33,6 +33,7 @@ class Neglect(NamedTuple):
         event: The input that required the server to act.
         position: The position in the run of the event after which the duty was overdue.
         is_promised: Whether the adapter declares that its library meets this duty. If so, this is a deviation.
+        unread_since: The position of `event`, if a thread or a task was given time to read that input.
     """
 
     duty: Duty
@@ -41,6 +42,7 @@ class Neglect(NamedTuple):
     position: int
     is_promised: bool
     values: tuple[int, ...] = ()
+    unread_since: int | None = None
 
     def __str__(self) -> str:
         return f"server {self.event.server} {self.duty.neglect.format(*self.values, peer=self.peer)}"
@@ -265,15 +267,16 @@ class DutyMonitor:
         is_met = unread.due.is_met_when_read(turn)
         is_overdue = turn.at.tick > unread.last_tick  # a single timeout may take almost no time
         if is_met or is_overdue or turn.campaigns_when_idle:
-            self._count(unread.duty, unread.due._replace(is_met=is_met), unread.began)
+            self._count(unread.duty, unread.due._replace(is_met=is_met), unread.began, unread.began.at.position)
         else:
             self._unread.setdefault(turn.server, []).append(unread)
 
-    def _count(self, duty: Duty, due: Due, turn: Turn) -> None:
+    def _count(self, duty: Duty, due: Due, turn: Turn, unread_since: int | None = None) -> None:
         is_promised = duty.name in self._promises
         self.counts[duty.name, is_promised, due.is_met] += 1
         if not due.is_met:
-            self.neglects.append(Neglect(duty, turn.event, due.peer, self._position, is_promised, due.values))
+            neglect = Neglect(duty, turn.event, due.peer, self._position, is_promised, due.values, unread_since)
+            self.neglects.append(neglect)
 
     def _link_messages_to_input(self, turn: Turn) -> None:
         """Link each message that the server has just sent to the input that caused it, and mark that input as handled.

@@ -176,9 +176,16 @@ def violation_symptom(run: FinishedRun) -> Symptom | None:
 def deviation_symptoms(cluster: AdapterCluster) -> Iterator[tuple[Symptom, int]]:
     """Yield the symptom of each deviation in a run, with the number of events up to that deviation."""
     run = [cluster.start, *cluster.executed] if cluster.validator.deviations or cluster.duties.neglects else []
+    # An ignored input tells bugs apart, whereas its deadline may end at any kind of event.
+    ignored = {
+        (neglect.position + 1, neglect.duty.name): cluster.executed[neglect.unread_since]
+        for neglect in cluster.duties.neglects
+        if neglect.unread_since is not None
+    }
     for request, executed in enumerate(run):
         for deviation in executed.deviations:
-            yield Symptom("deviation", deviation.guard, deviation=deviation_kind(deviation.guard, executed)), request
+            kind = deviation_kind(deviation.guard, ignored.get((request, deviation.guard), executed))
+            yield Symptom("deviation", deviation.guard, deviation=kind), request
 
 
 def schedule_showing(run: FinishedRun, symptom: Symptom) -> Schedule | None:
