@@ -39,7 +39,7 @@ def test_option_values(name: str) -> None:
 
 def test_the_output_of_etcdctl_and_kubectl() -> None:
     def read(data: bytes) -> None:
-        add_inventory({"down": [], "successors": {}}, ClusterDocuments({"input": data}))
+        add_inventory({"down": [], "successors": {}}, ClusterDocuments({"input": data.decode(errors="replace")}))
 
     members, nodes = [path.read_bytes() for path in sorted((ROOT / "examples" / "inventory").iterdir())]
     fuzz(read, (members, members + nodes, MEMBER_TEXT.encode(), MEMBER_TABLE.encode()), (RaftproofError,))

@@ -16,7 +16,6 @@ from raftproof.cli.control_characters import escaping_output
 from raftproof.cli.exit_codes import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
 from raftproof.cli.help import command_help, group_help, program_help, short_command_help, short_program_help
 from raftproof.cli.option_records import expand_record
-from raftproof.cli.output_files import require_separate_outputs
 from raftproof.cli.program import Command, Program
 from raftproof.common.errors import RaftproofError, UsageError, require_unix, unexpected_exit, unknown_name
 from raftproof.common.version import __version__
@@ -172,6 +171,10 @@ class CommandParser(TyperCommand):
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: Any) -> Any:
+        from raftproof.cli.output_files import (
+            require_separate_outputs,
+        )  # --version and the help need none of its imports
+
         require_separate_outputs(self.params, ctx.params)
         try:
             return super().invoke(ctx)

@@ -603,7 +603,8 @@ def test_failures_of_a_mutant_say_where_the_table_differs(
 ) -> None:
     code, out, _ = run(["fault-tolerance", "--max-servers", "2", "--mutant", mutant], capsys)
     assert code == 1
-    assert " ".join(out.split()).startswith(f"VIOLATED (mutant {mutant}): with {cell}. ")
+    headline = f"VIOLATED (mutant {mutant}): Election Safety, in a cluster of 2 servers; with {cell}. "
+    assert " ".join(out.split()).startswith(headline)
     assert f"\nWith {cell}. For" in out
     assert shown in out
 

@@ -16,6 +16,9 @@ from raftproof.judging.history.formats.text_logs import is_register_log, match_e
 MAX_LINES_AHEAD = 100_000
 """How many lines the search for the first events reads, because they all stay in memory."""
 
+LINE_START_CHARACTERS = 10_000
+"""How much of each line that search looks at, because one line may be the whole history."""
+
 ENOUGH_EVENTS = 50
 """The number of events that settle the notation. A single one may be a log message that quotes an operation."""
 
@@ -28,7 +31,7 @@ ROBUSTNESS_FIELD = re.compile(r'\{\s*"(?:ClientId|Request)"')
 
 def detect_format(lines: Lines) -> str:
     """Return the name of a history's format, without consuming a line. Raises FormatError for an invalid event."""
-    if ROBUSTNESS_FIELD.match("".join(islice(lines.ahead(), 2)).lstrip()):
+    if ROBUSTNESS_FIELD.match("".join(line[:100] for line in islice(lines.ahead(), 2)).lstrip()):
         return "etcd-robustness"
     match notation_of(lines.ahead()) or notation_without_events(lines):
         case "json":
@@ -42,8 +45,9 @@ def notation_of(lines: Lines) -> str | None:
     """Return "text", "edn" or "json" for the first events of a file, or None if it has none."""
     signs = EventSigns(lines)
     notations = []
-    for line in islice(lines, MAX_LINES_AHEAD):
-        if match_event(line):
+    for whole_line in islice(lines, MAX_LINES_AHEAD):
+        line = whole_line[:LINE_START_CHARACTERS]
+        if (event := match_event(line)) and event["process"] != ":nemesis":
             return "text"
         if line.lstrip().startswith(";") or not signs.may_be_event(line):
             continue

@@ -38,7 +38,6 @@ PLAIN_TOKEN = re.compile(r"\[[^\[\]]*\]|[\[\]]|[^ ,\[\]]+")
 """Splits a simple line into tokens. A flat vector is a single token, so that its parsed value can be cached."""
 
 STRING_END = re.compile(r'(?:[^"\\]|\\.)*+"')
-START_OF_MAPS = re.compile(r"[\s,\[\]()]*+(?:\{|#[\w.:/-]++\s*+(?:\{|$)|#_|;|$)")
 CLOSING = {"[": "]", "(": ")", "{": "}", "#{": "}"}
 MAX_DEPTH = 64
 
@@ -105,10 +104,10 @@ def plain_map(line: str) -> PlainMap | None:
 class EdnReader:
     """Reads the values of a file one by one.
 
-    If `skip` is given, the values are expected to be maps, and it receives each line between them that starts no map.
+    If `skip` is given, it returns whether to skip a line between two values that does not begin with a brace.
     """
 
-    def __init__(self, lines: Lines, skip: Callable[[str], None] | None = None) -> None:
+    def __init__(self, lines: Lines, skip: Callable[[str], bool] | None = None) -> None:
         self._lines = lines
         self._skip = skip
         self._is_between_values = False
@@ -146,14 +145,14 @@ class EdnReader:
         """Yield the tokens; a string may span several lines."""
         lines = self._lines
         for line in lines:
+            if self._skip and self._is_between_values and line[0] != "{" and self._skip(line):
+                continue
             if plain := plain_map(line):
                 self._is_between_values = False
                 self._column = len(line)
                 if line[0] == "#":
                     yield Token("tag", line.partition("{")[0])
                 yield Token("open", "{", plain)
-            elif self._skip and self._is_between_values and not START_OF_MAPS.match(line):
-                self._skip(line)
             else:
                 yield from self._split_line(line)
 

@@ -13,11 +13,12 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
+from typing import ClassVar
 
 from raftproof.judging.history.values import Name, Tagged, number_of
 
-MAX_DIGITS = 4_000
-"""The maximum length of a number. Python refuses to convert much longer ones."""
+MAX_DIGITS = 4_300
+"""The maximum length of a number. Python refuses to convert longer ones, also in JSON."""
 
 CONSTANTS = {"nil": None, "true": True, "false": False}
 
@@ -40,30 +41,38 @@ INSTANT = re.compile(
 keyword = lru_cache(maxsize=1024)(Name)
 
 
-class WholeFloat(float):
-    """A floating-point number such as 1.0, which in EDN differs from the integer 1."""
+class TypedNumber:
+    """A number that differs from the numbers of every other type, as in EDN. `kind` is its type in Python."""
 
     __slots__ = ()
-    __hash__ = float.__hash__
+    kind: ClassVar[type]
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, float) and float.__eq__(self, other)
+        return isinstance(other, self.kind) and super().__eq__(other)
 
     def __ne__(self, other: object) -> bool:
         return not self == other
 
+    def __hash__(self) -> int:
+        return super().__hash__()
 
-class ExactDecimal(Decimal):
-    """A number such as 1.5M, which in EDN differs from every integer and floating-point number."""
 
-    __slots__ = ()
-    __hash__ = Decimal.__hash__
+class WholeFloat(TypedNumber, float):
+    """A floating-point number such as 1.0. Other floating-point numbers equal no integer anyway."""
 
-    def __eq__(self, other: object) -> bool:
-        return isinstance(other, Decimal) and Decimal.__eq__(self, other)
+    kind = float
 
-    def __ne__(self, other: object) -> bool:
-        return not self == other
+
+class Ratio(TypedNumber, Fraction):
+    """A fraction of Clojure, such as 1/2."""
+
+    kind = Fraction
+
+
+class ExactDecimal(TypedNumber, Decimal):
+    """A number such as 1.5M."""
+
+    kind = Decimal
 
     def __str__(self) -> str:
         return f"{Decimal(self)}M"
@@ -96,12 +105,13 @@ def atom(text: str) -> Hashable:
         return keyword(text)
     if text != ":" and not START_OF_NUMBER.match(text):
         return Name(text)
-    if len(text) > MAX_DIGITS:
+    if len(text.strip("+-NM")) > MAX_DIGITS:
         raise ValueError(f"a number has more than {MAX_DIGITS:,} digits")
     if INTEGER.fullmatch(text):
         return int(text.removesuffix("N"))
     if RATIO.fullmatch(text):
-        return Fraction(text)
+        ratio = Ratio(text)
+        return ratio.numerator if ratio.denominator == 1 else ratio
     if not FLOAT.fullmatch(text):
         raise ValueError(repr(text[:20]))
     if text.endswith("M"):

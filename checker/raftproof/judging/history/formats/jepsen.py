@@ -26,7 +26,9 @@ from raftproof.judging.history.formats.unknown_fields import UnknownFields
 from raftproof.judging.history.values import name_of, same, short_text, text_of, to_hashable
 from raftproof.judging.judgement import OpenCondition
 
-FRAGMENT = re.compile(r":(?:process|type|f|value)\s|\}\W*$")
+START_OF_MAPS = re.compile(r"[\s,\[\]()]*+(?:\{|#[\w.:/-]++\s*+(?:\{|$)|#_|;|$)")
+
+FRAGMENT = re.compile(r"[^{]*(?::(?:process|type|f|value)\s|\})")
 """Matches what is left of an EDN map whose start is lost."""
 
 READS = frozenset({"read", "get", "dequeue", "drain"})
@@ -58,7 +60,15 @@ def edn_items(lines: Lines, history: ClientHistory) -> Iterator[Located]:
     """Yield the maps of a file, and record the other lines between them in `history`."""
     skipped = SkippedLines(lines, history)
     has_events = False
-    for item in EdnReader(lines, lambda line: skipped.add(line, lines.number, bool(FRAGMENT.search(line)))).items():
+
+    def skip(line: str) -> bool:
+        is_printed = skipped.is_within_map and line[0].isspace()
+        if not is_printed and START_OF_MAPS.match(line):
+            return False
+        skipped.add(line, lines.number, is_fragment=not is_printed and bool(FRAGMENT.match(line)))
+        return True
+
+    for item in EdnReader(lines, skip).items():
         has_events = True
         skipped.pass_event()
         yield item
@@ -262,8 +272,10 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -
 
 def time_of(value: Any) -> Any:
     """Return a number as a plain one, because the time 1 equals the time 1.0. Return None for any other value."""
-    if type(value) in (int, Fraction):
+    if type(value) is int:
         return value
+    if isinstance(value, Fraction):
+        return Fraction(value)
     if isinstance(value, Decimal):
         return Decimal(value)
     return float(value) if isinstance(value, float) else None

@@ -27,7 +27,7 @@ MIN_EXTENSION = 4096
 
 START_OF_ITEM = re.compile(r"[^\s,]")
 START_OF_ARRAY = re.compile(r"\[\s*+(?:[{\]]|$)")
-FRAGMENT = re.compile(r'"\s*:|\}\W*$')
+FRAGMENT = re.compile(r'[^{]*(?:"\s*:|\})')
 """Matches what is left of an object whose start is lost."""
 
 
@@ -83,7 +83,7 @@ class ObjectReader:
     def _skip(self, start: int, line: int) -> int:
         end = self._text.find("\n", start)
         text = self._text[start : None if end < 0 else end]
-        self._skipped.add(text, line, is_fragment=bool(FRAGMENT.search(text)))
+        self._skipped.add(text, line, is_fragment=bool(FRAGMENT.match(text)))
         return start + len(text)
 
     def _decode(self, start: int, line: int) -> tuple[Any, int, int]:

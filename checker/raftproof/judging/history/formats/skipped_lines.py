@@ -20,7 +20,8 @@ ESCAPED_SPACE = re.compile(r"\\{1,8}(?:[tnr]|[ux][0-9a-f]{2,4})|#0[0-7]{2}|%[02]
 
 COLUMNS = re.compile(
     rf"""^\W*+\d++\W{{0,8}}(?::[a-z]|\W(?-i:{TYPE})\W)  # a process and a type
-    | ^\s*+[a-z]*+\s*+:{FUNCTION}\s  # a line whose start is lost
+    | ^\s*+[a-z]*+\s*+:{FUNCTION}\s | ^{FUNCTION}\t  # a line whose start is lost
+    | ^\s*+\d++(?:\t|\s++:)\W*+$  # a line whose end is lost
     | (?:\d|\t)[\s,;|"']{{0,40}}:{TYPE}(?:\t|[\s,;|"']++:[a-z])
     | :{TYPE}\W{{0,40}}:{FUNCTION}(?![a-z-])
     | (?:(?<![:\w-])(?:invoke|ok)|\d\W{{1,4}}(?-i:fail|info))[\s,;|"']++{FUNCTION}\b  # plain words
@@ -31,6 +32,8 @@ COLUMNS = re.compile(
 
 TYPE_FIELD = re.compile(rf"""(?<![a-z_-])type[\\"'\s]*+(?:[:=]\s*+|\s)[\\"':]*+(?P<type>{TYPE})(?![\w-])""", re.I)
 """Matches the type of an event whose fields have names, as in EDN, JSON or `type=ok`."""
+
+NEMESIS_COLUMNS = re.compile(r"^:nemesis\s+:info\s+:")
 
 CLIENT_FIELD = re.compile(r"""process["'\s:]++\d""")
 
@@ -66,7 +69,10 @@ class EventSigns:
             text = text[message.end() :]
             self._is_in_message = message["logger"] not in EVENT_LOGGERS
             self._open_maps = 0
-        if COLUMNS.search(text) or (message and COLUMNS.search(message.string)):
+        text = NEMESIS_COLUMNS.sub("", text)
+        if COLUMNS.search(text) or (message and not self._is_in_message and text.isdigit()):
+            return True
+        if message and COLUMNS.search(message[0]):  # an event precedes the message
             return True
         is_nested = self._open_maps > 0 and text[:1].isspace()
         typed = TYPE_FIELD.search(text)
@@ -79,7 +85,13 @@ class EventSigns:
         if is_nested or "{:" in code:
             self._open_maps = max(0, self._open_maps * is_nested + code.count("{") - code.count("}"))
         is_quoted = (is_nested or self._is_in_message) and ":type" in code
-        return bool(typed) and not is_quoted
+        is_other_data = message and self._is_in_message and not CLIENT_FIELD.search(text)
+        return bool(typed) and not (is_quoted or is_other_data)
+
+    @property
+    def is_within_map(self) -> bool:
+        """Whether the latest lines have opened a printed map, to which an indented line belongs."""
+        return self._open_maps > 0
 
     def pass_event(self) -> None:
         """Note that an event was read, which ends any log message."""
@@ -123,11 +135,18 @@ class SkippedLines(EventSigns):
         if self._suspects:
             subject = counted(self._suspects, "line that looks like an event", "lines that look like events")
             text = f"{subject} could not be read, starting at line {history.first_skipped_line}"
+            if self._is_in_other_encoding(self._first_suspect):
+                text += ", which is in another encoding than the start of the file"
             advice = "if no client's event is among them"
             history.allowable_conditions.append(OpenCondition("skipped-lines", text, advice))
         if self._messages:
             subject = counted(self._messages, "line without an event was", "lines without events were")
             history.caveats.append(f"{subject} skipped")
+
+    def _is_in_other_encoding(self, line: str) -> bool:
+        return line.count("\0") > len(line) // 4 or (
+            self._lines.encoding.startswith("utf-16") and not line.encode("ascii", "ignore")
+        )
 
     def _error_without_events(self, expected: str) -> FormatError:
         line = self._first_suspect

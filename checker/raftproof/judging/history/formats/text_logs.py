@@ -31,15 +31,20 @@ EVENT = re.compile(
 JOINED_EVENT = re.compile(rf"\d(?:\t:{TYPE}\t|\s++:{TYPE}\s++:{FUNCTION}\s)")
 """Matches a second event in a line, which would otherwise pass for the error of the first one."""
 
+START_OF_ERROR = re.compile(r" *\t|\s+[:;#]")
+"""Matches what can only be a further column or a comment, even if tabs have become spaces."""
+
+COLOUR_OR_STRING = re.compile(rf'{ANSI_SEQUENCE.pattern}|("(?:[^"\\]|\\.)*+"?)')
+
 REGISTER_LOG_PREFIX = re.compile(r"INFO\s+jepsen\.util\s+-")
 EVENTS_FOR_PREFIX = 10
 TIMED_OUT = ":timed-out"
 NUMBER = r"(?:-?[1-9]\d{0,17}|0)"
-SINGLE_VALUE = re.compile(rf"(nil|{NUMBER}|{TIMED_OUT})(?:\s+(.*))?")
+SINGLE_VALUE = re.compile(rf"(nil|{NUMBER}|{TIMED_OUT})(\s.*|)")
 REGISTER_VALUES = {
     ":read": SINGLE_VALUE,
     ":write": SINGLE_VALUE,
-    ":cas": re.compile(rf"(\[ *{NUMBER}[ ,]+{NUMBER} *\]|{TIMED_OUT})(?:\s+(.*))?"),
+    ":cas": re.compile(rf"(\[ *{NUMBER}[ ,]+{NUMBER} *\]|{TIMED_OUT})(\s.*|)"),
 }
 """For each function of a register log, the pattern of its value and its optional error."""
 
@@ -50,7 +55,7 @@ WITHOUT_OUTCOME = {("info", "write"), ("info", "cas"), ("info", "read"), ("fail"
 
 
 def match_event(line: str) -> re.Match[str] | None:
-    return EVENT.match(ANSI_SEQUENCE.sub("", line) if "\x1b" in line else line)
+    return EVENT.match(COLOUR_OR_STRING.sub(r"\1", line) if "\x1b" in line else line)
 
 
 def match_register_value(event: re.Match[str]) -> re.Match[str] | None:
@@ -105,18 +110,25 @@ def columns_of(lines: Lines, event: re.Match[str]) -> PlainMap:
         raise lines.error(f"the event has no value: {quoted(event.string)}")
     try:
         function = edn_value(event["function"])
-        value, error = first_value(event["rest"])
+        value, rest = first_value(event["rest"])
     except ValueError as problem:
         raise lines.error(str(problem)) from problem
     if lines.decoding_error and INVALID_BYTE in repr((function, value)):  # different values would look equal
         raise lines.decoding_error
     process = int(event["process"])
-    return PlainMap(process=process, type=event["type"], f=function, value=value, error=error_in(error))
+    return PlainMap(process=process, type=event["type"], f=function, value=value, error=error_of(lines, event, rest))
 
 
-def error_in(column: str) -> Hashable:
-    """Return the error that follows the value of an event, parsed as EDN if possible."""
-    text = column.strip()
+def error_of(lines: Lines, event: re.Match[str], rest: str) -> Hashable:
+    """Return the error in the `rest` of a line after the value, parsed as EDN if possible.
+
+    Raises FormatError if the rest may be a part of the value, because different values would then look equal.
+    """
+    text = rest.strip()
+    if not text:
+        return None
+    if not (START_OF_ERROR.match(rest) or (event["type"] in ("fail", "info") and rest[0].isspace())):
+        raise lines.error(f"expected one value in EDN, with quotes around a string, not {quoted(event['rest'])}")
     try:
         return edn_value(text) if text.startswith((":", "[", "{", '"')) else text
     except ValueError:
@@ -126,8 +138,8 @@ def error_in(column: str) -> Hashable:
 def read_register_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
     """Yield the events of one of Jepsen's first register tests. Raises FormatError for an invalid event."""
     history.assumptions.append(
-        "a failed cas without an error means that the register held a different value. If a cas can also fail for "
-        "other reasons in your system, use --format text"
+        "a failed cas without an error means that the register held a different value; if it may mean anything else, "
+        "use --format text"
     )
     return (register_event(lines, event) for event in client_lines(lines, history))
 
@@ -140,14 +152,14 @@ def register_event(lines: Lines, event: re.Match[str]) -> ClientEvent:
         needs = {"cas": "[old new]", "read": "a number or nil", "write": "a number or nil"}.get(function)
         problem = f":{function} needs {needs}, not {quoted(event['rest'])}" if needs else quoted(event.string)
         raise lines.error(f"invalid event of a Jepsen register log: {problem}")
-    text, reason = found.groups()
+    text, rest = found.groups()
     read = ClientEvent(kind, int(event["process"]), function, line=lines.number)
     if text == TIMED_OUT:
         if (kind, function) not in WITHOUT_OUTCOME:
             raise lines.error(f":{kind} :{function} cannot be {TIMED_OUT}")
         return read
     read.value = plain_value(text)
-    read.error = error_in(reason) if reason else None
+    read.error = error_of(lines, event, rest) if rest else None
     if (kind, function) == ("fail", "cas"):
         read.error = read.error or "mismatch"
         return read

@@ -113,7 +113,7 @@ def test_events_in_a_second_encoding_are_noticed(first: str, second: str, name: 
         outcome = judge_history(file).headline
     except FormatError as error:
         outcome = str(error)
-    assert any(words in outcome for words in ("INCONCLUSIVE", "in one encoding", "in another encoding")), outcome
+    assert any(words in outcome for words in ("in one encoding", "in another encoding")), outcome
 
 
 def message(thread: str, logger: str, text: str) -> str:
@@ -191,10 +191,37 @@ def test_a_refusal_names_the_cause(text: str, cause: str, tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("separator", ["\t", " "])
-@pytest.mark.parametrize("first", ["2 :invoke :read nil ", ":nemesis :info :stop nil"])
+@pytest.mark.parametrize("first", ["2 :invoke :read nil :late ", ":nemesis :info :stop nil"])
 def test_an_event_that_is_joined_to_another_is_noticed(first: str, separator: str, tmp_path: Path) -> None:
     text = f"0 :invoke :read nil\n0 :ok :read nil\n1 :invoke :read nil\n{first}1 :ok :read 7\n"
     assert judge(text.replace(" ", separator), tmp_path).verdict == "inconclusive"
+
+
+@pytest.mark.parametrize("prefix", ["", "INFO  jepsen.util - "])
+@pytest.mark.parametrize("value", ["1 9", "1,5", "1;2", "1]", "hello world"])
+def test_no_part_of_a_value_is_dropped(prefix: str, value: str, tmp_path: Path) -> None:
+    with pytest.raises(FormatError, match="line 2: expected one value in EDN"):
+        judge(f"{prefix}0\t:invoke\t:read\tnil\n{prefix}0\t:ok\t:read\t{value}\n", tmp_path)
+
+
+def test_a_colour_code_in_a_string_is_part_of_the_value(tmp_path: Path) -> None:
+    text = '0 :invoke :write "a\x1b[0m"\n0 :ok :write "a\x1b[0m"\n0 :invoke :read nil\n0 :ok :read "a"\n'
+    assert judge(text, tmp_path).verdict == "reject"
+
+
+@pytest.mark.parametrize("line", ["1\t:", "INFO  jepsen.util - 1\t", "INFO  jepsen.util - 1", "read\t1"])
+def test_a_piece_of_an_event_is_noticed(line: str, tmp_path: Path) -> None:
+    assert judge(HISTORIES["history.txt"][0] + line, tmp_path).verdict == "inconclusive"
+
+
+@pytest.mark.parametrize("name", ["history.txt", "edn with nil"])
+def test_messages_of_jepsen_below_a_history(name: str, tmp_path: Path) -> None:
+    messages = [
+        message("nemesis", "util", ":nemesis\t:info\t:start\tnil"),
+        message("test runner", "core", 'etcd says {"type":"ok","health":true}'),
+        message("test runner", "core", ANALYSIS),
+    ]
+    assert judge(HISTORIES[name][0] + "".join(messages), tmp_path).is_accepted
 
 
 def test_an_error_in_words_counts_with_spaces_as_with_tabs(tmp_path: Path) -> None:

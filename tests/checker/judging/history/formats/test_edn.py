@@ -172,6 +172,8 @@ def test_two_values_are_equal_if_the_specification_says_so(values: list[tuple[ob
         ("#a/b true", "#a/b 1", 1),
         ("1", "1.0", 1),
         ("1.5M", "1.5", 1),
+        ("1/2", "0.5", 1),
+        ("#{1/2 4/2}", "#{2/4 2}", 0),
         ("#{1 1.0 1M}", "#{1M 1.0 1N}", 0),
         ("#:a{:b 1}", "{:a/b 1}", 0),
         ('"a\n\n b"', r'"a\n\n b"', 0),
