@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.checker.judging.trace.corruptions import changed
-from tests.checker.judging.trace.etcd_events import judge_events, parse_events
+from tests.checker.judging.trace.etcd_events import going_on, judge_events, parse_events
 from tests.checker.judging.trace.shown import Event
 from tests.support.sizes import sized
 
@@ -103,7 +103,7 @@ def check_recording(events: list[Event], directory: Path, features: Collection[s
     chosen = {kind: (place, wrong) for place in places for kind, wrong in impossible_variants(events[place])}
     assert chosen
     for kind, (place, wrong) in chosen.items():
-        judgement = judge_events([*events[:place], wrong], directory)
+        judgement = judge_events(going_on([*events[:place], wrong]), directory)
         assert (judgement.verdict, judgement.checked) == ("reject", place), kind
 
 
