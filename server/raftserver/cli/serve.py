@@ -69,7 +69,9 @@ class ServeOptions(OptionsRecord):
         BOOL, "Refuse membership changes that could leave the cluster without a quorum. [default: true]"
     )
     force_new_cluster: str | None = CLUSTER.option(
-        BOOL, "Recover from the loss of a majority: keep this server's data, and remove all other members."
+        BOOL,
+        "Recover from the loss of a majority: keep this server's keys, compact its history, and remove all other "
+        "members.",
     )
     heartbeat_interval: str | None = RAFT.option("MS", "Milliseconds between a leader's heartbeats. [default: 100]")
     election_timeout: str | None = RAFT.option(
