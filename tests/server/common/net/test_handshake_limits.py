@@ -37,9 +37,13 @@ def records(payload: bytes, size: int = 2**14) -> bytes:
 
 def ordinary_hello(files: TlsFiles, version: ssl.TLSVersion = ssl.TLSVersion.TLSv1_2) -> bytes:
     """Return the record of a hello; by default for TLS 1.2, in which the client's certificate is not encrypted."""
-    outgoing = ssl.MemoryBIO()
     context = files.load(ssl.PROTOCOL_TLS_CLIENT)
     context.maximum_version = version
+    return hello_of(context)
+
+
+def hello_of(context: ssl.SSLContext) -> bytes:
+    outgoing = ssl.MemoryBIO()
     with suppress(ssl.SSLWantReadError):
         context.wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname="127.0.0.1").do_handshake()
     return outgoing.read()
@@ -61,7 +65,10 @@ def changed(hello: bytes, changes: dict[int, bytes]) -> bytes:
 
 
 def hello_with(files: TlsFiles, changes: dict[int, bytes]) -> bytes:
-    return changed(ordinary_hello(files, ssl.TLSVersion.TLSv1_3), changes)
+    """Return a changed hello of TLS 1.3 with one small key. OpenSSL 3.5 would also offer a post-quantum key."""
+    context = files.load(ssl.PROTOCOL_TLS_CLIENT)
+    context.set_ecdh_curve("prime256v1")
+    return changed(hello_of(context), changes)
 
 
 def hello_with_empty_names(files: TlsFiles, size: int) -> bytes:
