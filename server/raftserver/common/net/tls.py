@@ -13,6 +13,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
+from importlib.util import find_spec
 from math import inf
 from pathlib import Path
 from time import time
@@ -26,6 +27,8 @@ from raftserver.common.net.strangers import Stranger
 
 CLOCK_CHECK_S = 10.0
 """How often an idle connection checks certificate expiry. A single timer would miss a clock change or a suspend."""
+
+MISSING_TLS_EXTRA = "needs the extra 'tls': in your clone of raftproof, run pip install './server[tls]'"
 
 
 class TlsFiles(NamedTuple):
@@ -46,8 +49,11 @@ class TlsFiles(NamedTuple):
         """Return an SSL context for use with asyncio. The context reloads the TLS files whenever they change.
 
         By default, the context is for the server side of a connection. For the client side, pass
-        `ssl.PROTOCOL_TLS_CLIENT` as `protocol`. Raises OSError if one of the TLS files is invalid.
+        `ssl.PROTOCOL_TLS_CLIENT` as `protocol`. Raises OSError if one of the TLS files is invalid, and
+        ModuleNotFoundError without the extra `tls`.
         """
+        if not find_spec("cryptography"):
+            raise ModuleNotFoundError(f"TlsFiles.context {MISSING_TLS_EXTRA}")
         return RenewingContext(protocol, self)
 
     def load(self, protocol: Any) -> ssl.SSLContext:

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
-from raftserver.common.net.tls import RenewingContext, TlsFiles
+from raftserver.common.net.tls import MISSING_TLS_EXTRA, RenewingContext, TlsFiles
 from raftserver.node.errors import ConfigurationError
 from raftserver.node.transport.protocol import PeerError
 
@@ -22,9 +22,7 @@ def require_usable(files: TlsFiles, option: str) -> None:
     cert = f"{option.format('cert')} {files.cert}"
     key = f"{option.format('key')} {files.key}"
     if not find_spec("cryptography"):
-        raise ConfigurationError(
-            f"{cert} needs the extra 'tls': in your clone of raftproof, run pip install './server[tls]'"
-        )
+        raise ConfigurationError(f"{cert} {MISSING_TLS_EXTRA}")
     require_certificates(cert, files.cert)
     try:
         files.key.read_bytes()  # for the OSError: OpenSSL's errors do not name the cause

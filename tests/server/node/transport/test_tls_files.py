@@ -73,6 +73,8 @@ def test_tls_without_its_extra_says_how_to_install_it(directory: Path, monkeypat
     monkeypatch.setitem(sys.modules, "cryptography", None)
     with pytest.raises(tls.ConfigurationError, match=r"server.crt needs the extra 'tls': .* './server\[tls\]'"):
         configured(directory, "server").check_tls_files()
+    with pytest.raises(ModuleNotFoundError, match=r"TlsFiles.context needs the extra 'tls'"):
+        tls.TlsFiles(directory / "server.crt", directory / "server.key").context()
 
 
 @pytest.mark.slow
