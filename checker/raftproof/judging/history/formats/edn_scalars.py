@@ -63,7 +63,7 @@ class WholeFloat(TypedNumber, float):
     kind = float
 
 
-class Ratio(TypedNumber, Fraction):
+class Ratio(TypedNumber, Fraction):  # type: ignore[misc]  # the stubs declare `Complex.__hash__` as None
     """A fraction of Clojure, such as 1/2."""
 
     kind = Fraction
