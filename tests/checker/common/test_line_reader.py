@@ -135,7 +135,7 @@ LINES = "".join(json.dumps(step) + "\n" for step in STEPS)
         (f"Run of 3 March\n{LINES}", "line 1: 'Run of 3 March' is not a JSON object"),
         (re.sub("(?m)^(?=.)", "10:00Z ", LINES), "line 1: '10:00Z ' precedes the object"),
         (LINES.replace("\n", ",\n"), "line 1: ',' follows the object"),
-        (LINES[:-9], "line 4: the last line is cut off"),
+        (LINES[:-9], "line 4: the line is cut off"),
         (LINES + LINES.encode("utf-16-le").decode(), "line 5: .* UTF-16 is appended to UTF-8"),
         ("\n; a history\n[\n{:process 0, :type :invoke}]", "looks like a history of clients"),
     ],

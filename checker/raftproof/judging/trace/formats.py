@@ -63,7 +63,7 @@ def layout_problem(text: str, is_last: bool) -> str:
         _, end = json.JSONDecoder().raw_decode(text)
     except json.JSONDecodeError as error:
         if is_last and not text.endswith("}"):
-            return "the last line is cut off, as when the recording process was killed: delete that line"
+            return "the line is cut off, as when the recording process was killed: if it is the last one, delete it"
         if error.pos == len(text):
             return f"the object goes on beyond this line: {ONE_PER_LINE}, as `jq -c .` prints them"
         return ""
