@@ -18,6 +18,7 @@ from raftproof.checking.raft.liveness.forecast import FaultScenario
 from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.checking.raft.mutant_checks import MutantsResult
 from raftproof.checking.raft.notation import RaftLabels
+from raftproof.checking.raft.walk_runner import RaftSimulation
 from raftproof.checking.report import result_document
 from raftproof.checking.report.fault_tolerance.failure_table import document_of as table_document
 from raftproof.checking.report.fault_tolerance.lasting_fault import FaultAnswer, answer_document
@@ -110,6 +111,11 @@ EXAMPLES: dict[type, Example] = {
     ),
     Simulation: Example(
         lambda: simulate(raft_system(Bounds(servers=1)), [], seed=0, steps=1, walks=1),
+        {"limit": INTERRUPTED},
+        lambda result: result_document(result, RaftLabels()),
+    ),
+    RaftSimulation: Example(
+        lambda: RaftSimulation(**vars(EXAMPLES[Simulation].positive())),
         {"limit": INTERRUPTED},
         lambda result: result_document(result, RaftLabels()),
     ),
