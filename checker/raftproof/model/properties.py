@@ -358,7 +358,7 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
     - A message that stays deliverable is eventually delivered, unless it is lost. A lossy DUPLICATING network, which is
       the default, may lose any message that is sent only finitely often. A lossy UNORDERED or FIFO network may lose
       every message. With `lossy=False`, no network loses any.
-    - On a DUPLICATING network, retransmissions and a process's other inputs cannot starve each other.
+    - On a DUPLICATING network, an input that only sends messages and a process's other inputs cannot starve each other.
 
     If you built the system with `shared_variables`, that function's `fairness` argument replaces these conditions.
 

@@ -52,10 +52,7 @@ class FairLossGraph(EventGraph):
                 edges.append((event, target))
 
     def _sent_by(self, source: int, event: Event) -> tuple[Envelope, ...]:
-        state = self._states[source]
-        move = self.semantics.move(event.pid, state.processes[event.pid], event.input, state.ghost)
-        assert move is not None
-        return move.envelopes
+        return self._move(source, event).envelopes
 
     def _requests(self) -> Requests[Event]:
         return Requests(

@@ -23,7 +23,7 @@ from raftproof.checking.engine.counterexamples import counterexample
 from raftproof.checking.engine.fair_cycles import Action, FairSearch, Label, Lasso, Requests, shortest_path
 from raftproof.checking.engine.property_monitor import StateEvaluator
 from raftproof.checking.engine.result import Counterexample, Event, GlobalState
-from raftproof.checking.engine.semantics import Semantics, Successor
+from raftproof.checking.engine.semantics import LocalMove, Semantics, Successor
 from raftproof.common.resource_limits import Budget
 from raftproof.model import Deliver, Envelope, Network, Property, PropertyKind
 from raftproof.model.actions import variables_of
@@ -201,6 +201,17 @@ class EventGraph(Behaviours[Event]):
             return self._has_duplicates and envelope not in vertex.pending
         return successor.state == vertex.state
 
+    def _move(self, source: int, event: Event) -> LocalMove:
+        state = self._states[source]
+        move = self.semantics.move(event.pid, state.processes[event.pid], event.input, state.ghost)
+        assert move is not None
+        return move
+
+    def _only_sends(self, source: int, event: Event) -> bool:
+        """Return whether an input sends messages without changing the state of its process."""
+        move = self._move(source, event)
+        return bool(move.envelopes and move.step and move.step.state == self._states[source].processes[event.pid])
+
     def _replay(self, name: str, start: int, path: Sequence[Event]) -> Counterexample:
         """Return a path as a counterexample, with the ignored deliveries that the graph leaves out."""
         vertex, ignored = self._start(start)
@@ -252,7 +263,8 @@ class EventGraph(Behaviours[Event]):
                 # A resend is an action of its own, so that a process cannot avoid its other inputs by resending.
                 return () if event.envelope else (event,)
             if not (system.fair_inputs or event.envelope):
-                return (event.pid,)
+                # A process cannot tell its first copy of a message from a resend, so neither may be put off forever.
+                return (event.pid, event) if self._has_duplicates and self._only_sends(state, event) else (event.pid,)
             return (
                 [condition for condition in fair if as_named(event.input) in condition.names] if variables else (event,)
             )

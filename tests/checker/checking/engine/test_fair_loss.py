@@ -1,5 +1,6 @@
 """The default network loses messages for liveness and deadlock, unless they are sent again and again."""
 
+from dataclasses import replace
 from itertools import chain, combinations, product
 from random import Random
 from typing import Any
@@ -85,6 +86,27 @@ def test_a_protocol_that_keeps_resending_passes(client: Any, checked: Any, mode:
     assert check(System([ANSWERS, client]), [checked], mode=mode).verdict == "holds"
 
 
+def busy_client(retry: dict[str, Step]) -> LookupProcess:
+    """Return a client that can always work. `retry` has the step of the input "retry" for each state that offers it."""
+    work = {"waiting": Step("busy"), "busy": Step("waiting")}
+    rules = {state: DONE | {"work": step} for state, step in work.items()}
+    return LookupProcess("waiting", rules | {state: rules[state] | {"retry": step} for state, step in retry.items()})
+
+
+@pytest.mark.parametrize("lossy", [True, False])
+def test_other_inputs_do_not_starve_the_first_copy_of_a_resend(lossy: bool) -> None:
+    def verdict(retry: dict[str, Step], checked: Any = PROGRESS[1], **options: Any) -> str:
+        return check(System([ANSWERS, busy_client(retry)], lossy=lossy, **options), checked).verdict
+
+    only_sends = {state: Step(state, PING) for state in ("waiting", "busy")}
+    assert verdict(only_sends) == "holds"
+    assert verdict({"waiting": only_sends["waiting"]}) == "violated"
+    assert verdict(only_sends, replace(PROGRESS[1], unfair=lambda input: input == "retry")) == "violated"
+    changes_state = {state: Step("busy", PING) for state in ("waiting", "busy")}
+    assert verdict(changes_state) == "violated"
+    assert verdict(changes_state, fair_inputs=True) == "holds"
+
+
 @pytest.mark.parametrize("network", Network)
 def test_one_lost_message_stalls_on_every_network(network: Network) -> None:
     for lossy, verdict in ((True, "violated"), (False, "holds")):
@@ -159,14 +181,16 @@ ENVELOPES = [Envelope(to, 1 - to, message) for to in range(2) for message in "mn
 
 
 def moves_of(semantics: Semantics, state: GlobalState) -> list[tuple[Any, set[Envelope], GlobalState]]:
-    """Return the fairness condition, the sent messages and the target of each step that counts."""
+    """Return the fairness condition, the sent messages and the target of each step, once for each of its conditions."""
     moves = []
     for event, step, after, _ in semantics.successors(state):
         assert step is not None
         assert after is not None
         if event.envelope or after != state or step.sends:
             action = event.envelope or (event if after == state else event.pid)
-            moves.append((action, set(semantics.envelopes(event.pid, step.sends)), after))
+            only_sends = not event.envelope and step.sends and after.processes == state.processes
+            sent = set(semantics.envelopes(event.pid, step.sends))
+            moves += [(condition, sent, after) for condition in {action, event if only_sends else action}]
     return moves
 
 
