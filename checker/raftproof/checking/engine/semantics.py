@@ -120,9 +120,10 @@ class Semantics:
         to, sender, message = envelope
         self._messages[self.same_process[to], self.same_process[sender]].add(message)
 
-    def known_states(self) -> list[Value]:
-        """Return the process states that have occurred since the caches were last cleared."""
-        return [state for known in self._states.values() for state in known]
+    def known_states(self, pid: int | None = None) -> list[Value]:
+        """Return the states of one process, or of all, that have occurred since the caches were last cleared."""
+        groups = self._states.values() if pid is None else [self._states[self.same_process[pid]]]
+        return [state for known in groups for state in known]
 
     def known_inputs(self) -> list[Value]:
         """Like `known_states`, for the inputs other than deliveries."""

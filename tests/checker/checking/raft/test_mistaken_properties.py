@@ -4,10 +4,9 @@ import collections
 import dataclasses
 import enum
 import functools
-import itertools
 import operator
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
@@ -56,6 +55,10 @@ class Gossip(core.Value, frozen=True):
 
 class RankedRequest(core.RequestVote, frozen=True):
     index: str = "first"
+
+
+class RankedState(core.ServerState, frozen=True):
+    priority: str = "low"
 
 
 def messages(step: Any) -> list[Any]:
@@ -227,7 +230,62 @@ def has_role(node: Any, role: Any) -> bool:
     return bool(node.server.role == Role.LEADER)
 
 
+def each_output(step: Any) -> Any:
+    yield from step.outputs
+
+
+def count_roles(nodes: Any) -> dict[str, int]:
+    counts: dict[str, int] = collections.defaultdict(int)
+    for node in nodes:
+        counts[node.server.role] += 1
+    return counts
+
+
+def group_with_total(nodes: Any) -> dict[str, list[Any]]:
+    groups = collections.defaultdict(list)
+    for node in nodes:
+        groups[node.server.role].append(node)
+        groups["all"].append(node)
+    return groups
+
+
+def last_of_the_others(nodes: Any) -> Any:
+    _, *others = nodes
+    return others.pop()
+
+
+def as_number(server: Any) -> Any:
+    if isinstance(server, str):
+        return int(server[1:])
+    return server
+
+
+def is_write(command: Any) -> bool:
+    return isinstance(command, str) and command.startswith("w")
+
+
+def is_nobody(server: Any) -> bool:
+    if server is None:
+        return True
+    return bool(server == -1)
+
+
+def matches_both_spellings(node: Any) -> bool:
+    match node.server.role:
+        case "pre-candidate" | "PRE_CANDIDATE":
+            return True
+    return False
+
+
+class Summary(NamedTuple):
+    role: str
+
+    def leads(self) -> bool:
+        return self.role == "Leader"
+
+
 PARAMETERS = {"step": "before, input, step", "process": "node", "pair": "a, b", "cluster": "nodes, history"}
+IMPORTS = "import collections, itertools, operator, raftproof; from raftimpl.core import types as core"
 
 
 def property_of(expression: str) -> Property:
@@ -235,9 +293,10 @@ def property_of(expression: str) -> Property:
     over: Any = "step"
     for scope, word in (("process", "node"), ("pair", "a, b"), ("cluster", "nodes"), ("cluster", "history")):
         over = scope if word in expression else over
-    names = globals() | {"collections": collections, "itertools": itertools, "operator": operator, "testing": testing}
-    names |= {"START": START, "Crash": Crash, "Lost": Lost, "whole": whole}
-    predicate = eval(f"lambda {PARAMETERS[over]}: not ({expression})", names)
+    names = globals() | {"START": START, "Crash": Crash, "Lost": Lost, "whole": whole}
+    # A call through a module compiles to other instructions if the same file imports that module.
+    exec(f"{IMPORTS}; predicate = lambda {PARAMETERS[over]}: not ({expression})", names)
+    predicate = names["predicate"]
     return always_step("P", predicate) if over == "step" else always("P", predicate, over)
 
 
@@ -289,6 +348,19 @@ MISTAKES = {
     "isinstance(input, core.TimeoutNow) and isinstance(step.sends[0][1], core.TimeoutNow) or 0": "test input.message",
     "any(isinstance(entry, testing.Entry) for entry in node.applied)": "expected Entry",
     "node.server.log.entries == []": "expected tuple",
+    "any(isinstance(o, raftproof.Send) for o in each_output(step))": "expected raftimpl.core.types.Send",
+    "{testing.RequestVote: 1}.get(type(getattr(input, 'message', None)))": "expected raftimpl.core.types.RequestVote",
+    "'Vote' in type(input).__name__": "test input.message instead",
+    "type(input).__name__.startswith('Append')": "test input.message instead",
+    "isinstance(step, core.Send)": "expected Step; Send occurs in step.outputs",
+    "step.sends == []": "expected tuple",
+    "isinstance(nodes, core.ServerState)": "expected tuple",
+    "any(is_write(entry.command) for entry in node.applied)": "expected bytes",
+    # attributes
+    "hasattr(input, 'msg')": "expected 'message'",
+    "any(hasattr(sent.message, 'granted') for sent in step.sends)": "expected 'vote_granted'",
+    "any(getattr(m, 'type', None) == 'RequestVote' and m.term for m in messages(step))": "'term', ",
+    "any(getattr(o, 'term', 1) < 0 for o in step.outputs)": "test step.outputs[...].message instead",
     # roles
     "node.server.role == 'Leader'": "expected Role.LEADER ('leader')",
     "'LEADER' != node.server.role": "expected Role.LEADER",
@@ -318,6 +390,21 @@ MISTAKES = {
     "'Leader' in {n.server.id: n.server.role for n in nodes}.values()": "expected Role.LEADER",
     "any(y.server.role == 'Leader' for x, y in itertools.combinations(nodes, 2))": "expected Role.LEADER",
     "max(nodes, key=lambda n: n.server.current_term).server.role == 'Leader'": "expected Role.LEADER",
+    "node.server.role in ('Leader', 'candidate')": "expected Role.LEADER",
+    "node.server.role in (None, 'Leader')": "expected Role.LEADER",
+    "node.server.role == 'candidate' or node.server.role == 'Leader'": "expected Role.LEADER",
+    "(a, b) and a.server.role == 'leader' and b.server.role == 'Leader'": "expected Role.LEADER",
+    "nodes[0].server.role == 'leader' and nodes[1].server.role == 'Leader'": "expected Role.LEADER",
+    "count_roles(nodes)['Leader'] > 1": "expected Role.LEADER",
+    "group_with_total(nodes)['Leader']": "expected Role.LEADER",
+    "last_of_the_others(nodes).server.role == 'Leader'": "expected Role.LEADER",
+    "Summary(node.server.role).leads()": "expected Role.LEADER",
+    "'Leader' in map(operator.attrgetter('server.role'), nodes)": "expected Role.LEADER",
+    "any(y.server.role == 'Leader' for x, y in itertools.product(nodes, repeat=2))": "expected Role.LEADER",
+    "any(q[0].server.role == 'Leader' for q in itertools.combinations(nodes, len(nodes)))": "expected Role.LEADER",
+    "'Leader' in dict(itertools.groupby(nodes, key=ROLE_OF))": "expected Role.LEADER",
+    "collections.Counter(map(ROLE_OF, nodes)).most_common(1)[0][0] == 'Leader'": "expected Role.LEADER",
+    "max(a, b, key=lambda n: n.server.current_term).server.role == 'Leader'": "expected Role.LEADER",
     "'replicating' in node.server.flow": "Flow.REPLICATE ('replicate')",
     # servers and commands
     "node.server.voted_for == 's0'": "expected the number 0",
@@ -332,6 +419,14 @@ MISTAKES = {
     "node.server.votes_granted & {'s1'}": "expected the number 1",
     "any(n.server.id == 's2' for i, n in enumerate(nodes))": "expected the number 2",
     "(1, 's0') in history.elected": "expected the number 0",
+    "node.server.voted_for in (-1, 0)": "expected a process number from 0 or None",
+    "node.server.voted_for in (None, 's0')": "expected the number 0",
+    "'s0' in map(operator.itemgetter(1), history.elected)": "expected the number 0",
+    "dict(history.elected).get(1) == 's0'": "expected the number 0",
+    "'s0' in set().union(*(n.server.votes_granted for n in nodes))": "expected the number 0",
+    "any(e.command == 'w1' for e in itertools.chain(*(n.applied for n in nodes)))": "expected bytes",
+    "any(e.command == 'w1' for e in itertools.chain.from_iterable(n.applied for n in nodes))": "expected bytes",
+    "(a, b) and any(e.command == 'w1' for e in a.applied + b.applied)": "expected bytes",
     "matches_a_name(input)": "expected the number 0",
     "input == core.Receive('s0', core.RequestVote(1, 0, 0))": "expected the number 0",
     "any(to == 's1' for to, _ in step.sends)": "expected the number 1",
@@ -379,6 +474,21 @@ CORRECT = [
     "(node.server.leader_id or 'nobody') == 'nobody' and node.server.id > 3",
     "any(getattr(node.server, name) == value for name, value in (('role', 'pre-candidate'), ('id', 5)))",
     "dataclasses.is_dataclass(node.server)",
+    "node.server.role == 'pre-candidate' or node.server.role == 'PRE_CANDIDATE'",
+    "matches_both_spellings(node)",
+    "node.server.role == 'leader' and node.server.leader_id in (None, -1)",
+    "node.server.role == 'leader' and is_nobody(node.server.leader_id)",
+    "node.server.voted_for in (4, 's4')",
+    "as_number(node.server.voted_for) == 4",
+    "any((e.command.encode() if isinstance(e.command, str) else e.command) == b'x' for e in node.applied)",
+    "getattr(node.server.current_term, 'value', node.server.current_term) < 0",
+    "any(getattr(m, 'granted', getattr(m, 'vote_granted', True)) is None for m in messages(step))",
+    "any((m.epoch if hasattr(m, 'epoch') else m.term) < 0 for m in messages(step))",
+    "hasattr(node.server, '__iter__')",
+    "step is None or step is raftproof.DEFER",
+    "step.sends in ([], ()) and 'Crash' in type(input).__name__",
+    "not group_with_total(nodes)['all']",
+    "dict(key=node)['key'] is None",
 ]
 
 
@@ -446,6 +556,7 @@ class PausingProcess(RaftProcess):
 def test_a_process_of_the_user_may_have_other_inputs() -> None:
     system = raft_system(SMALL, process=PausingProcess)
     assert check(system, [property_of("input == 'pause'")], symmetry=False).verdict == "violated"
+    assert check(system, [property_of("any(to == 4 for to, _ in step.sends)")], symmetry=False).verdict == "holds"
     with pytest.raises(ModelError, match=r"expected Role\.LEADER"):
         check(system, [always("P", lambda node: not is_capital(node))], symmetry=False)
 

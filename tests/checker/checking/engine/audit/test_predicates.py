@@ -1,6 +1,7 @@
 """In a user's own model, a test that never succeeds is an error only if the model shows that it is a mistake."""
 
 import enum
+from collections.abc import Callable
 from dataclasses import dataclass, make_dataclass
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
@@ -24,6 +25,7 @@ from raftproof import (
     sometimes,
 )
 from raftproof.cli.main import main
+from tests.support.models.small import LookupProcess
 
 
 class Mode(enum.Enum):
@@ -50,6 +52,9 @@ class Node(NamedTuple):
     wrongly_annotated: int = "text"  # type: ignore[assignment]
     anything: Any = Mode.IDLE
     owner: Any = 0
+
+    def is_broken(self) -> bool:
+        return self.mode == "broken"  # type: ignore[comparison-overlap]
 
 
 OtherPing = make_dataclass("Ping", ["number"], frozen=True)
@@ -78,6 +83,12 @@ class Pinger:
 SYSTEM = System([Pinger()] * 2)
 
 
+def number_of(value: Any) -> int:
+    if isinstance(value, Ping):
+        return value.number
+    return value.peer or 0
+
+
 def never(expression: str) -> Property:
     names = globals() | {"START": START, "Deliver": Deliver}
     if "node" in expression:
@@ -104,6 +115,18 @@ MISTAKES = {
     "node.peer == 'p1'": "expected the number 1",
     "node.owner == 'p1'": "expected the number 1",
     "node.phase == 'START'": "expected 'start'",
+    "input == 'Ping'": "use isinstance with input.message",
+    "node.is_broken()": "expected Mode.BROKEN",
+    "node == Mode.BROKEN": "test state.mode instead",
+    "node == 'start'": "test state.phase instead",
+    "isinstance(node, Mode)": "test state.mode instead",
+    "isinstance(node, Pinger)": "sees the state of a process: expected Node",
+    "isinstance(node, Ping)": "expected Node; Ping occurs in input.message",
+    "getattr(node, 'colour', None) == 'green'": "expected 'color'",
+    "isinstance(step, Node)": "expected Step; Node occurs in state",
+    "step.sends == []": "expected tuple",
+    "isinstance(input, Deliver) and input.sender == 2": "expected a process number from 0 to 1",
+    "any(to == -1 for to, _ in step.sends)": "expected a process number from 0 to 1",
 }
 
 CORRECT = [
@@ -123,6 +146,12 @@ CORRECT = [
     "input == Deliver(0, ('nack', 'p0'))",
     "hasattr(input, 'message') and getattr(input.message, 'number', 0) == 'all'",
     "'failed' in step.outputs",
+    "isinstance(node, Abort)",
+    "number_of(node) > 1",
+    "any(isinstance(output, Ping) for output in step.outputs)",
+    "getattr(node, 'error', None) is not None",
+    "isinstance(input, Deliver) and input.sender in (1, 2) and input.message == 'wake'",
+    "node.peer not in (None, '', 0, 1)",
 ]
 
 
@@ -169,6 +198,93 @@ def test_every_mode_refuses_the_same_predicates(mode: Any) -> None:
 def test_shared_variables(checked: Property, mode: Any) -> None:
     with pytest.raises(ModelError, match=r"expected '(switch )?on'"):
         check(shared_variables("off", {"switch on": lambda light: "on"}), [checked], mode=mode)
+
+
+@dataclass(frozen=True)
+class Waiting:
+    attempts: int = 0
+
+
+@dataclass(frozen=True)
+class Refused:
+    attempt: int
+
+
+class Client:
+    def initial(self, pid: int) -> Waiting:
+        return Waiting()
+
+    def inputs(self, state: Any) -> list[str]:
+        return ["timeout"] if state == Waiting() else []
+
+    def step(self, state: Any, input: Any) -> Step:
+        return Step(Waiting(1), (Send(0, Ping(1)),)) if input == "timeout" else Step(Refused(1))
+
+
+class Server:
+    """It refuses a message only if it is `strict`."""
+
+    def __init__(self, start: Any = None, strict: bool = False) -> None:
+        self.start = start or Node()
+        self.strict = strict
+
+    def initial(self, pid: int) -> Any:
+        return self.start
+
+    def inputs(self, state: Any) -> list[str]:
+        return []
+
+    def step(self, state: Any, input: Any) -> Step:
+        return Step(Refused(0)) if self.strict else Step(state)
+
+
+def never_in_the_cluster(condition: Callable[[Any], bool]) -> Property:
+    return always("P", lambda states, _: not condition(states), "cluster")
+
+
+def never_sends(message: Any) -> Property:
+    return always_step("P", lambda before, input, step: all(sent.message != message for sent in step.sends))
+
+
+@pytest.mark.parametrize("mode", [None, pytest.param("bfs", marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    ("checked", "correction"),
+    [
+        (
+            never_in_the_cluster(lambda states: isinstance(states[0], Waiting)),
+            "expected Node; Waiting occurs in states",
+        ),
+        (never_in_the_cluster(lambda states: isinstance(states[1], Client)), "sees the state of a process"),
+        (never_in_the_cluster(lambda states: states[0].mode == "idle"), "expected Mode.IDLE"),
+        (never_in_the_cluster(lambda states: states.count(Mode.BROKEN) > 0), "test state.mode instead"),
+        (never_sends("Ping"), "use isinstance with .*Ping"),
+        (never_sends("timeout"), "test input instead"),
+    ],
+)
+def test_processes_of_several_classes(checked: Property, correction: str, mode: Any) -> None:
+    with pytest.raises(ModelError, match=correction):
+        check(System([Server(), Client()]), [checked], mode=mode)
+
+
+def test_a_process_may_have_the_states_that_its_code_mentions() -> None:
+    checked = never_in_the_cluster(lambda states: isinstance(states[0], Refused))
+    assert check(System([Server(), Client(), Server(Refused(0))]), [checked]).verdict == "holds"
+    assert check(System([Server(strict=True), Client()]), [checked]).verdict == "violated"
+
+
+def test_a_state_may_be_any_message_if_one_state_is_a_message() -> None:
+    checked = always("P", lambda state: not isinstance(state, Abort))
+    sender = LookupProcess(Step(Waiting(), (Send(0, Ping(1)), Send(0, Abort("all")))), {})
+    processes = [sender, Client()]
+    assert check(System([Server(Ping(0)), *processes]), [checked]).verdict == "holds"
+    with pytest.raises(ModelError, match=r"Abort occurs in input\.message"):
+        check(System([Server(), *processes]), [checked])
+
+
+def test_a_predicate_gets_tuples_even_if_the_step_has_lists() -> None:
+    rules: Any = {"idle": {"go": Step("sent", [Send(0, "m")], ["output"])}}  # type: ignore[arg-type]
+    checked = always_step("P", lambda before, input, step: type(step.sends) is type(step.outputs) is tuple)
+    assert check(System([LookupProcess("idle", rules)]), [checked]).verdict == "holds"
 
 
 MODEL = """from raftproof import always, shared_variables

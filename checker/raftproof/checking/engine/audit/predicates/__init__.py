@@ -4,6 +4,7 @@ No search can find this mistake, because an invariant that looks for the wrong c
 predicate is executed once on descriptions of its arguments, instead of real ones (abstract interpretation).
 
 - `places`: the descriptions, such as "any value of state.phase". They answer the `questions` that a predicate asks.
+- `observed_places`: such descriptions for a model without declared types, from the values of its search.
 - `values`: everything else that a variable of the predicate may hold.
 - `bytecode`: executes a function on such values. It needs no source code.
 - `calls`, `comparisons`: what calls and comparisons do with such values.

@@ -9,15 +9,17 @@ import dis
 import inspect
 import re
 import sys
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
+from itertools import chain
 from types import CodeType, FunctionType
 from typing import Any, Final, NamedTuple
 
-from raftproof.checking.engine.audit.predicates.calls import Keywords, Operations, package_of
+from raftproof.checking.engine.audit.predicates.calls import GROWING_METHODS, Keywords, Operations, package_of
 from raftproof.checking.engine.audit.predicates.comparisons import Answer, Site, negated, truth_of
+from raftproof.checking.engine.audit.predicates.places import Place
 from raftproof.checking.engine.audit.predicates.questions import Is
 from raftproof.checking.engine.audit.predicates.values import (
     FALSE,
@@ -26,8 +28,8 @@ from raftproof.checking.engine.audit.predicates.values import (
     UNKNOWN,
     Bag,
     Closure,
-    Constant,
     Heap,
+    Method,
     Record,
     Value,
     attribute,
@@ -38,6 +40,7 @@ from raftproof.checking.engine.audit.predicates.values import (
     items,
     join,
     only_constant,
+    place_of,
     record,
     through_variable,
 )
@@ -183,7 +186,7 @@ class Frame:
         self.arguments = arguments
         self._interpreter = interpreter
         self._key = key
-        self._helper_arguments = join(*arguments) if is_helper else ()
+        self._helper_arguments = tuple(map(place_of, chain(*arguments))) if is_helper else ()
         self._listing = listing_of(closure.code)
         self._cells = dict(zip(closure.code.co_freevars, closure.cells, strict=True))
         self._cells |= {name: interpreter.heap.bag((key, name)) for name in closure.code.co_cellvars}
@@ -192,6 +195,9 @@ class Frame:
         self._unexplored: set[int] = set()
         self._operations: dict[int, Operations] = {}
         """The latest operations of each instruction. Those of an earlier pass through a loop knew too few values."""
+        self._last_loads: dict[Place | None, int] = {}
+        """For each place, the offset of the last reachable instruction that loads it."""
+        self._last_variable = ""
         self._result: Value = ()
         self._keywords: tuple[str, ...] = ()
         self._stack: list[Value] = []
@@ -208,10 +214,14 @@ class Frame:
             position = min(self._unexplored)
             self._unexplored.remove(position)
             self._follow(position)
-        answers = [answer for operations in self._operations.values() for answer in operations.answers]
+        answers = [self._with_fallback(answer) for done in self._operations.values() for answer in done.answers]
         if code.co_flags & inspect.CO_GENERATOR:
             return (self._yielded(),), answers
         return self._result, answers
+
+    def _with_fallback(self, answer: Answer) -> Answer:
+        is_loaded_later = self._last_loads.get(answer.place, 0) > answer.site.offset
+        return answer._replace(has_fallback=is_loaded_later) if answer.site.code is self.closure.code else answer
 
     def _yielded(self) -> Bag:
         return self._interpreter.heap.bag(self._key)
@@ -250,7 +260,9 @@ class Frame:
         """Follow a jump if it may be taken, and return whether the next instruction may follow instead."""
         name = instruction.opname
         top = self._stack[-1] if self._stack else UNKNOWN
-        jumps = is_jump_taken(name, top)
+        condition = self._at(instruction).equals(top, NONE, Is) if name.endswith("_NONE") else top
+        is_negated = name.endswith("_NOT_NONE") or "_IF_FALSE" in name
+        jumps = truth_of(negated(condition) if is_negated else condition) if "_IF_" in name else None
         size = len(self._stack)
         if jumps is not False:
             stack = resized(self._stack, size + effect_of(instruction, jump=True))
@@ -258,6 +270,8 @@ class Frame:
         self._stack = resized(self._stack, size + effect_of(instruction, jump=False))
         if name == "FOR_ITER":
             self._stack[-1] = items(top)
+        elif name == "SEND":  # of `yield from`
+            self._stack[-1] = items(self._stack[-2])
         return jumps is not True
 
     # Instructions
@@ -270,6 +284,9 @@ class Frame:
             handler(instruction)
         else:
             self._apply_unknown(instruction)
+        if "LOAD_" in name:
+            for place in map(place_of, chain(*self._stack[-2:])):  # one instruction may load two variables
+                self._last_loads[place] = max(instruction.offset, self._last_loads.get(place, 0))
 
     def _apply_unknown(self, instruction: dis.Instruction) -> None:
         effect = effect_of(instruction)
@@ -294,7 +311,8 @@ class Frame:
     def _at(self, instruction: dis.Instruction) -> Operations:
         code = self.closure.code
         line = (instruction.positions and instruction.positions.lineno) or code.co_firstlineno
-        site = Site(code, instruction.offset, line, self._helper_arguments)
+        site = Site(code, instruction.offset, line, self._last_variable, self._helper_arguments)
+        self._last_variable = ""
         self._operations[site.offset] = Operations(self._interpreter, site, (self._key, site.offset))
         return self._operations[site.offset]
 
@@ -303,12 +321,16 @@ class Frame:
         names = instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
         for access, name in zip(re.findall("(LOAD|STORE)_FAST", instruction.opname), names, strict=True):
             if access == "LOAD":
-                self._stack.append(through_variable(self._variables.get(name, ()), name))
+                self._load(name, self._variables.get(name, ()))
             else:
                 (self._variables[name],) = self._pop(1)
 
     def _load_deref(self, instruction: dis.Instruction) -> None:
-        self._stack.append(through_variable(self._cells[instruction.argval].read(), instruction.argval))
+        self._load(instruction.argval, self._cells[instruction.argval].read())
+
+    def _load(self, name: str, value: Value) -> None:
+        self._last_variable = name
+        self._stack.append(through_variable(value, name))
 
     def _store_deref(self, instruction: dis.Instruction) -> None:
         self._cells[instruction.argval].add(*self._pop(1))
@@ -326,8 +348,9 @@ class Frame:
     def _load_global(self, instruction: dis.Instruction) -> None:
         name = instruction.argval
         variables = self.closure.variables if name in self.closure.variables else vars(builtins)
-        self._stack.append(constant(variables[name]) if name in variables else UNKNOWN)
+        # The variable stays on top, since `module.function(...)` goes on to load its attribute.
         self._stack += [NULL] * (effect_of(instruction) - 1)
+        self._stack.append(constant(variables[name]) if name in variables else UNKNOWN)
 
     def _load_attr(self, instruction: dis.Instruction) -> None:
         self._stack.append(attribute(self._pop(1)[0], instruction.argval))
@@ -347,6 +370,8 @@ class Frame:
         self._stack.append(NULL)
 
     def _copy(self, instruction: dis.Instruction) -> None:
+        if instruction.argval == 1:  # each alternative of a pattern tests a copy of the subject
+            self._last_variable = "match"
         self._stack.append(self._stack[-instruction.argval])
 
     def _swap(self, instruction: dis.Instruction) -> None:
@@ -367,6 +392,8 @@ class Frame:
 
     def _get_iter(self, instruction: dis.Instruction) -> None:
         self._stack += self._stack[-1:] * effect_of(instruction)
+
+    _get_yield_from_iter = _get_iter
 
     # Tests
 
@@ -437,6 +464,8 @@ class Frame:
         is_known = len(arguments) == 1 and isinstance(arguments[0], Record) and not any(map(items, keywords))
         # Unknown arguments must not leave a parameter at its default.
         fields = arguments[0].fields if is_known else [UNKNOWN] * 10
+        if only_constant(callee) is chain or all(isinstance(part, Method) and part.name == "union" for part in callee):
+            fields = [items(arguments)]
         self._stack.append(self._at(instruction).call(callee, fields))
 
     # Collections
@@ -468,9 +497,8 @@ class Frame:
         operands = self._operands(instruction)
         has_key_tuple = instruction.opname == "BUILD_CONST_KEY_MAP"
         keys = items(operands.pop()) if has_key_tuple else join(*operands[::2])
-        mapping = self._at(instruction).collection(keys, dict)
-        mapping[0].values.add(join(*(operands if has_key_tuple else operands[1::2])))
-        self._stack.append(mapping)
+        values = join(*(operands if has_key_tuple else operands[1::2]))
+        self._stack.append(self._at(instruction).mapping(dict, keys, values))
 
     _build_const_key_map = _build_map
 
@@ -495,21 +523,33 @@ class Frame:
 
     def _unpack_sequence(self, instruction: dis.Instruction) -> None:
         (sequence,) = self._pop(1)
-        is_mapping = is_collection(sequence, (dict, Counter))
+        is_mapping = is_collection(sequence, (dict, Counter, defaultdict))
         self._stack += [items(sequence) if is_mapping else item(sequence, i) for i in range(instruction.argval)][::-1]
+
+    def _unpack_ex(self, instruction: dis.Instruction) -> None:
+        members = items(*self._pop(1))
+        after, before = divmod(instruction.argval, 256)
+        self._stack += [*[members] * after, self._at(instruction).collection(members, list), *[members] * before]
 
     def _binary_slice(self, instruction: dis.Instruction) -> None:
         self._stack.append(self._at(instruction).subscript(self._pop(3)[0], SLICE))
 
     def _binary_subscr(self, instruction: dis.Instruction) -> None:
-        self._stack.append(self._at(instruction).subscript(*self._pop(2)))
+        collection, index = self._pop(2)
+        following = self._listing.instructions[self._listing.positions[instruction.offset] + 1]
+        if following.argval in GROWING_METHODS and is_collection(collection, (defaultdict,)):  # this adds the key
+            self._at(instruction).store(collection, index, ())
+        self._stack.append(self._at(instruction).subscript(collection, index))
 
     def _store_subscr(self, instruction: dis.Instruction) -> None:
         value, collection, index = self._pop(3)
         self._at(instruction).store(collection, index, value)
 
     def _binary_op(self, instruction: dis.Instruction) -> None:
-        self._stack.append(self._at(instruction).binary(instruction.argrepr, *self._pop(2)))
+        if instruction.argrepr == "[]":
+            self._binary_subscr(instruction)
+        else:
+            self._stack.append(self._at(instruction).binary(instruction.argrepr, *self._pop(2)))
 
 
 def effect_of(instruction: dis.Instruction, jump: bool | None = None) -> int:
@@ -519,12 +559,3 @@ def effect_of(instruction: dis.Instruction, jump: bool | None = None) -> int:
 def resized(stack: list[Value], size: int) -> list[Value]:
     """Return a stack without its topmost values, or with unknown values on top."""
     return stack[: max(0, size)] + [UNKNOWN] * (size - len(stack))
-
-
-def is_jump_taken(name: str, top: Value) -> bool | None:
-    """Return whether a conditional jump is certainly taken or certainly not, or None if that is not known."""
-    if "_IF_TRUE" in name or "_IF_FALSE" in name:
-        return truth_of(top if "_IF_TRUE" in name else negated(top))
-    if name.endswith("_NONE") and len(top) == 1 and isinstance(top[0], Constant):
-        return (top[0].value is None) != name.endswith("_NOT_NONE")
-    return None

@@ -2,6 +2,7 @@
 
 import collections
 import functools
+import inspect
 import itertools
 import operator
 import sysconfig
@@ -10,10 +11,11 @@ from types import BuiltinFunctionType, FunctionType, MethodType, MethodWrapperTy
 from typing import Any, Protocol
 
 from raftproof.checking import OWN_PACKAGES
-from raftproof.checking.engine.audit.predicates.comparisons import Answer, Comparisons, Site, negated
+from raftproof.checking.engine.audit.predicates.comparisons import Answer, Comparisons, Site, is_constant, negated
 from raftproof.checking.engine.audit.predicates.places import DeclaredPlace, Place
 from raftproof.checking.engine.audit.predicates.questions import Is
 from raftproof.checking.engine.audit.predicates.values import (
+    FALSE,
     NONE,
     UNKNOWN,
     Bag,
@@ -41,6 +43,7 @@ from raftproof.checking.engine.audit.predicates.values import (
 Keywords = Mapping[str, Value]
 
 SEQUENCES_AND_SETS = (tuple, list, set, frozenset)
+GROWING_METHODS = ("append", "add", "extend", "update")
 
 
 class Functions(Protocol):
@@ -70,7 +73,7 @@ class Operations(Comparisons):
     def subscript(self, collection: Value, index: Value) -> Value:
         if isinstance(only_constant(index), slice):
             return self.collection(items(collection))
-        if is_collection(collection, (collections.Counter,)):  # it has a count for any key
+        if is_collection(collection, (collections.Counter, collections.defaultdict)):  # it has a value for any key
             self.contains(collection, index)
         return item(collection, only_constant(index))
 
@@ -85,15 +88,15 @@ class Operations(Comparisons):
 
     def binary(self, symbol: str, one: Value, other: Value) -> Value:
         """Apply a binary operator to classes or collections. The result for any other operands is unknown."""
-        if symbol == "[]":
-            return self.subscript(one, other)
         if symbol in ("+", "%") and is_collection(one, (str,)) and len(one) == 1:
             return record(str, ())
         if symbol == "|" and all(isinstance(only_constant(side), type | UnionType) for side in (one, other)):
             return record(tuple, [one, other])  # to `isinstance`, it is the same as a union
         if symbol == "|" and is_collection(one, (tuple,)):
             return record(tuple, [*one[0].fields, other]) if len(one) == 1 and isinstance(one[0], Record) else UNKNOWN
-        if symbol.rstrip("=") not in ("+", "|", "&", "-") or not is_collection(one + other, SEQUENCES_AND_SETS):
+        operands = one + other
+        are_collections = is_collection(operands, SEQUENCES_AND_SETS) or all(map(is_declared_collection, operands))
+        if symbol.rstrip("=") not in ("+", "|", "&", "-") or not are_collections:
             forget(one)
             return UNKNOWN
         if symbol == "&":
@@ -112,6 +115,8 @@ class Operations(Comparisons):
             case Closure():
                 return self._interpret(callee, arguments, keywords)
             case Method(owner, name) | Place(owner=Place() as owner, name=name):
+                if methods := methods_of(owner, name, self._functions.package):
+                    return join(*(self._interpret(method, [(owner,), *arguments], keywords) for method in methods))
                 return self._call_method(owner, name, arguments)
             case Constant():
                 return self._call_object(callee.value, arguments, keywords)
@@ -153,6 +158,8 @@ class Operations(Comparisons):
         """Call an object that stands for a function."""
         if isinstance(callee, operator.attrgetter) and len(paths := callee.__reduce__()[1]) == len(arguments) == 1:
             return functools.reduce(attribute, paths[0].split("."), arguments[0])
+        if isinstance(callee, operator.itemgetter) and len(keys := callee.__reduce__()[1]) == len(arguments) == 1:
+            return self.subscript(arguments[0], constant(keys[0]))
         if hasattr(type(callee), "cache_info"):
             return self._call_object(callee.__wrapped__, arguments, keywords)
         if callable(callee) and isinstance(method := type(callee).__call__, FunctionType):
@@ -161,10 +168,12 @@ class Operations(Comparisons):
 
     def _call_standard(self, callee: Any, arguments: Sequence[Value], keywords: Keywords) -> Value:
         counts, function = STANDARD[callee]
-        if len(arguments) not in counts:
+        if callee in WITH_KEYWORD and len(arguments) == len(keywords) == 1:
+            return WITH_KEYWORD[callee](self, *arguments, *keywords.values())
+        if len(arguments) not in counts or (keywords and callee not in (sorted, min, max, zip, enumerate)):
             return UNKNOWN
         if "key" in keywords:
-            self.call(keywords["key"], [items(arguments[0])])
+            self.call(keywords["key"], [candidates(arguments)])
         return join(function(self, *arguments), keywords.get("default", ()))
 
     def _call_method(self, owner: Any, name: str, arguments: Sequence[Value]) -> Value:
@@ -174,9 +183,13 @@ class Operations(Comparisons):
             return UNKNOWN
         if (values := values_of(owner)) is not None:
             return self._call_on_mapping(this, values, name, arguments)
-        if name in ("append", "add", "extend", "update") and len(arguments) == 1 and isinstance(owner, Bag):
+        if name in GROWING_METHODS and len(arguments) == 1 and isinstance(owner, Bag):
             owner.add(arguments[0] if name in ("append", "add") else items(arguments[0]))
             return UNKNOWN
+        if name == "union":
+            return self.collection(items(join(this, *arguments)))
+        if name in ("pop", "popleft") and isinstance(owner, Bag):
+            return items(this)
         if isinstance(owner, DeclaredPlace):
             return of_place(owner.result_of_method(name))
         is_text = name == "format" and is_collection(this, (str,))
@@ -190,9 +203,10 @@ class Operations(Comparisons):
             case "setdefault", [key, default]:
                 self.store(mapping, key, default)
                 return join(values, default)
-            case "keys" | "values" | "items", []:
-                pairs = record(tuple, [items(mapping), values])
-                return self.collection({"keys": items(mapping), "values": values, "items": pairs}[name])
+            case "keys" | "values", []:
+                return self.collection(values if name == "values" else items(mapping))
+            case "items" | "most_common", _:
+                return self.collection(record(tuple, [items(mapping), values]))
         return self._call_unknown([mapping, *arguments])
 
     # Standard functions
@@ -200,12 +214,16 @@ class Operations(Comparisons):
     def get_attribute(self, owner: Value, name: Value, default: Value = ()) -> Value:
         if not all(isinstance(part, Constant) and isinstance(part.value, str) for part in name):
             return UNKNOWN
-        if default:
-            self.has_attribute(owner, name)
-        return join(*(attribute(owner, part.value) for part in name), default)
+        found = join(*(attribute(owner, part.value) for part in name))
+        # A default such as the owner itself, or another of its attributes, is a fallback.
+        has_fallback = any(part in owner or (isinstance(part, Place) and part.owner in owner) for part in default)
+        if default and not has_fallback and self.has_attribute(owner, name) == FALSE:
+            found = tuple(part for part in found if not isinstance(part, Method))
+        return join(found, default)
 
     def type_of(self, value: Value) -> Value:
-        return join(*((TypeOf(part),) if isinstance(part, Place) else UNKNOWN for part in value))
+        places = [(TypeOf(part),) if isinstance(part, Place) else UNKNOWN for part in value if not is_constant((part,))]
+        return join(*places, *(constant(type(part.value)) for part in value if isinstance(part, Constant)))
 
     def is_subclass(self, kind: Value, classes: Value) -> Value:
         if all(isinstance(part, TypeOf) for part in kind):
@@ -228,18 +246,46 @@ class Operations(Comparisons):
     def tuples(self, *iterables: Value) -> Value:
         return self.collection(record(tuple, map(items, iterables)))
 
-    def pairs_among(self, iterable: Value, length: Value) -> Value:
-        return self.tuples(iterable, iterable) if only_constant(length) == 2 else UNKNOWN
+    def tuples_among(self, iterable: Value, *_: Value) -> Value:
+        return self.collection(self.collection(items(iterable), tuple))
+
+    def groups(self, iterable: Value, key: Value) -> Value:
+        return self.collection(record(tuple, [self.call(key, [items(iterable)]), iterable]))
+
+    def mapping(self, kind: type, keys: Value, values: Value) -> Value:
+        (mapping,) = self.collection(keys, kind)
+        mapping.values.add(values)
+        return (mapping,)
+
+    def dictionary(self, pairs: Value = ()) -> Value:
+        if any(values_of(part) is not None for part in pairs):
+            return self.mapping(dict, items(pairs), item(pairs, None))
+        return self.mapping(dict, item(items(pairs), 0), item(items(pairs), 1))
 
 
 def copy_as(kind: type | None) -> Callable[..., Value]:
     return lambda operations, *iterables: operations.collection(join(*map(items, iterables)), kind)
 
 
-def counter(operations: Operations, iterable: Value) -> Value:
-    (counts,) = operations.collection(items(iterable), collections.Counter)
-    counts.values.add(UNKNOWN)
-    return (counts,)
+def candidates(arguments: Sequence[Value]) -> Value:
+    """Return the values that `min`, `max` or `sorted` compares."""
+    return items(arguments[0]) if len(arguments) == 1 else join(*arguments)
+
+
+def is_declared_collection(part: Any) -> bool:
+    return isinstance(part, DeclaredPlace) and part.item() is not None
+
+
+def methods_of(owner: Any, name: str, own_package: str) -> list[FunctionType]:
+    """Return the user's methods of a name in the classes that a place or a record may have."""
+    classes = owner.classes if isinstance(owner, Place) else [owner.kind] if isinstance(owner, Record) else []
+    methods = (inspect.getattr_static(kind, name, None) for kind in classes)
+    return [method for method in methods if isinstance(method, FunctionType) and not is_library(method, own_package)]
+
+
+def getter(kind: type, key_kind: type) -> Callable[..., Value]:
+    create = functools.cache(kind)  # a loop would never end if each pass made another constant
+    return lambda _, key: constant(create(key[0].value)) if type(only_constant(key)) is key_kind else UNKNOWN
 
 
 TESTING_METHODS: dict[str, Callable[[Operations, Value, Value], object]] = {
@@ -261,21 +307,30 @@ STANDARD: dict[Any, tuple[Sequence[int], Callable[..., Value]]] = {
     getattr: ([2, 3], Operations.get_attribute),
     **{kind: ([0, 1], copy_as(kind)) for kind in (tuple, list, set, frozenset)},
     sorted: ([1], copy_as(list)),
-    reversed: ([1], copy_as(None)),
-    iter: ([1], copy_as(None)),
+    **dict.fromkeys((reversed, iter, collections.deque), ([1], copy_as(None))),
     itertools.chain: (SEVERAL, copy_as(None)),
-    collections.Counter: ([1], counter),
-    filter: ([2], Operations.filtered),
+    itertools.chain.from_iterable: ([1], lambda self, iterables: self.collection(items(items(iterables)))),
+    itertools.islice: ([2, 3, 4], lambda self, iterable, *_: self.collection(items(iterable))),
+    itertools.groupby: ([2], Operations.groups),
+    dict: ([0, 1], Operations.dictionary),
+    collections.Counter: ([0, 1], lambda self, keys=(): self.mapping(collections.Counter, items(keys), UNKNOWN)),
+    collections.defaultdict: ([1], lambda self, new: self.mapping(collections.defaultdict, (), self.call(new, []))),
+    **dict.fromkeys(
+        (filter, itertools.filterfalse, itertools.takewhile, itertools.dropwhile), ([2], Operations.filtered)
+    ),
     map: (SEVERAL[1:], lambda self, function, *lists: self.collection(self.call(function, [*map(items, lists)]))),
     zip: (SEVERAL, Operations.tuples),
+    itertools.zip_longest: (SEVERAL, Operations.tuples),
     enumerate: ([1, 2], lambda self, iterable, *_: self.tuples(UNKNOWN, iterable)),
-    itertools.pairwise: ([1], lambda self, iterable: self.tuples(iterable, iterable)),
+    itertools.pairwise: ([1], Operations.tuples_among),
     itertools.product: (SEVERAL[1:], Operations.tuples),
-    itertools.combinations: ([2], Operations.pairs_among),
-    itertools.permutations: ([2], Operations.pairs_among),
+    itertools.combinations: ([2], Operations.tuples_among),
+    itertools.combinations_with_replacement: ([2], Operations.tuples_among),
+    itertools.permutations: ([1, 2], Operations.tuples_among),
     next: ([1, 2], lambda _, iterator, *default: join(items(iterator), *default)),
-    min: ([1], lambda _, iterable: items(iterable)),
-    max: ([1], lambda _, iterable: items(iterable)),
+    **dict.fromkeys((min, max), (SEVERAL, lambda _, *arguments: candidates(arguments))),
+    operator.attrgetter: ([1], getter(operator.attrgetter, str)),
+    operator.itemgetter: ([1], getter(operator.itemgetter, int)),
     operator.eq: ([2], Operations.equals),
     operator.ne: ([2], lambda self, one, other: negated(self.equals(one, other))),
     operator.is_: ([2], lambda self, one, other: self.equals(one, other, Is)),
@@ -283,6 +338,13 @@ STANDARD: dict[Any, tuple[Sequence[int], Callable[..., Value]]] = {
     operator.contains: ([2], Operations.contains),
 }
 """For each known function, the numbers of arguments with which it is understood, and its abstract version."""
+
+WITH_KEYWORD: dict[Any, Callable[..., Value]] = {
+    itertools.groupby: Operations.groups,
+    itertools.product: Operations.tuples_among,
+    itertools.combinations: Operations.tuples_among,
+}
+"""The abstract versions of calls with an iterable and one keyword, such as `product(states, repeat=2)`."""
 
 
 def package_of(function: Any) -> str:

@@ -12,6 +12,7 @@ from raftproof.checking.engine.audit.predicates.questions import (
     HasAttribute,
     HasSubstring,
     HasTypeName,
+    HasTypeNamePart,
     IsInstance,
     Question,
 )
@@ -32,6 +33,7 @@ from raftproof.checking.engine.audit.predicates.values import (
     items_of,
     join,
     only_constant,
+    place_of,
 )
 
 SCALARS = (NoneType, int, str, bytes, type, enum.Enum)
@@ -39,12 +41,17 @@ SCALARS = (NoneType, int, str, bytes, type, enum.Enum)
 
 
 class Site(NamedTuple):
-    """An instruction. `helper_arguments` are the arguments of its function, if that examines a part of the input."""
+    """An instruction.
+
+    `variable` is the local variable that was read last for its operands. `helper_arguments` are the places of the
+    arguments of its function, if that examines only a part of the input.
+    """
 
     code: CodeType
     offset: int
     line: int
-    helper_arguments: Value = ()
+    variable: str = ""
+    helper_arguments: tuple[Place | None, ...] = ()
 
 
 class Answer(NamedTuple):
@@ -58,6 +65,8 @@ class Answer(NamedTuple):
     question: Question
     place: Place | None
     is_possible: bool
+    has_fallback: bool = False
+    """Whether the function goes on to use the place, although the test has failed."""
 
 
 class Comparisons:
@@ -87,7 +96,7 @@ class Comparisons:
         return self._ask(subject, HasAttribute(name[0].value), name[0].variable)
 
     def contains(self, collection: Value, element: Value) -> Value:
-        if has_only_constants(collection):
+        if has_only_constants(collection) or is_type_name(collection):
             return self.has_substring(collection, element)
         members = tuple(member for part in collection for member in items_of(part))
         result = self.equals(element, members)
@@ -95,9 +104,11 @@ class Comparisons:
 
     def has_substring(self, text: Value, part: Value) -> Value:
         """Test a value such as a role for a part of its name."""
-        if not has_only_constants(text) or type(only_constant(part)) is not str:
+        if type(only_constant(part)) is not str:
             return UNKNOWN
-        return self._ask(text, HasSubstring(part[0].value), part[0].variable)
+        if is_type_name(text):
+            return self._ask((text[0].place,), HasTypeNamePart(part[0].value), part[0].variable)
+        return self._ask(text, HasSubstring(part[0].value), part[0].variable) if has_only_constants(text) else UNKNOWN
 
     def looks_up(self, table: Value, key: Value) -> None:
         """Test a key as `table.get(key)` does. A table may have more keys than one place needs."""
@@ -126,6 +137,7 @@ class Comparisons:
 
     def _equals(self, subject: Value, wanted: Any, kind: type[Question]) -> Value:
         if isinstance(wanted, Constant) and wanted.value is None:  # a needless test for None hides nothing
+            self.answers += [Answer(self.site, None, kind(None), place_of(part), is_possible=True) for part in subject]
             return constant(subject[0].value is None) if len(subject) == 1 and is_constant(subject) else UNKNOWN
         if any(isinstance(part, TypeOf) for part in subject):
             return self._type_equals(subject, wanted)
@@ -140,13 +152,15 @@ class Comparisons:
         return self._ask(subject, kind(wanted.value), wanted.variable) if isinstance(wanted, Constant) else UNKNOWN
 
     def _type_equals(self, subject: Value, wanted: Any) -> Value:
-        kinds = {part.question if isinstance(part, TypeOf) else None for part in subject}
-        kind = kinds.pop()
-        if kinds or kind is None or not isinstance(wanted, Constant):
-            return UNKNOWN
-        if not isinstance(wanted.value, str if kind is HasTypeName else type):
-            return UNKNOWN
-        return self._ask(tuple(part.place for part in subject), kind(wanted.value), wanted.variable)
+        results = []
+        for part in subject:
+            if not isinstance(part, TypeOf):
+                results.append(self._equals((part,), wanted, Equals))
+            elif isinstance(only_constant((wanted,)), str if part.question is HasTypeName else type):
+                results.append(self._ask((part.place,), part.question(wanted.value), wanted.variable))
+            else:
+                results.append(UNKNOWN)
+        return any_of(results)
 
     def _equals_record(self, subject: Value, wanted: Record) -> Value:
         variable = next((part.variable for field in wanted.fields for part in field if isinstance(part, Constant)), "")
@@ -163,13 +177,12 @@ class Comparisons:
         group = group or (variable or self.site[:2], id(question.wanted))
         results = []
         for part in subject:
-            if isinstance(part, Place):
-                results.append(UNKNOWN if part.allows(question) else FALSE)
+            if place := place_of(part):
+                results.append(UNKNOWN if place.allows(question) else FALSE)
             elif isinstance(part, Constant) and isinstance(part.value, SCALARS):
                 results.append(TRUE if question.passes(part.value) else FALSE)
             else:
                 results.append(UNKNOWN)
-            place = part if isinstance(part, Place) else None
             self.answers.append(Answer(self.site, group, question, place, is_possible=results[-1] != FALSE))
         return join(*results) or UNKNOWN
 
@@ -186,6 +199,10 @@ def has_place(value: Value) -> bool:
 def has_only_constants(value: Value) -> bool:
     """Return whether a value is a place whose few values are all declared, such as a role."""
     return len(value) == 1 and isinstance(value[0], DeclaredPlace) and not value[0].hints
+
+
+def is_type_name(value: Value) -> bool:
+    return len(value) == 1 and isinstance(value[0], TypeOf) and value[0].question is HasTypeName
 
 
 def is_constant(value: Value) -> bool:

@@ -7,6 +7,7 @@ from functools import partial
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
+from raftproof.checking.engine.audit.predicates.questions import HasAttribute
 from raftproof.model import System
 from raftproof.model.equality import attributes_of, is_standard
 from raftproof.model.system import METHODS
@@ -33,7 +34,10 @@ class Mentions:
 
 
 def refers_to(wanted: Any, owner: Any, methods: Collection[str]) -> bool:
-    """Return whether some methods of an object refer to a value, to a class of that name, or to an instance of it."""
+    """Return whether some methods of an object refer to a value, to a class of that name, or to an instance of it.
+
+    `wanted` may also be a `HasAttribute`, which stands for anything with that attribute.
+    """
     reached = list(members(owner, methods))
     seen = {id(owner)}
     for value in reached:  # it grows during the loop
@@ -47,8 +51,17 @@ def refers_to(wanted: Any, owner: Any, methods: Collection[str]) -> bool:
             return True
         if (type(wanted) is str and wanted == kind.__name__) or len(seen) > MAX_OBJECTS:
             return True
+        if isinstance(wanted, HasAttribute) and defines(value, wanted):
+            return True
         reached += references_of(value, owner)
     return False
+
+
+def defines(value: Any, attribute: HasAttribute) -> bool:
+    """Return whether a class of the model has an attribute, or a function may set it."""
+    if isinstance(value, FunctionType):
+        return attribute.wanted in value.__code__.co_names
+    return isinstance(value, type) and not is_standard(value) and attribute.may_pass(value)
 
 
 def members(owner: Any, names: Collection[str]) -> Iterator[Any]:

@@ -6,7 +6,6 @@ examined after a search without a counterexample, with the values that this sear
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import cycle
 from typing import Any, NamedTuple
 
 from raftproof.checking import OWN_PACKAGES
@@ -14,24 +13,25 @@ from raftproof.checking.engine.audit.determinism import ActionCalls
 from raftproof.checking.engine.audit.predicates.bytecode import Interpreter
 from raftproof.checking.engine.audit.predicates.calls import Operations, package_of
 from raftproof.checking.engine.audit.predicates.comparisons import Answer
-from raftproof.checking.engine.audit.predicates.mentions import Mentions
+from raftproof.checking.engine.audit.predicates.observed_places import OUTPUT, SEND, Observations, StatePlace
 from raftproof.checking.engine.audit.predicates.places import (
     ITEMS,
     DeclaredPlace,
-    ObservedPlace,
     Place,
     is_builtin,
+    process_number,
 )
-from raftproof.checking.engine.audit.predicates.questions import label_of
-from raftproof.checking.engine.audit.predicates.values import Heap, Value, constant, of_place, record
+from raftproof.checking.engine.audit.predicates.questions import EqualsInstance, HasAttribute, label_of
+from raftproof.checking.engine.audit.predicates.values import Heap, Record, Value, constant, of_place
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.common.errors import ModelError
-from raftproof.model import START, Deliver, Property, Send, Step, System
-from raftproof.model.process import as_named
+from raftproof.model import DEFER, Property, Step, System
 from raftproof.model.system import DeclaredTypes
 
-SEND = f"step.sends{ITEMS}"
-OUTPUT = f"step.outputs{ITEMS}"
+NOTHING = (-1, "", b"", "none", "None", "null", "nobody", DEFER)
+"""The values that a cautious predicate may test for besides None."""
+
+STEP = DeclaredPlace.of("step", [Step])
 
 
 class Arguments(NamedTuple):
@@ -42,10 +42,12 @@ class Arguments(NamedTuple):
     send: Place | None
     output: Place | None
     ghost: Place | None
+    states: Sequence[Place] = ()
+    """The state of each process, if they differ."""
 
-    def places_of_a_step(self) -> Iterator[Place]:
-        """Yield the places of inputs, messages and outputs, which are easily confused."""
-        for place in filter(None, (self.input, self.output, self.send)):
+    def similar_places(self) -> Iterator[Place]:
+        """Yield the places of inputs, messages, outputs and states, which are easily confused."""
+        for place in filter(None, (self.input, self.output, self.send, *self.states, self.state)):
             yield from filter(None, (place, place.attribute("message")))
 
 
@@ -57,7 +59,8 @@ def declared_types(system: System) -> DeclaredTypes | None:
 
 def declared_arguments(types: DeclaredTypes, ghost: Any = Any) -> Arguments:
     hints = {"state": types.state, "input": types.input, SEND: types.send, OUTPUT: types.output, "ghost": ghost}
-    return Arguments(*(DeclaredPlace.of(path, [hint], types) for path, hint in hints.items()))
+    state, input, send, output, history = (DeclaredPlace.of(path, [hint], types) for path, hint in hints.items())
+    return Arguments(state, input, send, output, history)
 
 
 def refuse_declared_mistakes(properties: Iterable[Property], system: System) -> None:
@@ -76,31 +79,10 @@ def refuse_observed_mistakes(
 
     `actions` returns the calls of a model of `shared_variables` that have bypassed `semantics`.
     """
-    if declared_types(semantics.system) is not None:
-        return
-    pids = range(len(semantics.system.processes))
-
-    def addressed(kind: Callable[[int, Any], Any]) -> list[Any]:
-        """Return deliveries or sends in which every pid and every message occurs. Their pairing does not matter."""
-        messages = semantics.known_messages()
-        return [*map(kind, cycle(pids), messages), *(kind(pid, message) for pid in pids for message in messages[:1])]
-
-    def inputs() -> list[Any]:
-        return [START, *map(as_named, semantics.known_inputs()), *actions().names, *addressed(Deliver)]
-
-    def outputs() -> list[Any]:
-        steps = (*semantics.cached_steps.values(), *(step for _, step in semantics.first_steps))
-        return [output for step in steps if isinstance(step, Step) for output in step.outputs]
-
-    observed = partial(ObservedPlace, mentions=Mentions(semantics.system))
-    arguments = Arguments(
-        state=observed("state", lambda: actions().states or semantics.known_states()),
-        input=observed("input", inputs),
-        send=observed(SEND, lambda: addressed(Send), declare=lambda: DeclaredPlace.of(SEND, [Send])),
-        output=observed(OUTPUT, outputs),
-        ghost=observed("ghost", lambda: list(semantics.ghosts)),
-    )
-    refuse_mistakes(list(filter(is_users, properties)), arguments)
+    if declared_types(semantics.system) is None:
+        seen = Observations(semantics, actions)
+        arguments = Arguments(seen.state, seen.input, seen.send, seen.output, seen.ghost, seen.states)
+        refuse_mistakes(list(filter(is_users, properties)), arguments)
 
 
 def is_users(checked: Property) -> bool:
@@ -122,20 +104,24 @@ def refuse_mistakes(properties: Sequence[Property], arguments: Arguments) -> Non
 
 def evaluate(checked: Property, arguments: Arguments, heap: Heap, operations: Operations) -> None:
     """Call each function of a property on the places of its arguments."""
-    state, input, send, output, ghost = map(of_place, arguments)
+    state, input, send, output, ghost = map(of_place, arguments[:5])
 
-    def tuple_of(name: str, members: Value) -> Value:
-        return (heap.bag(name, members, tuple),)
+    def tuple_of(path: str, members: Value, positions: Sequence[Place] = ()) -> Value:
+        bag = heap.bag(path, members, tuple)
+        bag.place = bag.place or DeclaredPlace.of(path, [tuple])
+        bag.positions = positions
+        return (bag,)
 
     if checked.view:
         state = operations.call(constant(checked.view), [state])
     if checked.ghost_view:
         ghost = operations.call(constant(checked.ghost_view), [ghost])
-    step = record(Step, [state, tuple_of("sends", send), tuple_of("outputs", output)], Step._fields)
+    fields = (state, tuple_of("step.sends", send), tuple_of("step.outputs", output))
+    step = (Record(Step, fields, Step._fields, place=STEP),)
     by_scope = {
         "process": [state],
         "pair": [state, state],
-        "cluster": [tuple_of("states", state), ghost],
+        "cluster": [tuple_of("states", state, () if checked.view else arguments.states), ghost],
         "step": [state, input, step],
     }
     for predicate in filter(None, (checked.function, checked.trigger)):
@@ -159,11 +145,12 @@ def describe_mistake(group: Sequence[Answer], possible: Collection[Answer], argu
     corrections = [answer.place and answer.place.correction(answer.question) for answer in group]
     if not all(corrections) or any(is_precaution(answer, possible, arguments) for answer in group):
         return None
-    _, _, question, place, _ = group[0]
+    _, _, question, place, *_ = group[0]
     assert place is not None
     correction = corrections[0]
-    if isinstance(question.wanted, type) and question.is_about_class and not place.field_that_allows(question):
-        others = (other for other in arguments.places_of_a_step() if other.allows(question))
+    is_class = isinstance(question.wanted, type) and not is_builtin(question.wanted)
+    if is_class and question.is_about_class and not place.field_that_allows(question):
+        others = (other for other in arguments.similar_places() if other.allows(question))
         if (other := next(others, None)) and other.path.removesuffix(ITEMS) not in str(correction):
             correction = f"{correction}; {question.wanted.__name__} occurs in {other.path}"
     return f"tests whether {place.path} {question}, which is never true: {correction}"
@@ -171,15 +158,35 @@ def describe_mistake(group: Sequence[Answer], possible: Collection[Answer], argu
 
 def is_precaution(answer: Answer, possible: Collection[Answer], arguments: Arguments) -> bool:
     """Return whether a test that never succeeds only accompanies the right one, and so hides nothing."""
-    site, _, question, place, _ = answer
-    wanted = question.wanted
+    site = answer.site
+    question = answer.question
+    place = answer.place
     neighbours = [other for other in possible if other.place is place and other.site.code is site.code]
-    for other in neighbours:  # as in `phase in ("done", "Done")`, or `isinstance(log, (list, tuple))`
-        is_namesake = label_of(wanted) is not None and label_of(other.question.wanted) == label_of(wanted)
-        if other.site == site and (is_builtin(wanted) or is_namesake):
-            return True
-    # A helper may distinguish more kinds of argument than this predicate gives it.
-    is_dispatch = place in site.helper_arguments and any(other.question.is_about_class for other in neighbours)
-    if place is None or not (is_dispatch and question.is_about_class) or place.field_that_allows(question):
+    if any(is_alternative(answer, other) for other in neighbours):
+        return True
+    if place is None or not question.is_about_class or place.field_that_allows(question):
         return False
-    return is_builtin(wanted) or any(other.allows(question) for other in arguments.places_of_a_step())
+    # The value is converted if necessary, as in `int(pid) if isinstance(pid, str) else pid`.
+    is_builtin_class = is_builtin(question.wanted) and not isinstance(question, EqualsInstance)
+    if answer.has_fallback and (is_builtin_class or isinstance(question, HasAttribute)):
+        return True
+    # A helper may distinguish more kinds of argument than this predicate gives it. A state may be its only argument.
+    has_other_cases = answer.has_fallback or any(other.question.is_about_class for other in neighbours)
+    is_elsewhere = is_builtin(question.wanted) or any(other.allows(question) for other in arguments.similar_places())
+    return (place in site.helper_arguments or isinstance(place, StatePlace)) and has_other_cases and is_elsewhere
+
+
+def is_alternative(answer: Answer, other: Answer) -> bool:
+    """Return whether a test looks for another form of what `other` finds, as in `phase in ("done", "Done")`."""
+    wanted = answer.question.wanted
+    found = other.question.wanted
+    if found is None:
+        return not answer.question.is_about_class and answer.question.passes_any(NOTHING)
+    one = answer.site
+    another = other.site
+    if one != another and not (one.variable and (one.line, one.variable) == (another.line, another.variable)):
+        return False  # they may test the same field of two processes
+    if type(found) is int:  # a list of pids may be written for a larger system
+        return found == process_number(wanted) or (one == another and type(wanted) is int and wanted >= 0)
+    is_namesake = label_of(wanted) is not None and label_of(wanted) == label_of(found)
+    return is_namesake or (is_builtin(wanted) and (one == another or is_builtin(found)))

@@ -1,22 +1,21 @@
 """A place stands for all values that an expression such as `input.message` can have in a predicate.
 
-A `DeclaredPlace` knows them from type annotations, which are true under any bounds. An `ObservedPlace` knows the values
-of one search. It needs further evidence to call a test a mistake, because larger bounds may produce other values.
+A `DeclaredPlace` knows them from type annotations, which are true under any bounds. See also `observed_places`.
 """
 
 import enum
 import operator
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
+from difflib import get_close_matches
 from functools import cached_property, lru_cache
 from itertools import chain
 from types import FunctionType, NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
 from raftproof.checking import OWN_PACKAGES
-from raftproof.checking.engine.audit.predicates.mentions import Mentions
 from raftproof.checking.engine.audit.predicates.questions import (
     Equals,
     EqualsInstance,
@@ -69,10 +68,18 @@ class Place(ABC):
 
     def field_that_allows(self, question: Question) -> "Place | None":
         """Return the field that a failed test was probably meant for, such as `input.message` instead of `input`."""
+        return next(self.fields_that_allow(question), None)
+
+    def fields_that_allow(self, question: Question) -> Iterator["Place"]:
         is_specific = question.is_about_class or isinstance(question.wanted, str | enum.Enum)
         names = ["message"] if isinstance(question, HasTypeName) else self._field_names()
         fields = map(self.attribute, names if is_specific else ())
-        return next((field for field in fields if field and field.allows(question)), None)
+        return (field for field in fields if field and field.allows(question))
+
+    @property
+    @abstractmethod
+    def classes(self) -> Collection[type]:
+        """The classes of the known values."""
 
     @abstractmethod
     def allows(self, question: Question) -> bool:
@@ -142,11 +149,15 @@ class DeclaredPlace(Place):
     def correction(self, question: Question) -> str | None:
         return self.correction_with(question, self.field_that_allows(question))
 
+    def fields_that_allow(self, question: Question) -> Iterator[Place]:
+        # A field that is declared as a tuple would allow the class of any named tuple.
+        return (field for field in super().fields_that_allow(question) if field.classes != [tuple])
+
     def correction_with(self, question: Question, field: Place | None) -> str | None:
         """Return the correction of a test, given the field of this place in which it can succeed, if any."""
         wanted = question.wanted
-        if isinstance(question, HasAttribute):  # a variant may add attributes, and a predicate may try both places
-            return f"test {field.path} instead" if field and f".{wanted}" not in field._parts else None
+        if isinstance(question, HasAttribute):
+            return None if wanted.startswith("_") else self._right_attribute(wanted, field)
         if isinstance(wanted, type) and self.allows(IsInstance(wanted)):
             return "use isinstance"
         if namesakes := self._namesakes(question):
@@ -162,6 +173,15 @@ class DeclaredPlace(Place):
         kinds = [get_origin(hint) or hint for hint in self.hints]
         names = ["a process number from 0" if kind is int and self._holds_pids else kind.__name__ for kind in kinds]
         return f"expected {listed(list(dict.fromkeys([*names, *map(text_of, self.constants)])), 'or')}"
+
+    def _right_attribute(self, name: str, field: Place | None) -> str | None:
+        if field:  # a predicate may try both places
+            return None if f".{name}" in field._parts else f"test {field.path} instead"
+        names = self.similar_fields(name) or list(self._field_names())
+        return f"expected {listed(list(map(repr, names)), 'or')}" if names else None
+
+    def similar_fields(self, name: str) -> list[str]:
+        return get_close_matches(name, list(self._field_names()), n=1)
 
     def _namesake_in_message(self, question: Question) -> str | None:
         message = self.attribute("message")
@@ -224,118 +244,6 @@ class DeclaredPlace(Place):
         return dict.fromkeys(name for kind in self.classes for name in field_hints(kind))
 
 
-class ObservedPlace(Place):
-    """A place that holds the values of a search. They are collected only if a predicate tests them.
-
-    Args:
-        path: The expression.
-        collect: Returns the values.
-        mentions: What the model's code refers to.
-        declare: Returns what the annotations say about this place, if anything.
-    """
-
-    def __init__(
-        self,
-        path: str,
-        collect: Callable[[], Collection[Any]],
-        mentions: Mentions,
-        declare: Callable[[], Place | None] = lambda: None,
-    ) -> None:
-        super().__init__(path)
-        self._collect = collect
-        self._mentions = mentions
-        self._declare = declare
-
-    @cached_property
-    def _values(self) -> list[Any]:
-        # A set would merge equal values of different classes.
-        values = self._collect()
-        return list(dict(zip(map(id, values), values, strict=True)).values())
-
-    @cached_property
-    def _samples(self) -> dict[type, Any]:
-        """One value of each class."""
-        return dict(zip(map(type, self._values), self._values, strict=True))
-
-    @cached_property
-    def _declared(self) -> DeclaredPlace | None:
-        """What the annotations say, unless a value of the search contradicts them. Python does not enforce them."""
-        declared = self._declare()
-        if not isinstance(declared, DeclaredPlace):
-            return None
-        others = {kind for kind in self._samples if not issubclass(kind, (NoneType, *declared.classes))}
-        is_true = all(value in declared.constants for value in self._values if type(value) in others)
-        return declared if is_true else None
-
-    def allows(self, question: Question) -> bool:
-        return question.passes_any(list(self._samples.values()) if question.is_about_class else self._values)
-
-    def correction(self, question: Question) -> str | None:
-        if self._is_ruled_out(question):
-            assert self._declared is not None
-            return self._declared.correction_with(question, self.field_that_allows(question))
-        # Code can build a tuple or a string without mentioning its class.
-        if self.path == "input" and not is_builtin(question.wanted) and (message := self.field_that_allows(question)):
-            return None if self._mentions.is_in_inputs(question.wanted) else f"test {message.path} instead"
-        if self.path == f"step.outputs{ITEMS}" and question.wanted is Send:
-            return "the messages of a step are in step.sends"
-        return None if isinstance(question, HasAttribute) else self._likely_spelling(question)
-
-    def _is_ruled_out(self, question: Question) -> bool:
-        if self._declared is None or self._declared.allows(question):
-            return False
-        if question.is_about_class or self._has_only_enums:
-            return True
-        # The annotation may be out of date, or a class that the search has not produced may have a field of this name.
-        return not self._mentions.is_in_model(question.wanted)
-
-    @property
-    def _has_only_enums(self) -> bool:
-        return all(issubclass(kind, enum.Enum | NoneType) for kind in self._samples)
-
-    def _likely_spelling(self, question: Question) -> str | None:
-        """Return the correction of a value that the model never mentions, if the model has another of that name."""
-        wanted = question.wanted
-        if isinstance(wanted, type) and self.allows(IsInstance(wanted)):
-            return None if question.is_about_class else "use isinstance"
-        enums = [kind for kind in self._samples if issubclass(kind, enum.Enum)]
-        named = self._values if any(issubclass(kind, str | bytes) for kind in self._samples) else ()
-        candidates = [*self._samples] if question.is_about_class else [*chain(*enums), *named]
-        namesakes = namesakes_among(candidates, question)
-        if namesakes and self._has_only_enums and type(wanted) is str:
-            # The model may well mention the same word, for example as the name of an input.
-            return None if Equals(wanted).passes_any(namesakes) else f"expected {text_of(namesakes[0])}"
-        number = process_number(wanted) if int in self._samples and str not in self._samples else None
-        if (not namesakes and number is None) or self._mentions.is_in_model(wanted):
-            return None
-        return f"expected {text_of(namesakes[0])}" if namesakes else f"expected the number {number}"
-
-    def _attribute(self, path: str, name: str) -> Place:
-        def declare() -> Place | None:
-            owners = [kind for kind, value in self._samples.items() if HasAttribute(name).passes(value)]
-            return DeclaredPlace.of(path, [attribute_hint(kind, name) for kind in owners])
-
-        return ObservedPlace(path, lambda: results(operator.attrgetter(name), self._values), self._mentions, declare)
-
-    def _item(self, path: str, index: int | None) -> Place | None:
-        def collect() -> list[Any]:
-            if index is not None:
-                return results(operator.itemgetter(index), self._values)
-            # An unknown subscript selects a value of a mapping, whereas iteration yields its keys.
-            kinds = {kind for kind in self._samples if issubclass(kind, Collection)}
-            mappings = {kind for kind in kinds if issubclass(kind, Mapping)}
-            collections = [value for value in self._values if type(value) in kinds]
-            collections += [value.values() for value in collections if type(value) in mappings]
-            return list(chain.from_iterable(collections))
-
-        return ObservedPlace(path, collect, self._mentions, lambda: self._declared and self._declared.item(index))
-
-    def _field_names(self) -> Iterable[str]:
-        if self._declared:
-            return self._declared._field_names()
-        return ["message"] if Deliver in self._samples else []
-
-
 class EqualsPlace(Question):
     """`value == other`, where `wanted` is the place of the other value."""
 
@@ -360,19 +268,6 @@ def process_number(value: Any) -> int | None:
     """Return the number in a process's name as reports write it, such as "s0"; None for any other value."""
     match = PROCESS_NAME.fullmatch(value) if type(value) is str else None
     return int(match[1]) if match else None
-
-
-def results(function: Callable[[Any], Any], values: Sequence[Any]) -> list[Any]:
-    """Return the results of a function for the values to which it applies."""
-    with suppress(Exception):
-        return list(map(function, values))
-    applied = []
-    for value in values:
-        try:  # noqa: SIM105 - `suppress` would take longer than the rest of the loop
-            applied.append(function(value))
-        except Exception:
-            pass
-    return applied
 
 
 def is_builtin(value: Any) -> bool:

@@ -87,6 +87,19 @@ class HasTypeName(Question):
         return f"has a type named {self.wanted!r}"
 
 
+class HasTypeNamePart(HasTypeName):
+    """`wanted in type(value).__name__`, which `startswith` and `endswith` imply."""
+
+    def passes(self, value: Any) -> bool:
+        return self.wanted in type(value).__name__
+
+    def may_pass(self, kind: type) -> bool:
+        return self.wanted in kind.__name__ or super().may_pass(kind)
+
+    def __str__(self) -> str:
+        return f"has a type whose name contains {self.wanted!r}"
+
+
 class HasAttribute(Question):
     """`hasattr(value, wanted)`, or `getattr` with a default."""
 

@@ -5,7 +5,7 @@ A `Value` lists the alternatives that a variable may hold. Each is a `Place`, or
 
 import dataclasses
 import inspect
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from types import BuiltinMethodType, CodeType, MethodType, MethodWrapperType, ModuleType
@@ -60,6 +60,8 @@ class Record(Struct, frozen=True):
     fields: tuple[Value, ...] = ()
     names: tuple[str, ...] = ()
     nesting: int = 0
+    place: Place | None = None
+    """The place of the whole object, if it is an argument of the predicate."""
 
 
 class TypeOf(Struct, frozen=True):
@@ -70,7 +72,7 @@ class TypeOf(Struct, frozen=True):
 
 
 class Method(Struct, frozen=True):
-    """A method of a `Bag`, a `Record` or a `Place`."""
+    """A method of anything but a `Constant`."""
 
     owner: Any
     name: str
@@ -83,6 +85,10 @@ class Bag:
         self.kind = kind
         self.values: Bag | None = None
         """The values of a mapping, whose keys are the bag's own items."""
+        self.place: Place | None = None
+        """The place of the whole collection, if it is an argument of the predicate."""
+        self.positions: Sequence[Place] = ()
+        """The place of each item, if the items are known to differ."""
         self._heap = heap
         self._items: Value = ()
 
@@ -141,6 +147,13 @@ def join(*values: Value) -> Value:
 
 def of_place(place: Place | None) -> Value:
     return UNKNOWN if place is None else (place,)
+
+
+def place_of(part: Any) -> Place | None:
+    """Return the place that answers the tests of an alternative, if any."""
+    if isinstance(part, Record | Bag):
+        return part.place
+    return part if isinstance(part, Place) else None
 
 
 def record(kind: type, fields: Iterable[Value], names: Iterable[str] = ()) -> Value:
@@ -204,7 +217,7 @@ def _attribute(part: Any, name: str) -> Value:
             return (TypeOf(place, HasTypeName),)
         case Record() if name in part.names:
             return part.fields[part.names.index(name)]
-        case Record() | Bag():
+        case Record() | Bag() | TypeOf():
             return (Method(part, name),)
         case Constant(value=None):  # the predicate has excluded this alternative, or else it raises an exception
             return ()
@@ -255,6 +268,8 @@ def _item(part: Any, index: int | None) -> Value:
         return values
     if isinstance(part, Place):
         return of_place(part.item(index))
+    if isinstance(part, Bag) and index is not None and part.positions:
+        return tuple(part.positions[index:][:1])
     part = as_record(part)
     if isinstance(part, Record) and issubclass(part.kind, tuple) and index is not None:
         return join(*part.fields[index:][:1])
