@@ -272,6 +272,17 @@ def test_a_process_may_have_the_states_that_its_code_mentions() -> None:
     assert check(System([Server(strict=True), Client()]), [checked]).verdict == "violated"
 
 
+class Crashed(NamedTuple):
+    reason: str
+
+
+def test_a_named_tuple_is_not_taken_for_another() -> None:
+    sender = LookupProcess(Step(Waiting(), (Send(0, ("ping",)),)), {})
+    crashed = never_in_the_cluster(lambda states: states[1] == Crashed("disk"))
+    for start in (Node(), Refused(0)):
+        assert check(System([Server(start), Client(), sender]), [crashed]).verdict == "holds"
+
+
 def test_a_state_may_be_any_message_if_one_state_is_a_message() -> None:
     checked = always("P", lambda state: not isinstance(state, Abort))
     sender = LookupProcess(Step(Waiting(), (Send(0, Ping(1)), Send(0, Abort("all")))), {})

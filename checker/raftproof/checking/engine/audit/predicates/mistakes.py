@@ -13,7 +13,7 @@ from raftproof.checking.engine.audit.determinism import ActionCalls
 from raftproof.checking.engine.audit.predicates.bytecode import Interpreter
 from raftproof.checking.engine.audit.predicates.calls import Operations, package_of
 from raftproof.checking.engine.audit.predicates.comparisons import Answer
-from raftproof.checking.engine.audit.predicates.observed_places import OUTPUT, SEND, Observations, StatePlace
+from raftproof.checking.engine.audit.predicates.observed_places import OUTPUT, PIDS, SEND, Observations, StatePlace
 from raftproof.checking.engine.audit.predicates.places import (
     ITEMS,
     DeclaredPlace,
@@ -186,7 +186,8 @@ def is_alternative(answer: Answer, other: Answer) -> bool:
     another = other.site
     if one != another and not (one.variable and (one.line, one.variable) == (another.line, another.variable)):
         return False  # they may test the same field of two processes
-    if type(found) is int:  # a list of pids may be written for a larger system
-        return found == process_number(wanted) or (one == another and type(wanted) is int and wanted >= 0)
+    if type(found) is int:
+        is_pid = answer.place is not None and answer.place.path in PIDS and type(wanted) is int and wanted >= 0
+        return found == process_number(wanted) or is_pid  # a list of pids may be written for a larger system
     is_namesake = label_of(wanted) is not None and label_of(wanted) == label_of(found)
     return is_namesake or (is_builtin(wanted) and (one == another or is_builtin(found)))
