@@ -49,8 +49,12 @@ SCRIPTS = {
     "one of two leases": ("put a 7 @2; put b 8 @3; gone b @4; see a @4", [(8, ("b",))]),
     "a key that left its lease": (f"{BOTH}; put b 0 @4; gone a @5; see b @5", [(7, ("a",))]),
     "an id granted again": (f"{BOTH}; revoke 7 @4; grant 7 @4; put a 7 @5; see a @5", []),
-    "two expiries of an id": ("put a 7 @2; gone a @3; grant 7 @3; put b 7 @4; gone b @5", [(7, ("a",)), (7, ("b",))]),
+    "two expiries of an id": (
+        "grant 7 @1; put a 7 @2; gone a @3; grant 7 @3; put b 7 @4; gone b @5",
+        [(7, ("a",)), (7, ("b",))],
+    ),
     "only some keys": (f"{BOTH}; gone a @4; see b @4", None),
+    "only the keys before the grant": ("put a 7 @2; grant 7 @2; put b 7 @3; gone a @4; see b @4", None),
     "a key that comes back": (f"{BOTH}; gone a @4; see a @4", None),
     "a put after the expiry": (f"{BOTH}; gone a @4; put c 7 @5", None),
     "a revocation after the expiry": (f"{BOTH}; gone a @4; revoke 7 @4", None),
@@ -77,6 +81,13 @@ def test_the_verdict_and_the_expiries(name: str, has_revisions: bool, consistenc
 @pytest.mark.parametrize("script", [f"{BOTH}; gone a @3", f"{BOTH}; gone a @4; gone b @5", f"{BOTH}; see a @4"])
 def test_an_expiry_takes_exactly_one_revision(script: str) -> None:
     assert judge_history(records_of(script, has_revisions=True)).verdict == "reject"
+
+
+def test_a_lease_whose_grant_has_failed_excuses_no_lost_key() -> None:
+    failed = [{"type": kind, "process": 1, "f": "grant", "value": 7} for kind in ("invoke", "fail")]
+    lost = list(records_of("put a 7 @2; gone a @3", has_revisions=False))
+    assert judge_history(failed + lost).verdict == "reject"
+    assert any("granted before the history began" in text for text in judge_history(lost).assumptions)
 
 
 def test_the_first_impossible_event_is_not_the_expiry() -> None:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from raftproof.common.wording import listed_briefly
-from raftproof.judging.history.events import UNKNOWN, ClientCall, Operation
+from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.judging.history.models.etcd.messages import EXPIRE, EtcdMessages, KeyRange, LeasedPut, Maintenance
 from raftproof.judging.history.models.etcd.store import EtcdStore
 from raftproof.judging.history.values import text_of
@@ -65,29 +65,42 @@ def leased_puts(call: ClientCall, messages: EtcdMessages) -> list[LeasedPut]:
     return [put for branch in possible for put in branch if isinstance(put, LeasedPut)]
 
 
+def leases_in(call: ClientCall, messages: EtcdMessages) -> list[tuple[Any, list[str]]]:
+    """Return each lease that a request names, with the keys that it would attach to that lease."""
+    if call.operation.function in ("grant", "revoke"):
+        return [(call.operation.value, [])]
+    if call.operation.function != "txn":
+        return []
+    request = messages.request(call.operation)
+    return [(put.lease, [put.key]) for put in (*request.success, *request.failure) if isinstance(put, LeasedPut)]
+
+
 class Leases:
     """How a history uses each lease id.
 
     Attributes:
         keys: The keys that any request attaches to each id.
+        older: The ids of the leases that must have been granted before the history began.
         regrants: For each id, how many of its grants are not its first use. etcd allows an id to be granted again
             after its lease has ended.
     """
 
-    def __init__(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> None:
+    def __init__(self, history: ClientHistory, messages: EtcdMessages) -> None:
         self.keys: dict[Any, set[str]] = defaultdict(set)
-        self.regrants: Counter[Any] = Counter()
-        for call in calls:
-            function, lease = call.operation.function, call.operation.value
-            if function == "grant" and lease in self.keys:
-                self.regrants[lease] += 1
-            elif function in ("grant", "revoke"):
-                self.keys.setdefault(lease, set())
-            elif function == "txn":
-                request = messages.request(call.operation)
-                for put in (*request.success, *request.failure):
-                    if isinstance(put, LeasedPut):
-                        self.keys[put.lease].add(put.key)
+        self.older: set[Any] = set()
+        self._lives: Counter[Any] = Counter()
+        # In an empty store, an id that the history asks for had no earlier lease. Its expiry could hide a loss.
+        all_calls = (*history.calls, *history.failed) if history.initial is UNKNOWN else ()
+        new = {call.operation.value for call in all_calls if call.operation.function == "grant"}
+        for call in history.calls:
+            if call.operation.function == "grant":
+                self._lives[call.operation.value] += 1
+            for used, keys in leases_in(call, messages):
+                self.keys[used].update(keys)
+                if not self._lives[used] and used not in new:
+                    self.older.add(used)
+                    self._lives[used] = 1
+        self.regrants = self._lives - Counter(self._lives.keys())
 
     def expiries(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> list[ClientCall]:
         """Return one expiry for each lease that may have keys. They are numbered after `calls`."""
@@ -95,7 +108,7 @@ class Leases:
         for call in calls if self.keys else ():
             for put in leased_puts(call, messages):
                 first_puts.setdefault(put.lease, call)
-        lives = [(call, lease) for lease, call in first_puts.items() for _ in range(1 + self.regrants[lease])]
+        lives = [(call, lease) for lease, call in first_puts.items() for _ in range(self._lives[lease])]
         return [ExpiryCall.after(call, lease, number) for number, (call, lease) in enumerate(lives, len(calls))]
 
     def with_late_expiries(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> Sequence[ClientCall]:

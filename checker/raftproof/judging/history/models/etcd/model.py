@@ -163,7 +163,7 @@ class Etcd(Model):
             fitted = Etcd(numbers, fitted._store_of(history.initial), self._likely_changes)
         if not fitted.together and any(call.operation.function in ("list", "range") for call in history.calls):
             fitted.together = "the history contains range reads, which can involve any key"
-        fitted._leases = Leases(history.calls, self.messages)
+        fitted._leases = Leases(history, self.messages)
         fitted._may_expire = any(fitted._leases.keys.values()) and not history.has_lasting_leases
         # The converted messages go with the history, so that this model can be used for many.
         fitted.messages, self.messages = self.messages, EtcdMessages()
@@ -309,6 +309,8 @@ class Etcd(Model):
     def assumptions(self) -> tuple[str, ...]:
         start = f"the store started empty{', at revision 1' if self._counts_revisions else ''}"
         leases = ["a lease may expire at any time, which deletes all its keys at once"] if self._may_expire else []
+        if self._may_expire and self._leases and self._leases.older:
+            leases.append("a lease whose grant is not recorded was granted before the history began")
         return ("the store began as described in the history" if self._initial else start, *leases)
 
     def show(self, state: State) -> str:
