@@ -111,14 +111,14 @@ def judge_trace(
             why = str(inconclusive)
         except KeyboardInterrupt:
             is_interrupted = True
-            why = f"interrupted at line {lines.number:,}"
+            why = f"interrupted at {recording.place}"
     if not (violation or why or validator.checked or validator.open_conditions):
-        raise FormatError(lines.name, 0, f"the trace has no {validator.unit}")
+        raise FormatError(recording.name, 0, f"the trace has no {validator.unit}")
     allowable = () if violation else validator.allowable_conditions
     gaps = () if violation else validator.open_conditions
     conditions = (*filter(None, [why]), *gaps, *describe_unallowed(allowable, allow))
     judgement = Judgement(
-        subject=lines.name,
+        subject=recording.name,
         checked=validator.checked,
         unit=validator.unit,
         against=validator.against,
@@ -146,34 +146,35 @@ def judge_lines(
     started = time.monotonic()
     for text in recording:
         number = lines.number
-        require_sent_in_time(validator, lines, [text])
+        require_sent_in_time(validator, lines, recording, [text])
         try:
             violation = validator.line(lines, text)
         except InconclusiveError as error:
-            require_sent_in_time(validator, lines, recording)
-            raise InconclusiveError(f"{error} (line {number})") from error
+            place = recording.place
+            require_sent_in_time(validator, lines, recording, recording)
+            raise InconclusiveError(f"{error} ({place})") from error
         except FormatError:
-            require_sent_in_time(validator, lines, recording)
+            require_sent_in_time(validator, lines, recording, recording)
             raise
         if observe:
             observe(validator, text)
         if violation is not None:
-            require_sent_in_time(validator, lines, recording)
+            require_sent_in_time(validator, lines, recording, recording)
             return violation
         if progress and number % PROGRESS_EVERY == 0:
             progress(validator.checked, time.monotonic() - started)
     return None
 
 
-def require_sent_in_time(validator: Validator, lines: Lines, texts: Iterable[str]) -> None:
+def require_sent_in_time(validator: Validator, lines: Lines, recording: Recording, texts: Iterable[str]) -> None:
     """Raise FormatError if the trace is out of order: a line in `texts` sends a message that was received earlier."""
     for text in texts if validator.unsent else ():
         for message in validator.messages_sent_in(lines, text):
             if message in validator.unsent:
-                raise lines.error(
-                    f"the lines are out of order: the received message is sent only in line {lines.number}; "
+                raise FormatError(
+                    *validator.unsent[message],
+                    f"the lines are out of order: the received message is sent only in {recording.place}; "
                     "expected the steps of all servers merged in time order",
-                    validator.unsent[message],
                 )
 
 
@@ -184,18 +185,17 @@ def open_recording(
     """Open a trace, and return its lines, its steps and its header. A trace in etcd's format has no header."""
     first, others = split_files(source)
     with open_trace(first) as lines, ExitStack() as stack:
-        merged = None
+        files = None
         header = None
         if format != "etcd" and is_server_file(lines):
             files = stack.enter_context(closing(ServerFiles()))
             read_server_files(files, lines, others)
-            merged = files.steps()
             header = files.header
         elif others:
             raise FormatError(lines.name, 0, NOT_MERGEABLE)
         elif (format or detect_format(lines)) != "etcd":
             header = read_header(lines)
-        yield lines, stack.enter_context(closing(Recording(lines, merged))), header
+        yield lines, stack.enter_context(closing(Recording(lines, files))), header
 
 
 def split_files(source: Any) -> tuple[str | Path | Iterable[Record], Sequence[str | Path]]:
@@ -205,14 +205,13 @@ def split_files(source: Any) -> tuple[str | Path | Iterable[Record], Sequence[st
 
 
 def read_server_files(files: ServerFiles, first: Lines, others: Iterable[str | Path]) -> None:
-    """Read all files. `first` then stands for the merged trace, so it gets the names of all."""
     files.read(first)
     for other in others:
         with open_trace(other) as lines:
             files.read(lines)
-        first.name += f", {lines.name}"
     if not files.first_voters:
-        raise FormatError(first.name, 0, "no line names the initial members: expected each file from its beginning")
+        problem = "no line names the initial members: expected each file from its beginning"
+        raise FormatError(", ".join(files.names), 0, problem)
 
 
 @contextmanager
@@ -228,7 +227,14 @@ def create_validator(
     header: TraceHeader | None, recording: Recording, network: Network | None, allow: Collection[str], strict: bool
 ) -> Validator:
     if header is not None:
-        return TraceValidator(header, network, allow=allow, strict=strict, has_ended=recording.has_ended)
+        return TraceValidator(
+            header,
+            network,
+            allow=allow,
+            strict=strict,
+            has_ended=recording.has_ended,
+            from_server_files=recording.is_merged,
+        )
     for name in allow:
         if name not in GUESS_NAMES:
             expected = " or ".join(GUESS_NAMES)

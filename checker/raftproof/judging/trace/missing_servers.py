@@ -2,7 +2,7 @@
 
 A server is *missing* from the line on after which the trace has none of its steps. It may have taken any legal step
 since, but it knows only what it had and what was sent to it, and it changes no rule for the recorded servers. So it
-excuses the messages that arrive from it, but not what their receivers do with them.
+excuses the messages that arrive from it, unless `promises` rules them out, but not what their receivers do with them.
 """
 
 from collections import defaultdict

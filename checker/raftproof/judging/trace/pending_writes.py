@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from raftproof.common.wording import counted
 from raftproof.judging.trace.guards import PENDING_WRITES
 from raftproof.judging.trace.late_messages import MAX_STATES_WHILE_WRITING, PastState, ServerPast
+from raftproof.judging.trace.promises import Promise
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.action_inference import PRE_VOTES
 from raftproof.oracle.actions import StepViolation
@@ -55,6 +56,13 @@ class DiskGuarantees:
         """Earlier in-memory states that a pending write may still put on disk: one for each term and truncation."""
         self._is_idle = True
         self._has_failed = False
+
+    @property
+    def promise(self) -> Promise:
+        """The term and the vote that no crash can undo. While a write is pending, it may still replace the disk's."""
+        if self._is_idle:
+            return Promise(self._disk.current_term, self._disk.voted_for)
+        return Promise(self._guaranteed.term, self._guaranteed.vote)
 
     def begin_step(self, step: msg.TraceStep) -> None:
         """Record the disk contents that this step reports. Raises MalformedStepError if the step is inconsistent."""

@@ -49,7 +49,7 @@ OUTLINE = msgspec.json.Decoder(StepOutline)
 NUMBERED_SERVER = re.compile(r'(?<=[\[{,:])"#\d+"')
 
 CREATE = """
-    CREATE TABLE steps (clock, server, records, line, step);
+    CREATE TABLE steps (clock, server, records, file, line, step);
     CREATE INDEX by_server ON steps (server, clock);
 """
 
@@ -82,10 +82,12 @@ class ServerFiles:
 
     Attributes:
         first_voters: The initial voters that the files name.
+        names: The names of the files, in the order in which they were read.
     """
 
     def __init__(self) -> None:
         self.first_voters: tuple[str, ...] = ()
+        self.names: list[str] = []
         self._clocks: dict[str, int] = {}
         self._database = sqlite3.connect("")
         self._database.executescript(CREATE)
@@ -95,6 +97,7 @@ class ServerFiles:
 
     def read(self, lines: Lines) -> None:
         """Add the steps of a file, whose last line may be torn. Raises FormatError for any other invalid line."""
+        self.names.append(lines.name)
         lines.tolerates_invalid_bytes = True
         torn = None
         for text in filter(str.strip, lines):
@@ -109,7 +112,7 @@ class ServerFiles:
                 raise lines.error(f"invalid line for a file of `raftserver serve --trace`: {error}") from error
 
     def add(self, text: str | bytes, number: int = 0) -> None:
-        """Add the step in line `number` of a file. Raises ValueError if the line is invalid."""
+        """Add the step in line `number` of the latest file. Raises ValueError if the line is invalid."""
         timed = TIMED_STEP.decode(text)
         step = OUTLINE.decode(timed.step)
         if timed.clock <= self._clocks.get(step.server, 0):
@@ -119,8 +122,8 @@ class ServerFiles:
         self._clocks[step.server] = timed.clock
         if step.event == "start":
             self._database.execute(DELETE_UNDONE, {"server": step.server, "records": timed.records})
-        row = (timed.clock, step.server, timed.records, number, bytes(timed.step).decode())
-        self._database.execute("INSERT INTO steps VALUES (?, ?, ?, ?, ?)", row)
+        row = (timed.clock, step.server, timed.records, len(self.names) - 1, number, bytes(timed.step).decode())
+        self._database.execute("INSERT INTO steps VALUES (?, ?, ?, ?, ?, ?)", row)
 
     def _note_first_voters(self, names: tuple[str, ...]) -> None:
         known = self.first_voters or names
@@ -134,8 +137,8 @@ class ServerFiles:
     def header(self) -> msg.TraceHeader:
         return msg.TraceHeader(msg.FORMAT, self.first_voters, configuration_from="appended")
 
-    def steps(self) -> Iterator[tuple[int, str]]:
-        """Yield the steps in time order, each with the number of its line in its own file."""
+    def steps(self) -> Iterator[tuple[tuple[int, int], str]]:
+        """Yield the steps in time order, each with the position of its file in `names` and its line in that file."""
         names = {f'"#{number}"': msgspec.json.encode(name).decode() for number, name in enumerate(self.first_voters)}
-        for line, step in self._database.execute("SELECT line, step FROM steps ORDER BY clock, server"):
-            yield line, NUMBERED_SERVER.sub(lambda match: names.get(match[0], match[0]), step)
+        for file, line, step in self._database.execute("SELECT file, line, step FROM steps ORDER BY clock, server"):
+            yield (file, line), NUMBERED_SERVER.sub(lambda match: names.get(match[0], match[0]), step)

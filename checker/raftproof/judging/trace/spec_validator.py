@@ -29,6 +29,7 @@ from raftproof.judging.trace.late_messages import find_unsent, is_timely
 from raftproof.judging.trace.missing_servers import UnprovedDeviation
 from raftproof.judging.trace.network import MAX_REMEMBERED, NETWORKS, DuplicatingNetwork
 from raftproof.judging.trace.pending_writes import DiskGuarantees, own_count
+from raftproof.judging.trace.promises import Promise, promise_in, promise_of_disks, why_ruled_out
 from raftproof.judging.trace.properties import SafetyMonitorState, Vote
 from raftproof.judging.trace.read_quorums import ReadConfirmations
 from raftproof.judging.trace.safety_only_validator import SafetyValidator, without_id
@@ -96,8 +97,11 @@ class TraceValidator(SafetyValidator):
         strict: bool = False,
         confirmations: ReadConfirmations | None = None,
         has_ended: Callable[[str], bool] | None = None,
+        from_server_files: bool = False,
     ) -> None:
         super().__init__(header, network, has_ended)
+        self._from_server_files = from_server_files
+        self._arrived_promises = defaultdict[str, Promise](Promise)
         network = network or header.network
         self._network = NETWORKS[network]()
         # This second network keeps delivered messages. It distinguishes a message that arrives too often or too late
@@ -105,8 +109,9 @@ class TraceValidator(SafetyValidator):
         self._all_sent = None if network is Network.DUPLICATING else DuplicatingNetwork()
         self._actions = ActionEvaluator(when_appended=self._when_appended, changed_at=last_change_of_voters)
         self._matches: dict[str, ReportedMatches] = {}
-        self.unsent: dict[Hashable, int] = {}
-        """The messages that were received without having been sent, each with the number of that line."""
+        self.unsent: dict[Hashable, tuple[str, int]] = {}
+        """The messages that were received without having been sent, each with the file and the line of that step."""
+        self._file = ""
         self._step: msg.TraceStep
         self._false_guards: list[FalseGuard] = []
         self._action_counts = defaultdict[str, int](int)
@@ -191,6 +196,7 @@ class TraceValidator(SafetyValidator):
         return server.configuration_at(server.log.last_change(server.commit_index)) or server.configuration
 
     def line(self, lines: Lines, text: str) -> Violation | None:
+        self._file = lines.name
         self._line = lines.number
         try:
             step = STEP.decode(text)
@@ -199,6 +205,11 @@ class TraceValidator(SafetyValidator):
         except (msgspec.DecodeError, MalformedStepError, RecursionError) as error:
             require_json_line(lines, text)
             raise lines.error(f"invalid step in format {msg.FORMAT}: {error}") from error
+
+    def _where(self, number: int) -> str:
+        if self._from_server_files:
+            return f"step {number:,} (line {self._line:,} of {self._file})"
+        return super()._where(number)
 
     def _require_known_cluster(self, step: msg.TraceStep) -> None:
         """Raise MalformedStepError if a server leads although no server of the header has recorded a step."""
@@ -483,6 +494,8 @@ class TraceValidator(SafetyValidator):
             content: Content = self._network.receive((message.sender, message.to), message)
         except StepViolation:
             return self._receive_unexpected(message)
+        if self._from_server_files:
+            self._arrived_promises[message.sender] = self._arrived_promises[message.sender].joined(promise_in(message))
         return content
 
     def _receive_unexpected(self, message: msg.Message) -> Content:
@@ -500,19 +513,38 @@ class TraceValidator(SafetyValidator):
             reason, excusing = "the sender has sent no such message", missing
             if not missing:
                 self._note_unsent(message)
-            elif not self._missing.may_have_sent(message):
-                reason, excusing = f"server {sender} acknowledges an entry that was never sent to it", frozenset()
+            elif impossibility := self._why_impossible(message):
+                reason, excusing = impossibility, frozenset()
             self._note_deviation(UnprovedDeviation("Network", reason, "receive-what-nobody-sent", excusing))
             return self._receive_from_missing(self._step, message) if missing else self._content_if_sent_now(message)
         reason = "the message has already arrived, or a later one has"
         self._note_deviation(UnprovedDeviation("Network", reason, "repeat-or-reorder-messages", missing))
         return content
 
+    def _why_impossible(self, message: msg.Message) -> str:
+        """Say why no unrecorded step of a missing server can have sent `message`, or return "" if one can."""
+        sender = message.sender
+        if not self._missing.may_have_sent(message):
+            return f"server {sender} acknowledges an entry that was never sent to it"
+        if sender not in self._servers:
+            return ""
+        states = [self._servers[sender], *(past.server for past in self._pasts[sender].states)]
+        why = why_ruled_out(message, self._promise_of(sender), states)
+        return why and f"server {sender} cannot have sent this message after its last recorded step, because {why}"
+
+    def _promise_of(self, server: str) -> Promise:
+        """Return the term and the vote of a recorded server that no crash can undo."""
+        if self._from_server_files:  # they record a step before it is durable, so only an arrival proves that it was
+            return self._arrived_promises[server]
+        if self._has_pending_writes:
+            return self._writes[server].promise
+        return promise_of_disks([*self._pasts[server].fallbacks, self._servers[server]])
+
     def _note_unsent(self, message: msg.Message) -> None:
         # A finding from before the first such message does not depend on the order of the lines, and must stay.
         has_finding = any(found.is_unsafe and not found.is_allowed for found in self.deviations.values())
         if (self.unsent or not has_finding) and len(self.unsent) < MAX_REMEMBERED:
-            self.unsent.setdefault(message, self._line)
+            self.unsent.setdefault(message, (self._file, self._line))
 
     def _receive_from_missing(self, step: msg.TraceStep, message: msg.Message) -> Content:
         content = super()._receive_from_missing(step, message)

@@ -113,7 +113,7 @@ def test_a_violation_is_reported_with_the_line_in_the_file_of_its_server(files: 
     (tmp_path / "changed").write_text("".join(lines) + f'{before}"state":{{"term":0,{after.partition(",")[2]}')
     violation = judge_trace([files[0], tmp_path / "changed", *files[2:]]).violation
     assert violation.requirement == "Terms Never Go Back"
-    assert violation.where.endswith(f"(line {len(lines) + 1:,})")
+    assert violation.where.endswith(f"(line {len(lines) + 1:,} of {tmp_path / 'changed'})")
 
 
 def test_files_that_do_not_form_one_recording_are_refused(files: list[Path], tmp_path: Path) -> None:

@@ -1,6 +1,6 @@
 """Checks the properties that follow from the reported states alone, so that no missing event can excuse a violation."""
 
-from raftproof.judging.trace.etcd.events import INIT_STATE, NO_VOTE, ROLES, EtcdEvent
+from raftproof.judging.trace.etcd.events import INIT_STATE, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
 from raftproof.judging.trace.properties import violation
 from raftspec import properties
 
@@ -12,6 +12,17 @@ class ElectionFacts:
         self._leaders: dict[int, str] = {}
         self._votes: dict[str, tuple[int, str]] = {}
         """The latest term in which each server has voted since its last start, and the candidate."""
+        self._arrived: dict[tuple[str, int], str] = {}
+        """For each voter and term, the candidate that has received the vote."""
+
+    def check_arrival(self, message: EtcdMessage) -> None:
+        """Raise StepViolation if a second candidate receives a vote, even from a server whose events are missing."""
+        if message.type != "MsgVoteResp" or message.reject:
+            return
+        voter, term = message.source, message.term
+        if (first := self._arrived.setdefault((voter, term), message.to)) != message.to:
+            reason = f"servers {first} and {message.to} have both received the vote of {voter} in term {term}"
+            raise violation(properties.ONE_VOTE_PER_TERM, reason)
 
     def check(self, event: EtcdEvent) -> None:
         """Raise StepViolation if the event shows a second leader or a second vote in a term."""

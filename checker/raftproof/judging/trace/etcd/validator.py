@@ -8,8 +8,8 @@ none is left. After such a deviation from the specification, the server's state 
 rejects the trace.
 
 A trace that lacks a server, or its last events, can still prove a violation. That server may have sent any vote,
-acknowledgement or vote request, so we assume these and go on. Its entries have unknown terms, so after them only the
-elections are checked.
+acknowledgement or vote request that agrees with its saved term and vote, so we assume these and go on. Its entries have
+unknown terms, so after them only the elections are checked.
 """
 
 from collections import Counter
@@ -51,6 +51,7 @@ from raftproof.judging.trace.etcd.possible_states import (
 from raftproof.judging.trace.etcd.snapshots import INITIAL_TERM, ApplicationSnapshots, without_snapshot
 from raftproof.judging.trace.missing_servers import describe_missing
 from raftproof.judging.trace.network import NETWORKS, DuplicatingNetwork
+from raftproof.judging.trace.promises import promise_of_disks
 from raftproof.judging.trace.properties import SafetyProperties
 from raftproof.judging.trace.statistics import EtcdTraceDetails
 from raftproof.model import Network
@@ -135,8 +136,8 @@ class EtcdTraceValidator:
         self._has_entries_beyond_term = False
         self._kinds: Counter[str] = Counter()
         self._ever_sent = self._network if network is Network.DUPLICATING else DuplicatingNetwork()
-        self.unsent: dict[Hashable, int] = {}
-        """Maps each message that was received without having been sent to the number of the line that received it."""
+        self.unsent: dict[Hashable, tuple[str, int]] = {}
+        """Maps each message that was received without having been sent to the file and line that received it."""
         self.checked = 0
         self.deviations: dict[str, Deviation] = {}  # always empty: a deviation is a violation
 
@@ -158,7 +159,7 @@ class EtcdTraceValidator:
         except StepViolation as violation:
             is_unexpected = violation.action == "Network" and event.name.startswith("Receive")
             if is_unexpected and event.msg and not self._ever_sent.latest(without_snapshot(event.msg)):
-                self.unsent[without_snapshot(event.msg)] = lines.number
+                self.unsent[without_snapshot(event.msg)] = (lines.name, lines.number)
             where = self._where
             known = before.described() if before and not self.why_unknown else {}
             return Violation(
@@ -516,6 +517,7 @@ class EtcdTraceValidator:
         if message.to != node.name:
             raise StepViolation("Network", f"the message is for {message.to}")
         append = self._take_from_network(message)
+        self._elections.check_arrival(message)
         received = []
         for alternative in found:
             sequence = node.sequence(alternative)
@@ -535,12 +537,26 @@ class EtcdTraceValidator:
         except StepViolation:
             if not self._may_be_missing(sender):
                 raise
+        self._require_possible(message)
         self._excuse({sender})
         if message.type in FROM_LEADER:
             raise InconclusiveError(f"the entries that server {sender} sends are unknown")
         self._actions.reached.add(message.term)
         self._has_first_election |= message.term == 1
         return None
+
+    def _require_possible(self, message: EtcdMessage) -> None:
+        """Raise StepViolation if a message contradicts a term or vote that its sender is known to have saved.
+
+        The library records a message when it builds it, so no recorded state can explain an unrecorded message.
+        """
+        sender = self._nodes.get(message.source)
+        if sender is None or sender.has_forgotten:
+            return
+        promise = promise_of_disks([one.server for version in sender.versions for one in version.alternatives])
+        if why := promise.contradiction(message.term, vote_behind(message)):
+            reason = f"server {sender.name} cannot have sent this message after its last recorded event, because {why}"
+            raise StepViolation("Network", reason)
 
     def _may_be_missing(self, server: str) -> bool:
         if server in self._nodes:
@@ -649,6 +665,13 @@ class EtcdTraceValidator:
                 sent.numbers = [*earlier.numbers, node.number + 1]
         self._network.send((message.source, message.to), without_snapshot(message), sent)
         self._ever_sent.send((message.source, message.to), without_snapshot(message), sent)
+
+
+def vote_behind(message: EtcdMessage) -> str | None:
+    """Return the candidate for which the sender of a message must have voted in its term, if any."""
+    if message.type == "MsgVoteResp":
+        return None if message.reject else message.to
+    return message.source if message.type in ("MsgVote", *FROM_LEADER) else None
 
 
 def proposed_entries(node: EtcdServer, leader: SpecServer, grown: int) -> list[LogEntry]:
