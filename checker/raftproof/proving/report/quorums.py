@@ -337,7 +337,7 @@ def witness_remarks(result: DeploymentResult) -> Iterator[str]:
     deployment = result.deployment
     rows = result.failures.values() if deployment.witnesses else ()
     if any((failure := row.get("elect")) and is_blocked_by_witness(deployment, "elect", failure) for row in rows):
-        yield "A witness that alone has a lost leader's last entry can block the election."
+        yield "A witness with the newest log can block the election, and commits need a leader."
     if any((failure := row["durability"]) and has_quorums_after(deployment, failure.lost) for row in rows):
         yield "A witness stores no data, so a quorum may lack acknowledged writes."
 

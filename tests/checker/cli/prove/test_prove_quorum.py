@@ -207,7 +207,7 @@ def test_no_election_is_promised_that_a_witness_can_block(tmp_path: Path, capsys
     picture = tmp_path / "witness.svg"
     report = report_of(f"4 --witness s3 --server-failure 1% --picture {picture}", capsys)
     assert "a server no (lose s0) no (lose s0) yes" in report
-    assert "last entry can block the election" in report
+    assert "can block the election, and commits need a leader" in report
     assert "Availability: at least" in report
     for text in (report, picture.read_text()):
         assert ("may elect" in text, "no quorum" in text) == (True, False)
