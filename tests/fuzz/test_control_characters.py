@@ -8,6 +8,7 @@ import shutil
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import redirect_stderr, redirect_stdout
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -173,6 +174,65 @@ def test_the_output_of_adapters(run: Run, tmp_path: Path) -> None:
     for copy in ["", error, HOSTILE, *hostile_copies(b"\n".join(recorder.lines).decode())]:
         answers.write_text(copy, encoding="utf-8")
         run("judge", "adapter", command, "--replay", schedule, "--verbose")
+
+
+MODEL = """
+from raftproof import *
+
+NAME = "name" + {hostile!r}
+
+def bounded(count):
+    return count < 9
+
+bounded.__name__ = NAME
+
+class Message(str):
+    def __repr__(self):
+        return NAME
+
+class Sender(Process):
+    def initial(self, pid):
+        return 0
+
+    def inputs(self, state):
+        return [NAME] if state == 0 else []
+
+    def step(self, state, input):
+        return Step(1, (Send(1, Message()),)) if input == NAME else Step(Message())
+
+actions = {{NAME: lambda count: (count + 1) % 3, NAME + " unused": lambda count: None}}
+variables = shared_variables(0, actions, {{NAME: "weak"}}, constraint=bounded)
+SYSTEM, PROPERTIES = {model}
+"""
+
+MODELS = {
+    "an invariant": "variables, [always(NAME, lambda count: count < 2)]",
+    "the initial state": "variables, [always(NAME, lambda count: False)]",
+    "a loop": "variables, [eventually(NAME, lambda count: count > 5), always('Small', lambda count: count < 5)]",
+    "no violation": "variables, [leads_to(NAME, lambda count: count > 5, lambda count: True), always('Any', bounded)]",
+    "many properties": "variables, [sometimes(NAME + str(n), lambda count, n=n: count == n) for n in range(8)]",
+    "messages": "System([Sender()] * 2), [always(NAME, lambda state: state in (0, 1))]",
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "command"),
+    [
+        *product(MODELS, ["check", "check --verbose"]),
+        *product(["an invariant", "many properties", "messages"], ["simulate --walks 3 --verbose"]),
+    ],
+)
+def test_the_names_in_a_model(name: str, command: str, run: Run, tmp_path: Path) -> None:
+    model = tmp_path / "model.py"
+    model.write_text(MODEL.format(hostile=HOSTILE, model=MODELS[name]), encoding="utf-8")
+    output = run(*command.split(), model, "--save", tmp_path)
+    assert "FORGED" in output
+    diagrams = [file.read_bytes().decode() for file in tmp_path.glob("*.mmd")]
+    assert len(diagrams) == ("\nVIOLATED" in output)
+    for diagram in diagrams:
+        assert diagram.replace("\n", "").isprintable()
+        assert not re.search(r"^ *FORGED", diagram, re.MULTILINE)
 
 
 def test_a_terminal_gets_the_status_line_but_no_quoted_controls(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from itertools import groupby
 
 from raftproof.common.report.wrapping import text_columns, wrapped, wrapped_list
-from raftproof.common.wording import counted, server_phrase
+from raftproof.common.wording import counted, printable, server_phrase
 from raftproof.model.properties import RAISED
 from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownState
 
@@ -74,7 +74,8 @@ def _within_bursts(steps: Sequence[NarratedStep]) -> Iterator[int]:
 
 def _lines_of_step(narration: Narration, position: int, details: bool, columns: int | None = None) -> Iterator[str]:
     step = narration.steps[position - 1]
-    sentence, prefix = narration.sentence(step), f"{narration.skipped + position:3}. "
+    sentence = printable(narration.sentence(step))
+    prefix = f"{narration.skipped + position:3}. "
     if step.state.fields is not None:  # a user-defined model: its sentence is only the input
         yield from _input_and_changes(prefix, sentence, step)
     else:
@@ -83,7 +84,7 @@ def _lines_of_step(narration: Narration, position: int, details: bool, columns: 
             yield from wrapped(f"because it {step.input}", DETAIL_INDENT, DETAIL_INDENT + "  ", columns)
         yield from wrapped_list(step.changes if details else (), ";", DETAIL_INDENT, columns)
     for effect in step.effects:
-        yield from wrapped(effect, DETAIL_INDENT, DETAIL_INDENT + "  ", columns)
+        yield from wrapped(printable(effect), DETAIL_INDENT, DETAIL_INDENT + "  ", columns)
 
 
 def _is_at_fault(number: int, narration: Narration) -> bool:
@@ -99,15 +100,17 @@ def _is_at_fault(number: int, narration: Narration) -> bool:
 
 
 def _input_and_changes(prefix: str, sentence: str, step: NarratedStep) -> list[str]:
-    line = f"{prefix}{sentence} | {'; '.join(step.changes)}"
-    if step.changes and len(line) <= text_columns() and line.isprintable():
+    changes = list(map(printable, step.changes))
+    line = f"{prefix}{sentence} | {'; '.join(changes)}"
+    if changes and len(line) <= text_columns():
         return [line]
-    return wrapped(sentence, prefix) + wrapped_list(step.changes, ";", f"{DETAIL_INDENT[:-2]}| ")
+    return wrapped(sentence, prefix) + wrapped_list(changes, ";", f"{DETAIL_INDENT[:-2]}| ")
 
 
 def _note_text(note: Note, narration: Narration) -> str:
     is_told_below = narration.cause is not None and note.text in narration.cause.text
-    return note.title if is_told_below or not note.text else f"{note.title}: {note.text}"
+    title = printable(note.title)
+    return title if is_told_below or not note.text else f"{title}: {note.text}"
 
 
 def server_lines(narration: Narration, moment: str = "At the end", columns: int | None = None) -> Iterator[str]:

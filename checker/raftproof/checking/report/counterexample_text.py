@@ -4,9 +4,11 @@ from collections.abc import Iterator
 
 from raftproof.checking.engine import Counterexample
 from raftproof.common.report.wrapping import MAX_COLUMNS, wrapped, wrapped_list
-from raftproof.common.wording import counted
+from raftproof.common.wording import counted, printable
 from raftproof.narration.records import COMMITTED_LANE, WHOLE_SERVER, Narration
 from raftproof.narration.terminal_layout import server_lines, step_lines
+
+MERMAID_ENTITIES = str.maketrans({"#": "#35;", ";": "#59;"})
 
 
 def counterexample_text(
@@ -25,10 +27,10 @@ def counterexample_text(
     if narration.stuck_run:
         return "\n".join(_stuck_lines(narration, details))
     finding = "The rules deviate from the specification" if is_deviation else f"{found.violated} is violated"
-    lines = wrapped(f"{finding} after {counted(length, 'step')}:")
+    lines = wrapped(f"{printable(finding)} after {counted(length, 'step')}:")
     if narration.has_variables:
         fields = narration.start[0].fields or {}
-        lines += wrapped_list([f"{name} = {value}" for name, value in fields.items()], ";", "  initially: ")
+        lines += wrapped_list([printable(f"{name} = {value}") for name, value in fields.items()], ";", "  initially: ")
     lines += step_lines(narration, details)
     changed_rules = narration.cause.changed_rules if narration.cause else []
     if changed_rules and not (details or _is_about_entries(narration)):
@@ -38,7 +40,7 @@ def counterexample_text(
     if narration.steps and found.loop_start is None and narration.explanation:
         lines += wrapped(narration.explanation, f"Step {length}: ")
     else:
-        lines += wrapped(narration.explanation)
+        lines += wrapped(printable(narration.explanation))  # without a prefix, a newline could forge a verdict
     if narration.cause and narration.cause.text:
         lines += wrapped(narration.cause.text, "Cause:".ljust(len(f"Step {length}: ")))
     lines += [row for line in changed_rules for row in wrapped(line)]
@@ -71,7 +73,7 @@ def mermaid(found: Counterexample, narration: Narration) -> str:
 
 
 def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]:
-    lanes = [name or "state" for name in narration.lanes]
+    lanes = [_escaped(name) or "state" for name in narration.lanes]
     for name in lanes:
         yield f"participant {name}"
     for number, step in enumerate(narration.steps, 1):
@@ -95,4 +97,4 @@ def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]
 
 
 def _escaped(text: str) -> str:
-    return text.replace("#", "#35;").replace(";", "#59;").replace("\n", " ")
+    return printable(text.replace("\n", " ")).translate(MERMAID_ENTITIES)

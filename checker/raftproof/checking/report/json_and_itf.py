@@ -168,7 +168,7 @@ def itf_value(value: Any) -> Any:
         case enum.Enum() if not isinstance(value, int | bytes):
             return value.name
         case bool() | str():
-            return value
+            return value if isinstance(value, bool) else str(value)  # JSON cannot encode a subclass of str
         case int():
             return {"#bigint": str(value)}
         case bytes():

@@ -51,7 +51,7 @@ class Labels(Protocol):
         if isinstance(input, Deliver):
             return f"receives {self.value(input.message)} from {self.process(input.sender)}"
         named = as_named(input)
-        return named if isinstance(named, str) else self.value(named)
+        return str(named) if isinstance(named, str) else self.value(named)
 
     def sends(self, sends: Sequence[Send]) -> list[str]:
         """Describe the messages that a step sends. Each string describes one message and lists all its receivers."""

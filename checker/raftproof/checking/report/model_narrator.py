@@ -152,7 +152,8 @@ class Narrator:
         return {str(name): value for name, value in named.items()}
 
     def text(self, value: Any) -> str:
-        return value if isinstance(value, str) else self.labels.value(value)
+        # A subclass of str could not be saved as JSON.
+        return str(value) if isinstance(value, str) else self.labels.value(value)
 
     def state(self, state: Any) -> ShownState:
         fields = {name: self.text(value) for name, value in self.values(state).items()}

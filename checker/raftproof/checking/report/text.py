@@ -8,7 +8,7 @@ from raftproof.common.report.model import LABEL_WIDTH, Block, InlineList, Paragr
 from raftproof.common.report.wrapping import abridged, wrapped
 from raftproof.common.resource_limits import INTERRUPTED
 from raftproof.common.verdict import EXPLANATIONS
-from raftproof.common.wording import counted, counted_states, depth_text
+from raftproof.common.wording import counted, counted_states, depth_text, join_lines, printable
 from raftproof.model import PropertyKind
 from raftproof.model.actions import SharedVariables
 from raftspec.properties import LIVENESS, RECOVERY
@@ -67,7 +67,7 @@ def headline_of(result: Result | Simulation) -> str:
         explanation = _simulation_explanation(result)
     else:
         explanation = _exploration_explanation(result)
-    return f"{result.verdict.upper()}: {explanation}."
+    return f"{result.verdict.upper()}: {printable(explanation)}."
 
 
 def _simulation_explanation(result: Simulation) -> str:
@@ -120,12 +120,12 @@ def limit_text(result: Result | Simulation) -> str | None:
 
 
 def _bounds_row(bounds: str) -> InlineList:
-    return InlineList(bounds.split(", "), ",", row_prefix("bounds"))
+    return InlineList(printable(bounds).split(", "), ",", row_prefix("bounds"))
 
 
 def _exploration_blocks(result: Result, bounds: str, rows: Sequence[Block], verbose: bool) -> Iterator[Block]:
     yield ReportRow("limit", limit_text(result) or "")
-    yield ReportRow("warning", result.warning or "")
+    yield ReportRow("warning", printable(result.warning or ""))
     if result.clock_failure:
         yield ReportRow("fallback", f"the search of one term at a time gave up, because {result.clock_failure}")
     yield _bounds_row(bounds)
@@ -141,7 +141,7 @@ def _exploration_blocks(result: Result, bounds: str, rows: Sequence[Block], verb
     is_listed = verbose or len(result.fairness) <= MAX_FAIRNESS_LENGTH
     fairness = result.fairness if is_listed else "the model's fairness conditions, which --verbose lists"
     titles = {kind: kind.value for kind in PropertyKind} | {
-        PropertyKind.LIVENESS: f"eventually, assuming {fairness}",
+        PropertyKind.LIVENESS: f"eventually, assuming {printable(fairness)}",
     }
     undecided = sum(checked.verdict == "inconclusive" for checked in result.properties)
     if result.counterexample and (not result.complete or undecided > 1):
@@ -186,7 +186,7 @@ def _constraint_text(result: Result | Simulation) -> str:
     """Return what the state constraint kept the search from exploring, or "" if the model has no such constraint."""
     if result.state_constraint is None:
         return ""
-    constraint = f"the state constraint {result.state_constraint}"
+    constraint = f"the state constraint {printable(result.state_constraint)}"
     if isinstance(result, Simulation) or result.cut_off is None:
         return f"behaviours beyond {constraint} were not explored"
     if result.cut_off == 0:
@@ -228,7 +228,7 @@ def _unused_text(unused: Sequence[Unused], max_lines: int) -> str:
     ]
     if len(unused) > max_lines:
         lines.append(f"and {len(unused) - max_lines:,} more")
-    return "\n".join(lines)
+    return join_lines(lines)
 
 
 def _property_blocks(
@@ -245,7 +245,7 @@ def _property_blocks(
         elif of_kind:
             yield Paragraph(title, "  ")
             for checked in of_kind:
-                yield Paragraph(checked.name + status_text(checked), f"    {MARKS[checked.verdict]} ")
+                yield Paragraph(printable(checked.name) + status_text(checked), f"    {MARKS[checked.verdict]} ")
                 if verbose and isinstance(checked, PropertyResult) and checked.source:
                     yield Paragraph(checked.source, " " * 8)
 
@@ -260,6 +260,7 @@ def _abridged_properties(
         group = [checked for checked in properties if checked.verdict == verdict]
         # The name of a situation is a sentence, which needs quotes in a list.
         names = [f'"{checked.name}"' if checked.kind is PropertyKind.SOMETIMES else checked.name for checked in group]
+        names = list(map(printable, names))
         if verdict in ("holds", "met"):
             lines += abridged(names, prefix)
         elif verdict == "not violated":
@@ -267,7 +268,8 @@ def _abridged_properties(
         elif verdict == "never met":
             lines += abridged(names, f"{prefix}not reached: ")
         else:
-            lines += [line for checked in group for line in wrapped(checked.name + status_text(checked), prefix)]
+            for checked in group:
+                lines += wrapped(printable(checked.name) + status_text(checked), prefix)
     if len(title) < LABEL_WIDTH:
         lines[0] = row_prefix(title) + lines[0].lstrip()
     else:
@@ -318,9 +320,11 @@ def _simulation_blocks(found: Simulation, bounds: str, verbose: bool) -> Iterato
 
 def _event_blocks(found: Simulation, verbose: bool) -> Iterator[Block]:
     if not verbose:
-        totals = [f"{name}: {statistic.total:,}" for name, statistic in found.statistics.items()]
+        totals = [f"{printable(name)}: {statistic.total:,}" for name, statistic in found.statistics.items()]
         yield InlineList(totals, ",", row_prefix("in total"))
     elif found.statistics:
         yield "  happened"
         for name, statistic in found.statistics.items():
-            yield Paragraph(f"{name}, at most {statistic.greatest:,} in one walk", f"    {statistic.total:7,} ")
+            yield Paragraph(
+                f"{printable(name)}, at most {statistic.greatest:,} in one walk", f"    {statistic.total:7,} "
+            )
