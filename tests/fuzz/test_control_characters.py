@@ -220,7 +220,7 @@ MODELS = {
     ("name", "command"),
     [
         *product(MODELS, ["check", "check --verbose"]),
-        *product(["an invariant", "many properties", "messages"], ["simulate --walks 3 --verbose"]),
+        *product(["an invariant", "a loop", "many properties", "messages"], ["simulate --walks 3 --verbose"]),
     ],
 )
 def test_the_names_in_a_model(name: str, command: str, run: Run, tmp_path: Path) -> None:

@@ -27,7 +27,7 @@ from raftproof.common.files import require_directory, require_writable, write_fi
 from raftproof.common.report.json_text import json_lines
 from raftproof.common.resource_limits import SearchProgress
 from raftproof.common.version import __version__
-from raftproof.common.wording import counted
+from raftproof.common.wording import counted, printable
 from raftproof.common.worker_pool import tasks_on
 from raftproof.model.model_loader import ModelFile, blaming, load_model
 
@@ -133,7 +133,7 @@ def simulate_model(model: ModelFile, options: SimulateOptions, seed: int, walks:
     # The engine refuses such a property if the user asks for it, or if nothing else would be left to check.
     if undecidable and not options.only and len(undecidable) < len(properties):
         check = shlex.join(["raftproof", "check", model.argument, *options.arguments_for("settings")])
-        typer.echo(f"simulate: skipping {', '.join(undecidable)}, which only `{check}` can decide", err=True)
+        typer.echo(f"simulate: skipping {printable(', '.join(undecidable))}, which only `{check}` can decide", err=True)
         properties = [property for property in properties if property.name not in undecidable]
     with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("simulate", walk_progress) as progress:
         limits: dict[str, Any] = {"steps": options.steps, "walks": walks, "max_seconds": options.max_seconds}

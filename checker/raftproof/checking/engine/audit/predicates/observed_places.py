@@ -150,7 +150,7 @@ class ObservedPlace(Place):
 
     def _likely_pid(self, pid: int) -> str | None:
         processes = self._search.processes
-        is_bound = hasattr(processes[0], "declared_types")  # the number of Raft's servers is one of the bounds
+        is_bound = hasattr(processes[0], "declared_types")  # such a model's size is one of its bounds
         is_possible = pid >= 0 and (pid < len(processes) or is_bound)
         return None if is_possible else f"expected a process number from 0 to {len(processes) - 1}"
 
