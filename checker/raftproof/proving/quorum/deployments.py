@@ -36,7 +36,7 @@ NAME = r"(?:https?://)?[A-Za-z0-9\[:][A-Za-z0-9_.:\[\]-]{0,252}"
 MISTYPED_COUNT = r"(?i)[0-9][0-9_]*(?:[.:x][0-9]{1,3}){0,2}(?:e-?[0-9]+|[km])?|[0-9](?:-[0-9])+|0x[0-9a-f]+|inf|nan"
 """The pattern of a text such as 1000, 1e6 or 2-2-1, which is far more likely a mistyped count than a server's name."""
 
-NAME_AMONG_NAMES = r"[0-9a-f]{15,16}|inf|nan"
+NAME_AMONG_NAMES = r"[0-9a-f]{15,16}|[0-9]+e[0-9]+|inf|nan"
 """The pattern of a text, such as an etcd member id, that is no mistyped count if other servers are given by name."""
 
 THOUSANDS = r"(?:^|[=+,])[1-9][0-9]{0,2}[+,]0[0-9]{2}(?:$|[+,])"
