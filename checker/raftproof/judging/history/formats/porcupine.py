@@ -5,6 +5,7 @@ An event looks like this: {:process 9, :type :invoke, :f :append, :key "0", :val
 
 import re
 from collections.abc import Iterator
+from sys import intern
 
 from raftproof.common.line_reader import INVALID_BYTE, Lines
 from raftproof.judging.history.events import ClientEvent, ClientHistory
@@ -65,4 +66,4 @@ def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientE
 def usual_events(lines: Lines) -> Iterator[ClientEvent]:
     for found in filter(None, map(USUAL_LINE.fullmatch, lines)):
         process, kind, function, key, value = found.groups()
-        yield with_result(lines, ClientEvent(kind, int(process), function, key, value, line=lines.number))  # type: ignore[arg-type]
+        yield with_result(lines, ClientEvent(kind, int(process), intern(function), key, value, line=lines.number))  # type: ignore[arg-type]

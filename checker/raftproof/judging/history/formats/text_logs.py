@@ -12,10 +12,11 @@ In the logs of Jepsen's first register tests, `:fail :cas` means that the regist
 import re
 from collections.abc import Hashable, Iterable, Iterator
 from itertools import filterfalse, islice
-from typing import cast
+from sys import intern
+from typing import Any
 
 from raftproof.common.line_reader import ANSI_SEQUENCE, INVALID_BYTE, Lines
-from raftproof.judging.history.events import ClientEvent, ClientHistory, EventType
+from raftproof.judging.history.events import ClientEvent, ClientHistory
 from raftproof.judging.history.formats.edn import Located, PlainMap, edn_value, first_value, plain_value
 from raftproof.judging.history.formats.jepsen import events_of, with_result
 from raftproof.judging.history.formats.skipped_lines import FUNCTION, TYPE, SkippedLines
@@ -145,8 +146,8 @@ def read_register_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
 
 
 def register_event(lines: Lines, event: re.Match[str]) -> ClientEvent:
-    kind = cast(EventType, event["type"])
-    function = event["function"][1:]
+    kind: Any = intern(event["type"])  # shared strings save memory, and compare by identity
+    function = intern(event["function"][1:])
     found = match_register_value(event)
     if not found:
         needs = {"cas": "[old new]", "read": "a number or nil", "write": "a number or nil"}.get(function)
@@ -158,7 +159,7 @@ def register_event(lines: Lines, event: re.Match[str]) -> ClientEvent:
         if (kind, function) not in WITHOUT_OUTCOME:
             raise lines.error(f":{kind} :{function} cannot be {TIMED_OUT}")
         return read
-    read.value = plain_value(text)
+    read.value = int(text) if text[-1].isdigit() else plain_value(text)
     read.error = error_of(lines, event, rest) if rest else None
     if (kind, function) == ("fail", "cas"):
         read.error = read.error or "mismatch"
