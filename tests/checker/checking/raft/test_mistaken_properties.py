@@ -529,7 +529,7 @@ def is_capital(node: Any) -> bool:
     ],
 )
 def test_check_raft_examines_every_function_of_a_property(checked: Property) -> None:
-    with pytest.raises(ModelError, match=r"^(\S+test_mistaken_properties.py:\d+: )?the predicate of 'P' tests"):
+    with pytest.raises(ModelError, match=r"^(.+test_mistaken_properties.py:\d+: )?the predicate of 'P' tests"):
         check_raft(SMALL, properties=["Election Safety", checked])
 
 
