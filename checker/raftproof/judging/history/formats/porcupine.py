@@ -12,10 +12,11 @@ from raftproof.judging.history.events import ClientEvent, ClientHistory
 from raftproof.judging.history.formats.jepsen import Fields, edn_items, fields_of, read_edn_history, with_result
 from raftproof.judging.history.values import name_of
 
-STRING = rf'"([^"\\{INVALID_BYTE}]*+)"'
+TEXT = rf'[^"\\{INVALID_BYTE}]*+'
 
 USUAL_LINE = re.compile(
-    rf"\{{:process (\d{{1,18}}), :type :(invoke|ok), :f :(get|put|append), :key {STRING}, :value (?:{STRING}|nil)\}}"
+    r"\{:process (?P<process>\d{1,18}), :type :(?P<type>invoke|ok), :f :(?P<function>get|put|append), "
+    rf':key "(?P<key>{TEXT})", :value (?:"(?P<value>{TEXT})"|nil)\}}'
 )
 """Matches an event exactly as Porcupine's tests print it, which is ten times as fast as reading it as EDN."""
 
@@ -28,7 +29,7 @@ def is_key_value_log(lines: Lines) -> bool:
         if not found:
             events = client_fields(lines.ahead())
             return is_key_value_event(next(events, {})) and all(map(is_key_value_event, events))
-        if found[5] is None and has_text(found[2], found[3]):
+        if found["value"] is None and has_text(found["type"], found["function"]):
             return False
     return bool(lines.peek())
 
