@@ -74,6 +74,10 @@ class EventSigns:
             return True
         if message and COLUMNS.search(message[0]):  # an event precedes the message
             return True
+        return self._may_be_event_with_fields(text, begins_message=message is not None)
+
+    def _may_be_event_with_fields(self, text: str, begins_message: bool) -> bool:
+        """Look for an event whose fields have names, and follow the nesting of printed maps."""
         is_nested = self._open_maps > 0 and text[:1].isspace()
         typed = TYPE_FIELD.search(text)
         if not is_nested and START_OF_EVENT.match(text):
@@ -83,9 +87,10 @@ class EventSigns:
                 return True
         code = STRING.sub("", text)
         if is_nested or "{:" in code:
-            self._open_maps = max(0, self._open_maps * is_nested + code.count("{") - code.count("}"))
+            enclosing = self._open_maps if is_nested else 0
+            self._open_maps = max(0, enclosing + code.count("{") - code.count("}"))
         is_quoted = (is_nested or self._is_in_message) and ":type" in code
-        is_other_data = message and self._is_in_message and not CLIENT_FIELD.search(text)
+        is_other_data = begins_message and self._is_in_message and not CLIENT_FIELD.search(text)
         return bool(typed) and not (is_quoted or is_other_data)
 
     @property
