@@ -127,6 +127,38 @@ def called(function: str, key: str | None, value: Any, result: Any, revision: in
     return [ClientEvent("invoke", 0, function, key, value), ClientEvent("ok", 0, function, result=answer)]
 
 
+def writes_to_try(events: list[ClientEvent], done: int) -> list[Any]:
+    """Return the values of the timed-out writes that the hints offer after the first `done` operations."""
+    judgement = judge_history(events, model="etcd")
+    assert judgement.verdict == "accept"
+    model, calls = judgement.model, judgement.history.calls
+    state = model.initial()
+    for call in calls[:done]:
+        state = model.step(state, call.operation, call.result)
+    unused = [call for call in calls[done:] if call.completed is None]
+    return [call.operation.value for call in model.hints(calls).next_writes(state, unused, [])]
+
+
+def timed_out_puts(*values: str) -> list[ClientEvent]:
+    return [ClientEvent("invoke", value, "put", "a", value) for value in values]
+
+
+def test_a_failed_creation_does_not_hide_that_a_write_is_needed() -> None:
+    events = [*called("put", "a", "first", None, 2), *timed_out_puts("seen", "unseen")]
+    events += [*called("cas", "a", (None, "new"), False, 3), *called("get", "a", None, {"value": "seen"}, 4)]
+    judgement = judge_history(events, model="etcd")
+    assert judgement.verdict == "accept"
+    assert list(judgement.model.record_spans(judgement.history.calls).needed) == [("a", '"seen"')]
+
+
+@pytest.mark.parametrize(("later", "offered"), [(["unseen"], []), (["unseen", "seen"], ["seen", "unseen"])])
+def test_a_needed_write_is_overwritten_only_if_another_can_restore_it(later: list[str], offered: list[str]) -> None:
+    events = [*called("put", "a", "first", None, 2), ClientEvent("invoke", 1, "put", "a", "seen")]
+    events += [*timed_out_puts(*later), *(ClientEvent("invoke", n, "put", "b", "elsewhere") for n in (2, 3))]
+    events += called("get", "a", None, {"value": "seen"}, 5)
+    assert sorted(set(writes_to_try(events, done=2)) - {"elsewhere"}) == offered
+
+
 def test_a_transaction_may_delete_a_key_and_create_it_again() -> None:
     again = {"success": [{"f": "delete", "key": "a"}, {"f": "put", "key": "a", "value": 2}]}
     events = [ClientEvent("invoke", 1, "put", "a", 1), *called("txn", None, again, {"succeeded": True}, 3)]

@@ -162,7 +162,9 @@ class RevisionHints:
             return None
         if new and (listing := record_spans.absence(key, revision, span.first - 1 if span else math.inf)):
             return (HARMFUL, -listing.revision) if listing.revision > revision and self._can_undo(key, None) else None
-        if span and not (span.is_new or span.is_own_write or fits):
+        # Once the write that a new span needs has happened, nothing is left to repair an overwrite.
+        awaits_write = span and span.is_new and not are_compatible(span.record, PartialRecord.of(old) if old else None)
+        if span and not (awaits_write or span.is_own_write or fits):
             return (HARMFUL, -span.first) if self._can_undo(key, span.record) else None
         versions = [record.version if record else 0 for record in (old, new)]
         if span and fits and span.is_new and span.record and span.record.mod_revision in (None, revision):

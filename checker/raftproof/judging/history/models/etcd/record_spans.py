@@ -125,6 +125,7 @@ class RecordSpans:
                 self.clashes.append(Clash(key, spans[-1], fact))
                 break
             extend(spans[-1], fact.last)
+        spans = informative(spans)
         self._add_needed(key, spans, set(own_writes))
         return spans
 
@@ -168,6 +169,19 @@ class RecordSpans:
             if after.is_new and not after.is_own_write and (new is None or new.document is not None):
                 earliest = after.first if is_placed else int(before.last) + 1
                 self.needed[key, new and new.document].append(NeededWrite(before, after, earliest))
+
+
+def informative(spans: Sequence[RecordSpan]) -> list[RecordSpan]:
+    """Drop each span that only says that the key still exists, as a failed creation does.
+
+    Such a span agrees with both of its neighbours, so it would hide that a write is needed between them.
+    """
+    padded = [None, *(span.record for span in spans), None]
+    return [
+        span
+        for span, before, after in zip(spans, padded, padded[2:], strict=False)
+        if not (span.record == PartialRecord() and before and after)
+    ]
 
 
 def order_of_facts(fact: KeyFact) -> tuple[int, bool, bool, int]:
