@@ -115,3 +115,17 @@ def test_a_redirected_input_is_kept() -> None:
 def test_html_leads_to_the_option_that_writes_a_page(command: str, option: str, capsys: pytest.CaptureFixture[str]):
     assert main(["judge", command, "input", "--html", "page.html"]) == 2
     assert f"did you mean '{option}'" in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("inputs")
+@pytest.mark.parametrize("following", ["--verbose", "--junit=report.xml", "-h"])
+def test_an_option_is_not_taken_for_the_name_of_a_file(following: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["judge", "history", "run", "--json", following]) == 2
+    assert f"option '--json' requires an argument, but the option '{following}' follows it" in capsys.readouterr().err
+    assert not Path(following).exists()
+
+
+@pytest.mark.usefixtures("inputs")
+def test_a_file_may_be_named_like_an_option_after_an_equals_sign() -> None:
+    assert main(["judge", "history", "run", "--json=--verbose"]) != 2
+    assert Path("--verbose").exists()
