@@ -41,7 +41,7 @@ from heapq import heappop, heappush
 from itertools import count
 
 from raftproof.common.errors import ModelError
-from raftproof.common.resource_limits import Budget
+from raftproof.common.resource_limits import Budget, LimitError
 from raftproof.judging.history.events import ClientCall
 from raftproof.judging.history.models.base import Model, State
 from raftproof.judging.history.single_client import changing_read, replay
@@ -373,8 +373,12 @@ class LinearizationSearch:
         If no value is written twice, linearizability can be decided directly. Otherwise, the history is rejected if the
         search is stuck at an obviously stale read.
         """
-        if self._by_unique_values:
-            order, blocked = self._by_unique_values
+        try:
+            decision = self._by_unique_values
+        except LimitError as error:
+            return replace(undecided, inconclusive_reason=error.limit.text)
+        if decision:
+            order, blocked = decision
             return SearchResult(blocked is None, [SearchConfiguration.after(order)], blocked, is_searched=False)
         if self._steps.model.is_plainly_stale(self._known[self._furthest_position], self._simplified):
             return self._not_linearizable()
@@ -382,7 +386,15 @@ class LinearizationSearch:
 
     @cached_property
     def _by_unique_values(self) -> Decision | None:
-        return self._steps.model.decide_by_unique_values(self._calls)
+        steps = 0
+
+        def count_steps(more: int) -> None:
+            nonlocal steps
+            steps += more
+            if steps % CONFIGURATIONS_PER_CHECK < more:  # the count has just passed a multiple
+                self._budget.require_within_limits(self.configurations, 0, self._furthest_position, len(self._known))
+
+        return self._steps.model.decide_by_unique_values(self._calls, count_steps)
 
     def _explore(self) -> Iterator[SearchConfiguration]:
         """Yield every reachable search state, alternating between two strategies for timed-out writes.

@@ -11,6 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof import judge_history
+from raftproof.common.resource_limits import Budget, SearchLimits
 from raftproof.judging.history import ClientCall, Model, Operation, Register, explanation, linearizability
 from raftproof.judging.history.events import cut
 from raftproof.judging.history.models.etcd import Etcd
@@ -142,7 +143,7 @@ def test_unique_values_in_transactions(seed: int, size: int) -> None:
 
 
 def assert_decides(model: Model, calls: Sequence[ClientCall]) -> None:
-    decision = model.decide_by_unique_values(calls)
+    decision = model.decide_by_unique_values(calls, lambda _: None)
     assert decision is not None
     order, blocked = decision
     assert (blocked is None) == is_linearizable(model, calls)
@@ -156,11 +157,22 @@ def assert_decides(model: Model, calls: Sequence[ClientCall]) -> None:
         assert not any(b.completed and b.end < a.invoked for at, a in enumerate(order) for b in order[at:])
 
 
+@pytest.mark.parametrize(("max_seconds", "linearizable"), [(None, True), (0, None)])
+def test_the_shortcut_for_transactions_obeys_the_time_limit(max_seconds: int | None, linearizable: bool | None) -> None:
+    events = list(simulated_workload("rw-register", Random(1), 300, faults=0))
+    calls = judge_history(events, model="multi-register").history.calls
+    budget = Budget(SearchLimits(max_seconds=max_seconds), progress=None)
+    search = linearizability.LinearizationSearch(calls, linearizability.ModelSteps(MultiRegister()), budget)
+    result = search.with_shortcuts(linearizability.SearchResult(None, []))
+    assert result.linearizable is linearizable
+    assert ("max_seconds" in result.inconclusive_reason) == (linearizable is None)
+
+
 def test_transactions_that_repeat_a_value_are_left_to_the_search() -> None:
     write = Operation("txn", value=(("w", 0, 1),))
     calls = calls_of([event(kind, 0, write, write.value) for _ in range(2) for kind in ("invoke", "ok")])
-    assert MultiRegister().decide_by_unique_values(calls[:1])
-    assert MultiRegister().decide_by_unique_values(calls) is None
+    assert MultiRegister().decide_by_unique_values(calls[:1], lambda _: None)
+    assert MultiRegister().decide_by_unique_values(calls, lambda _: None) is None
 
 
 @pytest.mark.slow

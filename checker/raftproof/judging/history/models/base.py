@@ -18,7 +18,7 @@ from raftproof.judging.history.values import distinct, short_text, text_of
 State = Hashable
 
 StepCounter = Callable[[int], None]
-"""A callback that counts steps of work against the limit on configurations, and raises LimitError at any limit."""
+"""A callback that counts steps of work, and raises LimitError at a limit."""
 
 LINEARIZABLE = "linearizable"
 SEQUENTIAL = "sequential"
@@ -204,7 +204,7 @@ class Model:
         """
         return False
 
-    def decide_by_unique_values(self, calls: Sequence[ClientCall]) -> Decision | None:
+    def decide_by_unique_values(self, calls: Sequence[ClientCall], count: StepCounter) -> Decision | None:
         """Decide `calls` without a search, or return None if that is not possible.
 
         The built-in models can do so if all calls only read and write registers, and no register gets a value twice.

@@ -16,7 +16,7 @@ from raftproof.judging.history.events import (
     with_unseen_alike,
 )
 from raftproof.judging.history.failure_reasons import Refusal
-from raftproof.judging.history.models.base import Model, State
+from raftproof.judging.history.models.base import Model, State, StepCounter
 from raftproof.judging.history.models.persistent.long_text import LongText, appended
 from raftproof.judging.history.unique_values import Decision, UniqueValues
 from raftproof.judging.history.values import ResultAtRevision, distinct, same, text_of, to_hashable
@@ -105,7 +105,7 @@ class SingleValueModel(Model):
             call.operation.function in (self.reads, "write", "put", "cas") for call in calls
         )
 
-    def decide_by_unique_values(self, calls: Sequence[ClientCall]) -> Decision | None:
+    def decide_by_unique_values(self, calls: Sequence[ClientCall], count: StepCounter) -> Decision | None:
         if not self._is_register(calls) or any(call.operation.function == "cas" for call in calls):
             return None
         reads = [call for call in calls if call.operation.function == self.reads]

@@ -114,10 +114,10 @@ class MultiRegister(SingleValueModel):
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
         return self.without_unseen_writes(calls)
 
-    def decide_by_unique_values(self, calls: Sequence[ClientCall]) -> Decision | None:
+    def decide_by_unique_values(self, calls: Sequence[ClientCall], count: StepCounter) -> Decision | None:
         if type(self).step is not MultiRegister.step or any(self.repeated_writes(calls)):
             return None
-        return decide_transactions(calls, ReadWriteRegister(self.first).serial_order)
+        return decide_transactions(calls, ReadWriteRegister(self.first).serial_order, count)
 
     def repeated_writes(self, calls: Sequence[ClientCall]) -> Iterator[tuple[ClientCall, Hashable, Any]]:
         """Yield the transaction, key and value of each write of a value that the key starts with or already gets."""

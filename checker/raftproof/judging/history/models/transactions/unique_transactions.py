@@ -23,28 +23,29 @@ class TooManyStepsError(Exception):
     """The graph has used up its steps."""
 
 
-def decide_transactions(calls: Sequence[ClientCall], serial_order: SerialOrder) -> Decision | None:
+def decide_transactions(calls: Sequence[ClientCall], serial_order: SerialOrder, count: StepCounter) -> Decision | None:
     """Decide whether `calls` are linearizable, or return None if that takes too many steps."""
     try:
-        whole = limited(serial_order, calls)
-        return rejection(calls, serial_order, whole) if isinstance(whole, Anomaly) else Decision(whole, None)
+        whole = limited(serial_order, calls, count)
+        return rejection(calls, serial_order, whole, count) if isinstance(whole, Anomaly) else Decision(whole, None)
     except TooManyStepsError:
         return None
 
 
-def limited(serial_order: SerialOrder, calls: Sequence[ClientCall]) -> list[ClientCall] | Anomaly:
+def limited(serial_order: SerialOrder, calls: Sequence[ClientCall], count: StepCounter) -> list[ClientCall] | Anomaly:
     left = MAX_STEPS_PER_CALL * len(calls)
 
-    def count(steps: int) -> None:
+    def spend(steps: int) -> None:
         nonlocal left
+        count(steps)
         left -= steps
         if left < 0:
             raise TooManyStepsError
 
-    return serial_order(calls, count)
+    return serial_order(calls, spend)
 
 
-def rejection(calls: Sequence[ClientCall], serial_order: SerialOrder, anomaly: Anomaly) -> Decision:
+def rejection(calls: Sequence[ClientCall], serial_order: SerialOrder, anomaly: Anomaly, count: StepCounter) -> Decision:
     """Find the first completion that makes the history non-linearizable, and an order of what precedes it."""
     completed = sorted((call for call in calls if call.completed is not None), key=lambda call: call.end)
     low = 0  # the history is linearizable before this completion, in the following order
@@ -57,7 +58,7 @@ def rejection(calls: Sequence[ClientCall], serial_order: SerialOrder, anomaly: A
         middle = guesses.pop() if guesses else (low + high) // 2
         if not low <= middle < high:
             continue
-        found = limited(serial_order, list(cut(calls, completed[middle].end)))
+        found = limited(serial_order, list(cut(calls, completed[middle].end)), count)
         if isinstance(found, Anomaly):
             high = middle
         else:
