@@ -1,8 +1,9 @@
 """Measure the tables of docs/reference/performance.md again: python -m benchmarks.page [BENCHMARK ...].
 
 Each table stands between `<!-- measured: BENCHMARK ARGUMENTS -->` and `<!-- end -->`. It is replaced by the Markdown
-tables that this command prints, and by a line that names the command, the version and the machine. The page is saved
-after each table. Run nothing else meanwhile.
+tables that this command prints, and by a line that names the command. That line also names the version and the
+machine, if they differ from those at the top of the page. The page is saved after each table. Run nothing else
+meanwhile.
 """
 
 import argparse
@@ -24,13 +25,15 @@ BLOCK = re.compile(r"(?<=<!-- measured: )(?P<command>.+?) -->\n(?s:.*?)(?=<!-- e
 TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
 
 
-def measured(command: str) -> str:
-    """Run a benchmark, and return its tables with their caption."""
+def measured(command: str, page: str) -> str:
+    """Run a benchmark, and return its tables with their caption for the text of `page`."""
     arguments = [sys.executable, "-m", *shlex.split(os.path.expandvars(f"benchmarks.{command}"))]
     tables = TABLE.findall(subprocess.check_output(arguments, cwd=ROOT, text=True))
     if not tables:
         sys.exit(f"benchmarks.{command} has printed no table")
-    return "\n".join(["", *tables, f"`python -m benchmarks.{command}`, version {__version__}, on {machine()}.\n", ""])
+    setting = f"version {__version__}, on {machine()}."
+    difference = "" if setting in " ".join(page.partition("\n## ")[0].split()) else f", {setting}"
+    return "\n".join(["", *tables, f"`python -m benchmarks.{command}`{difference}\n", ""])
 
 
 def update(page: Path, command: str, text: str) -> None:
@@ -49,7 +52,7 @@ def main() -> None:
         parser.error(f"the page has no table of {min(unknown)}")
     for command in commands:
         if not chosen or command.split()[0] in chosen:
-            text = measured(command)
+            text = measured(command, PAGE.read_text(encoding="utf-8"))
             print(text, end="", flush=True)
             update(PAGE, command, text)
 
