@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.checking.raft import MUTANTS as CORE_MUTANTS
+from raftproof.cli.main import main as raftproof_main
 from raftproof.judging.history import judge as history_judge
 from raftserver.cli.main import main
 from raftserver.torture.checks import FAULTS_FILE, HISTORY_FILE, TRACE_FILE
@@ -199,7 +200,7 @@ def test_a_violation_found_by_the_command_is_reproducible(tmp_path: Path, capsys
     assert int(again[again.index("--faults") + 1]) < FAULTS_PER_SIMULATION
     assert main([*again, "--keep", str(tmp_path / "again")]) == 1
     judge = next(line.split()[1:] for line in shown.splitlines() if line.startswith("    raftproof judge trace"))
-    assert main(judge) == 1
+    assert raftproof_main(judge) == 1
 
 
 @pytest.mark.parametrize(
