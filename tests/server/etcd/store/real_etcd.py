@@ -2,7 +2,6 @@
 
 import base64
 import json
-import socket
 import subprocess
 import time
 import urllib.error
@@ -37,6 +36,7 @@ from raftserver.etcd.store.requests import (
     TxnResponse,
     Write,
 )
+from raftserver.torture.processes.ports import free_ports
 from tests.support import toolchains
 
 Json = dict[str, Any]
@@ -116,15 +116,6 @@ def wait_until_healthy(url: str) -> None:
             if time.monotonic() > deadline:
                 raise
         time.sleep(0.05)
-
-
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    try:
-        return [each.getsockname()[1] for each in sockets]
-    finally:
-        for each in sockets:
-            each.close()
 
 
 # From ours to etcd's

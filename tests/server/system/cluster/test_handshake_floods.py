@@ -17,10 +17,10 @@ from typing import NamedTuple
 import pytest
 
 from raftserver.common.net.tls import TlsFiles
+from raftserver.torture.processes.ports import free_ports
 from tests.server.certificates import Authority
 from tests.server.common.net.test_handshake_limits import field, hello_with_empty_names, ordinary_hello, records
 from tests.server.common.net.test_tls_memory import LOCALHOST, connect, reset_on_close, secure
-from tests.server.node.transport.test_tcp import free_ports
 from tests.support.sizes import sized
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="needs /proc and many addresses")]

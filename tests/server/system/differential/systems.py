@@ -4,7 +4,6 @@ import base64
 import contextlib
 import http.client
 import json
-import socket
 import subprocess
 import sys
 import time
@@ -17,6 +16,7 @@ from urllib.request import urlopen
 
 import pytest
 
+from raftserver.torture.processes.ports import free_ports
 from tests.conftest import ROOT
 from tests.support import toolchains
 
@@ -50,17 +50,6 @@ class Server(NamedTuple):
     client: str
     peer: str
     command: list[str]
-
-
-def free_ports(count: int) -> list[int]:
-    """Return ports that nobody listens on."""
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
 
 
 def post(endpoint: str, path: str, message: dict[str, Any], timeout_s: float = 10) -> dict[str, Any]:

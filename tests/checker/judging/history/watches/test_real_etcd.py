@@ -20,6 +20,7 @@ import pytest
 from raftproof import judge_history
 from raftserver.etcd.store.errors import RequestError
 from raftserver.etcd.store.requests import Compaction, DeleteRange, KeyEvent, LeaseGrant, Put, Txn
+from raftserver.torture.processes.ports import free_ports
 from tests.checker.judging.history.watches.reports import (
     TIMED_OUT,
     Json,
@@ -29,7 +30,7 @@ from tests.checker.judging.history.watches.reports import (
     watch,
     write_report,
 )
-from tests.server.etcd.store.real_etcd import Etcd, event_of, free_ports, revision_of, text, wait_until_healthy
+from tests.server.etcd.store.real_etcd import Etcd, event_of, revision_of, text, wait_until_healthy
 from tests.support import toolchains
 
 pytestmark = pytest.mark.external
