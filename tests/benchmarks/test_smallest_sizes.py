@@ -60,7 +60,7 @@ def named_benchmarks() -> list[str]:
     """Return the benchmarks that the pages name, as in `benchmarks.terms` or `benchmarks/yardstick/`."""
     pages = [*ROOT.glob("*.md"), *ROOT.glob("*/README.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/**/*.md")]
     text = "\n".join(page.read_text(encoding="utf-8") for page in pages)
-    return sorted(set(re.findall(r"\bbenchmarks[./](\w+)\b(?!\.toml)", text)))
+    return sorted(set(re.findall(r"\bbenchmarks[./](\w+)\b(?!\.toml|\.md)", text)))
 
 
 @pytest.mark.slow

@@ -13,7 +13,7 @@ import raftproof
 
 def history_of_records(_: int) -> None:
     with Path("history.jsonl").open(encoding="utf-8") as lines:
-        assert raftproof.judge_history(list(map(json.loads, lines)), model="keyvalue")
+        assert raftproof.judge_history(list(map(json.loads, lines)), model="keyvalue").is_positive
 
 
 def history_of_own_model(_: int) -> None:
@@ -32,7 +32,7 @@ def history_of_own_model(_: int) -> None:
                 return (*state, state[-1] + operation.value)
             return state if result in (UNKNOWN, state[-1]) else None
 
-    assert raftproof.judge_history("history.jsonl", model=Ledger())
+    assert raftproof.judge_history("history.jsonl", model=Ledger()).is_positive
 
 
 def linearizable_store(requests: int) -> None:
@@ -53,7 +53,7 @@ def linearizable_store(requests: int) -> None:
 
     client = Client(*[(0, "write", number) if number % 2 else (0, "read") for number in range(requests)])
     system = raftproof.System([Store(), client], network=raftproof.Network.FIFO, constraint=RecordCalls())
-    assert raftproof.check(system, [linearizable(Register())])
+    assert raftproof.check(system, [linearizable(Register())]).is_positive
 
 
 def graph_of_states(states: int) -> None:
@@ -61,14 +61,15 @@ def graph_of_states(states: int) -> None:
 
 
 def random_walk(steps: int) -> None:
-    assert raftproof.simulate(*models.long_way(steps + 1), seed=1, steps=steps, walks=1)
+    assert raftproof.simulate(*models.long_way(steps + 1), seed=1, steps=steps, walks=1).is_positive
 
 
 def own_invariant(terms: int) -> None:
     committed = raftproof.always(
         "Commits Are Stored", lambda node: node.server.commit_index <= node.server.log.last_index
     )
-    assert raftproof.check_raft(servers=1 + 2 * terms, terms=1 + terms, writes=0, crashes=0, properties=[committed])
+    result = raftproof.check_raft(servers=1 + 2 * terms, terms=1 + terms, writes=0, crashes=0, properties=[committed])
+    assert result.is_positive
 
 
 def core_steps(writes: int) -> None:
@@ -89,7 +90,7 @@ def nested_majorities(servers: int) -> None:
     from raftproof.proving import Deployment, check_deployment, majority_of
 
     groups = [majority_of(*(f"s{number}" for number in range(first, servers, 3))) for first in range(3)]
-    assert check_deployment(Deployment(rule=majority_of(*groups)))
+    assert check_deployment(Deployment(rule=majority_of(*groups))).is_positive
 
 
 if __name__ == "__main__":

@@ -80,7 +80,7 @@ async def sqlite(rows: int) -> None:
 def torture(runs: int) -> None:
     from raftserver.torture.state_machine import torture_machine
 
-    assert runs == 0 or torture_machine(JobQueue, ["wash", "cook", None])
+    assert runs == 0 or torture_machine(JobQueue, ["wash", "cook", None]).is_positive
 
 
 if __name__ == "__main__":
