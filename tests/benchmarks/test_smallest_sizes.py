@@ -60,17 +60,20 @@ def named_benchmarks() -> list[str]:
     """Return the benchmarks that the pages name, as in `benchmarks.terms` or `benchmarks/yardstick/`."""
     pages = [*ROOT.glob("*.md"), *ROOT.glob("*/README.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/**/*.md")]
     text = "\n".join(page.read_text(encoding="utf-8") for page in pages)
-    return sorted(set(re.findall(r"\bbenchmarks[./](\w+)\b(?!\.toml|\.md)", text)))
+    return sorted(set(re.findall(r"(?<!tests/)\bbenchmarks[./](\w+)\b(?!\.toml|\.md)", text)))
+
+
+def test_each_named_benchmark_has_a_smallest_size() -> None:
+    assert set(named_benchmarks()) - SMALLEST_ARGUMENTS.keys() == set()
 
 
 @pytest.mark.slow
 @pytest.mark.external
 @pytest.mark.parametrize(
     ("name", "arguments"),
-    [(name, arguments) for name in named_benchmarks() for arguments in SMALLEST_ARGUMENTS.get(name, [None])],
+    [(name, arguments) for name in named_benchmarks() for arguments in SMALLEST_ARGUMENTS.get(name, [])],
 )
-def test_a_named_benchmark_runs_in_its_smallest_size(name: str, arguments: str | None, tmp_path: Path) -> None:
-    assert arguments is not None, f"a page names benchmarks.{name}: add its arguments to SMALLEST_ARGUMENTS"
+def test_a_named_benchmark_runs_in_its_smallest_size(name: str, arguments: str, tmp_path: Path) -> None:
     for program, benchmarks in PROGRAMS.items():
         if name in benchmarks and shutil.which(program) is None:
             missing(f"{program} is not installed")
