@@ -162,7 +162,7 @@ class RevisionHints:
             return None
         if new and (listing := record_spans.absence(key, revision, span.first - 1 if span else math.inf)):
             return (HARMFUL, -listing.revision) if listing.revision > revision and self._can_undo(key, None) else None
-        # Once the write that a new span needs has happened, nothing is left to repair an overwrite.
+        # If the key already has the record of a new span, an overwrite needs a second write of that record.
         awaits_write = span and span.is_new and not are_compatible(span.record, PartialRecord.of(old) if old else None)
         if span and not (awaits_write or span.is_own_write or fits):
             return (HARMFUL, -span.first) if self._can_undo(key, span.record) else None
