@@ -32,7 +32,9 @@ def measured(command: str, page: str) -> str:
     if not tables:
         sys.exit(f"benchmarks.{command} has printed no table")
     setting = f"version {__version__}, on {machine()}."
-    difference = "" if setting in " ".join(page.partition("\n## ")[0].split()) else f", {setting}"
+    introduction, _, _ = page.partition("\n## ")
+    is_stated = setting in " ".join(introduction.split())  # the sentence may be wrapped
+    difference = "" if is_stated else f", {setting}"
     return "\n".join(["", *tables, f"`python -m benchmarks.{command}`{difference}\n", ""])
 
 
