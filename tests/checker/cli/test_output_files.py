@@ -127,5 +127,6 @@ def test_an_option_is_not_taken_for_the_name_of_a_file(following: str, capsys: p
 
 @pytest.mark.usefixtures("inputs")
 def test_a_file_may_be_named_like_an_option_after_an_equals_sign() -> None:
-    assert main(["judge", "history", "run", "--json=--verbose"]) != 2
-    assert Path("--verbose").exists()
+    code = main(["judge", "history", "run", "--json=report.json"])
+    assert main(["judge", "history", "run", "--json=--verbose"]) == code != 2
+    assert json.loads(Path("--verbose").read_bytes())["verdict"] in ("accept", "reject")
