@@ -11,6 +11,7 @@ from typing import Any
 
 from raftproof.cli.options import OUTPUT
 from raftproof.common.errors import RaftproofError, UsageError
+from raftproof.common.files import is_special_file
 from raftproof.common.saved_files import FileKind, identify_file
 
 OTHER_OUTPUTS = {"--html": None, "--write-baseline": "--baseline", "--write-certificate": "--certificate"}
@@ -34,7 +35,7 @@ def require_separate_outputs(parameters: Iterable[Any], values: Mapping[str, Any
         value = values.get(parameter.name)
         is_in_output_group = getattr(parameter, "rich_help_panel", None) == OUTPUT.title
         if option in OTHER_OUTPUTS or (is_in_output_group and parameter.metavar == "FILE"):
-            if value and not (option == "--json" and value == "-") and not is_device(value):
+            if value and not (option == "--json" and value == "-") and not is_special_file(Path(value)):
                 outputs[option] = Path(value)
         elif not is_in_output_group:
             items = value if isinstance(value, list | tuple) else [value]
@@ -76,11 +77,6 @@ def is_same_file(name: str | int | Path, file: Path) -> bool:
         return os.path.samestat(os.stat(name), os.stat(file))
     except OSError:
         return False
-
-
-def is_device(name: str | Path) -> bool:
-    """Return whether a name stands for something like /dev/null or a pipe, where nothing can be replaced."""
-    return os.path.exists(name) and not os.path.isfile(name)
 
 
 def is_earlier_output(file: Path) -> bool:

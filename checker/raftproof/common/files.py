@@ -1,8 +1,11 @@
 """Read and write files that the user names, with one-line errors."""
 
+import errno
 import os
+import stat
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile, mkdtemp
 from typing import IO
@@ -12,6 +15,9 @@ from raftproof.common.errors import UsageError
 MIB = 2**20
 
 MAX_FILE_BYTES = 64 * MIB
+
+MAX_SYMBOLIC_LINKS = 40
+"""How many links Linux follows in one name before it reports a loop."""
 
 
 @contextmanager
@@ -51,13 +57,90 @@ def open_without_waiting(path: str, flags: int) -> int:
     return descriptor
 
 
-def write_file(path: Path, text: str) -> None:
-    """Write a text file and create its directories. Raises UsageError if that fails."""
-    try:
+def write_file(path: Path, content: str | bytes) -> None:
+    """Write a whole file with `replacing`, and create its directories. Raises UsageError if that fails."""
+    with reporting_write_errors(path):
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text, encoding="utf-8", errors="replace")
-    except OSError as error:
-        raise UsageError(f"cannot write {path}: {error.strerror}") from error
+        with replacing(path) as file:
+            file.write(content.encode(errors="replace") if isinstance(content, str) else content)
+
+
+@contextmanager
+def replacing(path: Path) -> Iterator[IO[bytes]]:
+    """Open a file for content that replaces the old content atomically, if the block ends without an exception.
+
+    The file keeps its permissions, and a symbolic link keeps pointing to it. A device, a pipe or an open descriptor
+    such as /dev/stdout cannot be replaced, and is written directly.
+
+    Raises:
+        OSError: The file cannot be written. It is then unchanged.
+    """
+    descriptor = descriptor_named_by(path)
+    if descriptor is not None or is_special_file(path):
+        with open(path if descriptor is None else os.dup(descriptor), "wb") as stream:
+            yield stream
+        return
+    target = Path(os.path.realpath(path))
+    with draft_of(target) as draft:
+        with draft:
+            yield draft
+            draft.flush()
+            os.fsync(draft.fileno())  # or a power failure could leave the name with an empty file
+        os.replace(draft.name, target)
+
+
+@contextmanager
+def draft_of(target: Path) -> Iterator[IO[bytes]]:
+    """Create a file that can take the place of `target`, which need not exist. Remove it unless the block moves it."""
+    try:
+        old = target.stat()
+        target.open("ab").close()  # renaming alone would also replace a write-protected file
+    except FileNotFoundError:
+        old = None
+    if os.path.ismount(target):
+        raise OSError(errno.EBUSY, "a mounted file cannot be replaced safely; mount its directory instead")
+    path = target.with_name(f".raftproof-{os.urandom(8).hex()}.tmp")
+    try:
+        # Nobody may open the draft of a private file before the draft has that file's permissions.
+        with open(path, "xb", opener=partial(os.open, mode=0o600 if old else 0o666)) as draft:
+            if old:
+                copy_permissions(old, path)
+            yield draft
+    except PermissionError as error:
+        if old and error.filename == str(path):
+            raise PermissionError(error.errno, f"no permission to replace a file in {path.parent}") from error
+        raise
+    finally:
+        with suppress(OSError):
+            path.unlink()
+
+
+def copy_permissions(old: os.stat_result, path: Path) -> None:
+    if hasattr(os, "chown"):
+        with suppress(OSError):  # a user may choose among their own groups, but only root may choose the owner
+            os.chown(path, -1, old.st_gid)
+            os.chown(path, old.st_uid, -1)
+    with suppress(PermissionError):  # a file system without modes, such as FAT
+        path.chmod(stat.S_IMODE(old.st_mode))
+
+
+def descriptor_named_by(path: Path) -> int | None:
+    """Return the number of the descriptor that a name such as /dev/stdout or /dev/fd/3 stands for, if any.
+
+    If the shell has redirected it to a file, replacing that file would lose all other output to the descriptor.
+    """
+    for _ in range(MAX_SYMBOLIC_LINKS):
+        if path.name.isdecimal() and os.path.realpath(path.parent) == os.path.realpath("/dev/fd"):
+            return int(path.name) if path.exists() else None
+        if not path.is_symlink():
+            break
+        path = path.parent / path.readlink()
+    return None
+
+
+def is_special_file(path: Path) -> bool:
+    """Return whether a name stands for something like /dev/null or a pipe, where nothing can be replaced."""
+    return path.exists() and not path.is_file() and not path.is_dir()
 
 
 def require_writable(*targets: str | Path | None) -> None:
@@ -66,20 +149,25 @@ def require_writable(*targets: str | Path | None) -> None:
     Called before a long run, so that its result is not lost.
     """
     for path in (Path(target) for target in targets if target not in (None, "-")):
-        try:
-            try_writing(path)
-        except OSError as error:
-            raise UsageError(f"cannot write {path}: {error.strerror}") from error
+        with reporting_write_errors(path):
+            if descriptor_named_by(path) is None and not is_special_file(path):  # opening a pipe would end its reader
+                try_replacing(Path(os.path.realpath(path)))
 
 
-def try_writing(path: Path) -> None:
+def try_replacing(target: Path) -> None:
+    with suppress(FileNotFoundError):
+        target.stat()  # unlike `exists`, it reports a name that is too long
+    first_to_create = next(path for path in (target, *target.parents) if path.parent.exists())
+    with draft_of(first_to_create):
+        pass
+
+
+@contextmanager
+def reporting_write_errors(path: Path) -> Iterator[None]:
     try:
-        path.stat()  # unlike `exists`, it reports a name that is too long
-    except FileNotFoundError:
-        directory = next(parent for parent in path.parents if parent.exists())
-        TemporaryFile(dir=directory).close()
-    if path.is_file() or path.is_dir():  # do not open a pipe: its reader would see the end of the file
-        path.open("a", encoding="utf-8").close()
+        yield
+    except OSError as error:
+        raise UsageError(f"cannot write {path}: {error.strerror}") from error
 
 
 def require_directory(directory: Path | None, option: str) -> None:

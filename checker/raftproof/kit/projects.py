@@ -6,6 +6,7 @@ from string import Template
 from typing import NamedTuple
 
 from raftproof.common.errors import UsageError
+from raftproof.common.files import write_file
 from raftproof.common.version import __version__
 from raftproof.common.wording import listed
 
@@ -137,8 +138,7 @@ def write_project(language: str, directory: Path, style: str = "steps") -> None:
     if directory.exists() and (not directory.is_dir() or any(path.name != ".git" for path in directory.iterdir())):
         raise UsageError(f"cannot write a project to {directory}: expected a new or empty directory")
     for name, text in render_project(language, style).items():
-        (directory / name).parent.mkdir(parents=True, exist_ok=True)
-        (directory / name).write_text(text, encoding="utf-8")
+        write_file(directory / name, text)
 
 
 def render_project(name: str, style: str = "steps") -> dict[Path, str]:

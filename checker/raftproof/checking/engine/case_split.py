@@ -7,7 +7,6 @@ docs/guides/large.md.
 
 import hashlib
 import math
-import os
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -21,7 +20,7 @@ import msgspec
 from raftproof.checking.engine.result import Counterexample, PropertyResult, ResultData
 from raftproof.checking.engine.runner import NO_TRANSITION
 from raftproof.common.capacity import WORKER_BYTES
-from raftproof.common.files import MIB
+from raftproof.common.files import MIB, replacing
 from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits
 from raftproof.common.tasks import Tasks, WorkerLostError
 from raftproof.common.wording import counted_states
@@ -126,10 +125,8 @@ class Checkpoint:
         try:
             for name in list(self._unsaved):
                 encoded = msgspec.msgpack.encode(self._unsaved[name])
-                with (self._directory / name).open("wb") as file:
+                with replacing(self._directory / name) as file:
                     file.write(checksum(name, encoded) + encoded)
-                    file.flush()
-                    os.fsync(file.fileno())
                 del self._unsaved[name]
         except OSError as error:
             self._warn(

@@ -12,7 +12,6 @@ from typing import Annotated
 import msgspec
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.common.errors import UsageError
 from raftproof.common.files import write_file
 from raftproof.common.randomness import Rng
 from raftproof.common.saved_files import FileKind, read_saved
@@ -185,10 +184,5 @@ def read_corpus(path: Path) -> SavedCorpus:
 
 
 def write_corpus(saved: SavedCorpus, path: Path) -> None:
-    """Write a corpus file atomically, so that killing the process cannot destroy the old one. Raises UsageError."""
-    unfinished = path.with_name(f"{path.name}.new")
-    write_file(unfinished, msgspec.json.encode(saved).decode() + "\n")
-    try:
-        unfinished.replace(path)
-    except OSError as error:
-        raise UsageError(f"cannot write {path}: {error.strerror}") from error
+    """Write a corpus file. Raises UsageError if that fails."""
+    write_file(path, msgspec.json.encode(saved) + b"\n")
