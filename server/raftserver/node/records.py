@@ -46,8 +46,11 @@ class Batch[Command](NodeRecord, frozen=True):
 
 
 LEADER_SETS_WINDOW = -1
-"""A key of `request_ids` that is no command's position, and says that the sender lets the leader change the `window`.
-Version 0.3.0 ignores this key, but would stop at a new field, and would not recognize a changed batch as its own."""
+"""A key of `request_ids` that is no command's position. A leader of version 0.4.0 sets the `window` only in batches
+that contain this key."""
+
+KEEP_ALL = 2**62
+"""A `window` with which no request id is forgotten."""
 
 
 class BatchWithIds[Command](Batch[Command], frozen=True, tag="Batch"):
@@ -181,7 +184,6 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
             compared only if it equals the receiver's.
         checksums: The sender's checksums that the receiver does not have yet.
         is_diverged: Whether a majority has outvoted the sender.
-        is_disputed: Whether the sender has any `disputes`. Only version 0.3.0 reads this flag.
         is_overloaded: Whether the sender accepts no new entries, so that it should not lead.
         is_copy: Whether the sender's state comes from a peer's snapshot that no majority has confirmed yet.
         term: The sender's current term.
@@ -191,13 +193,13 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
         learner_rate: If the sender leads and a future voter lags, the bytes and the entries that this learner receives
             per second. The receiver throttles its writes accordingly.
         request_timeout: The sender's `Timing.request_timeout`, from which follows how long request ids must be kept.
+        is_disputed: Unused. Version 0.4.0 refuses a report that lacks this field, so it can go in the next release.
     """
 
     replica: tuple[int, int]
     version: str
     checksums: list[Checksum]
     is_diverged: bool
-    is_disputed: bool
     is_overloaded: bool
     is_copy: bool
     term: int
@@ -206,6 +208,7 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
     seen_peers: frozenset[int] = frozenset()
     learner_rate: tuple[float, float] | None = None
     request_timeout: float = 0.0
+    is_disputed: bool = False
 
 
 decode_comparison_point = decoder(ComparisonPoint, "invalid comparison point")

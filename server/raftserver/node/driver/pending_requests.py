@@ -14,7 +14,7 @@ from raftimpl.message_filter import ReadIds
 from raftserver.common.codec import ENCODER
 from raftserver.node.errors import AlreadyAppliedError, OutcomeUnknownError, Reason, RequestRefusedError, ReusedIdError
 from raftserver.node.limits import Limits, Timing
-from raftserver.node.records import LEADER_SETS_WINDOW, BatchWithIds
+from raftserver.node.records import KEEP_ALL, LEADER_SETS_WINDOW, BatchWithIds
 from raftserver.node.replica import MAX_INCARNATION_INCREASE, Applied, BatchNumber
 from raftserver.node.request_ids import AppliedRequests
 
@@ -150,7 +150,7 @@ class PendingWrites:
             self._is_held = held > 0
             return None
         self._last_batch_at = self._loop.time()
-        return self._add_batch(writes, kept_ids)
+        return self._add_batch(writes)
 
     def _fill_batch(self, writes: list[ClientWrite], take: Callable[[ClientWrite], bool], start: int) -> int:
         """Move admitted writes from position `start` of the queue to `writes`. Return how many were held instead."""
@@ -172,16 +172,15 @@ class PendingWrites:
         self._queued.rotate(start)
         return len(held)
 
-    def _add_batch(self, writes: list[ClientWrite], kept_ids: int = 0) -> bytes:
+    def _add_batch(self, writes: list[ClientWrite]) -> bytes:
         self._sequence += 1
         commands = tuple(write.command for write in writes)
         ids = {position: write.request_id for position, write in enumerate(writes) if write.request_id is not None}
-        window = max(self._limits.request_ids, kept_ids + len(ids))  # a leader of version 0.3.0 keeps this estimate
         if ids:
             ids[LEADER_SETS_WINDOW] = ""
-        batch = BatchWithIds(self.origin, self._incarnation, self._sequence, commands, ids, window)
+        batch = BatchWithIds(self.origin, self._incarnation, self._sequence, commands, ids, KEEP_ALL)
         content = ENCODER.encode(batch.as_sent())
-        fixed_start = content.removesuffix(ENCODER.encode(window)) if ids else content
+        fixed_start = content.removesuffix(ENCODER.encode(KEEP_ALL)) if ids else content
         self.proposed.append(ProposedBatch(self._sequence, tuple(writes), content, fixed_start, batch.id_count, []))
         self._proposed_count += len(writes)
         return content

@@ -200,7 +200,6 @@ class ReplicaComparison:
             version=self._report_version,
             checksums=new_checksums if peer in self._informed else self._tally.checksums_of(self._me),
             is_diverged=self.diverged.is_set(),
-            is_disputed=bool(self._disk.disputes),
             is_overloaded=self._applier.is_overloaded,
             is_copy=self._disk.is_copy,
             term=state.current_term,

@@ -8,9 +8,6 @@ table can exceed its limit by those batches.
 The window is large enough for the ids that the leader has applied within the last five request timeouts, and for those
 that it has yet to apply. After a restart or a snapshot, a node does not know the ages of its ids, so they all count as
 young again.
-
-Version 0.3.0 applies windows in the same way, so its replicas stay equal during an upgrade. Its nodes neither raise the
-window nor compare commands, so both guarantees begin when the last node is upgraded.
 """
 
 from collections import deque
@@ -23,15 +20,13 @@ from raftimpl.core import types as core
 from raftserver.common.codec import ENCODER
 from raftserver.node.driver.applier import Applier
 from raftserver.node.limits import Limits, Timing
-from raftserver.node.records import LEADER_SETS_WINDOW, decode_envelope_with_ids
+from raftserver.node.records import KEEP_ALL, decode_envelope_with_ids
 
 RETENTION_REQUEST_TIMEOUTS = 5
 """For how many request timeouts an id is young. A client learns of an unknown outcome only after the first one."""
 
 MAX_FORGOTTEN_IDS = 10_000
 """About how many ids one batch may forget. Forgetting millions at the end of a burst would block every node."""
-
-KEEP_ALL = 2**62
 
 
 class RequestWindow:
@@ -70,7 +65,7 @@ class RequestWindow:
             batch = decode_envelope_with_ids(content)
         except core.MalformedInputError:  # another kind of record
             return content
-        if LEADER_SETS_WINDOW not in batch.request_ids:
+        if not batch.request_ids:
             return content
         replica = self._applier.replica
         if replica.applied_index < state.log.first_index - 1:  # a snapshot with any number of ids is being installed

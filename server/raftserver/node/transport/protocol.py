@@ -113,9 +113,6 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
     means that its removal is committed. A joining server receives the member list and its own number. `proof` answers
     the handshake's `challenge`. After `expires_in_s`, the receiver ends the connection, because a certificate of the
     connecting server has expired.
-
-    Only version 0.3.0 reads `accepts_reports` and `accepts_questions`. Without them, it sends no `ReplicaReport` or
-    `Question`, so they must be set for as long as rolling upgrades from that version are supported.
     """
 
     refusal: str = ""
@@ -123,9 +120,7 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
     admission: Members | None = None
     is_removed: bool = False
     proof: bytes | None = None
-    accepts_reports: bool = False
     expires_in_s: float = inf
-    accepts_questions: bool = False
 
 
 class IncarnationProof(NamedTuple):

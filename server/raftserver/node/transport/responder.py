@@ -122,7 +122,7 @@ class HandshakeResponder:
         sender = with_certified_urls(self._expected_sender(handshake, has_met), certificate)
         if handshake.question is None:  # the answers to questions are not secret
             await self._admit(sender, handshake)
-        return protocol.HandshakeAnswer(accepts_reports=True, accepts_questions=True)
+        return protocol.HandshakeAnswer()
 
     def _require_possible_peer(self, handshake: protocol.Handshake) -> None:
         """Raise PeerError if a sender that knows none of our incarnation ids evidently belongs to another cluster."""

@@ -4,32 +4,32 @@ from unittest.mock import Mock
 
 from raftimpl.core.types import ClientRequest, Entry, Log, Role, Snapshot
 from raftserver.common.codec import ENCODER
-from raftserver.node.driver.request_window import KEEP_ALL, RequestWindow
+from raftserver.node.driver.request_window import RequestWindow
 from raftserver.node.limits import Limits, Timing
-from raftserver.node.records import LEADER_SETS_WINDOW, BatchWithIds, decode_envelope_with_ids
+from raftserver.node.records import KEEP_ALL, LEADER_SETS_WINDOW, BatchWithIds, decode_envelope_with_ids
 from raftserver.node.replica import Replica, from_snapshot
 from tests.server.node.simulated import Items
 
 
-def batch_of(ids: str, is_adjustable: bool = True) -> bytes:
-    marker = {LEADER_SETS_WINDOW: ""} if is_adjustable else {}
-    return ENCODER.encode(BatchWithIds(0, 1, 1, tuple(ids), dict(enumerate(ids)) | marker, window=100))
+def batch_of(ids: str) -> bytes:
+    request_ids = dict(enumerate(ids)) | {LEADER_SETS_WINDOW: ""}
+    return ENCODER.encode(BatchWithIds(0, 1, 1, tuple(ids), request_ids, window=100))
 
 
 def window_of(replica: Replica) -> RequestWindow:
     return RequestWindow(Mock(replica=replica), Timing(), Limits(request_ids=1))
 
 
-def chosen(window: RequestWindow, log: Log, term: int = 1, is_adjustable: bool = True) -> int:
+def chosen(window: RequestWindow, log: Log, term: int = 1) -> int:
     """Return the window with which a leader appends one more id."""
     leader = Mock(role=Role.LEADER, current_term=term, log=log)
-    return decode_envelope_with_ids(window.adjusted(ClientRequest(batch_of("z", is_adjustable)), leader).command).window
+    return decode_envelope_with_ids(window.adjusted(ClientRequest(batch_of("z")), leader).command).window
 
 
 def test_unapplied_entries_are_counted_again_in_each_term() -> None:
     window = window_of(Replica(Items))
     assert chosen(window, Log((Entry(1), Entry(1, batch_of("a"))))) == 2
-    assert chosen(window, Log((Entry(1), Entry(2, batch_of("abc", is_adjustable=False)))), term=3) == 4
+    assert chosen(window, Log((Entry(1), Entry(2, batch_of("abc")))), term=3) == 4
 
 
 def test_the_ids_in_a_snapshot_are_young_for_five_request_timeouts() -> None:
@@ -45,7 +45,3 @@ def test_the_ids_in_a_snapshot_are_young_for_five_request_timeouts() -> None:
 
 def test_nothing_is_forgotten_while_a_snapshot_waits_for_the_machine() -> None:
     assert chosen(window_of(Replica(Items)), Log(snapshot=Snapshot(1, 1))) == KEEP_ALL
-
-
-def test_a_batch_stays_as_it_is_if_its_sender_would_not_recognize_a_changed_one() -> None:
-    assert chosen(window_of(Replica(Items)), Log(), is_adjustable=False) == 100

@@ -339,7 +339,7 @@ async def test_an_answer_tells_the_previous_release_to_send_reports_and_question
     async with pair() as (first, _):
         question = Handshake(VERSION, CLUSTER, 0, 1, (1,), question=7)
         answer = await ask(first.dialer.peers[1].peer_urls[0], question, tls=None)
-        assert answer == HandshakeAnswer(accepts_reports=True, accepts_questions=True)
+        assert answer == HandshakeAnswer()
 
 
 REFUSED: list[tuple[Handshake, str]] = [

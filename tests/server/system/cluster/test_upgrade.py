@@ -28,8 +28,8 @@ from tests.server.system.cluster.processes import MAX_WAIT_S, GatewayError, Runn
 from tests.server.system.library.programs import PATIENT, Process, answer, starting
 from tests.support.sizes import sized
 
-PREVIOUS_RELEASE = "ebf8ebb2"
-"""Version 0.3.0, from which a cluster can upgrade node by node. It kept a fixed number of request ids."""
+PREVIOUS_RELEASE = "c58aaeb4"
+"""Version 0.4.0, from which a cluster can upgrade node by node. It applied a retry again if it had forgotten the id."""
 
 COMPARISON_S = 3
 """How long each mix of versions takes writes. Nodes compare their checksums about once per second."""
