@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 
 from raftproof.common.capacity import used_memory
 from raftproof.common.errors import UsageError
+from raftproof.common.interrupts import was_interrupted
 
 PROGRESS_SECONDS = 0.25
 """The shortest time between two reports of progress."""
@@ -150,7 +151,7 @@ SEARCH_CLOCK = SearchClock()
 
 
 class Budget:
-    """The limits of one search. The search calls it regularly; it checks time and memory, and reports progress.
+    """The limits of one search. The search calls it regularly; it checks time, memory and Ctrl-C, and reports progress.
 
     It has two clocks. `seconds` is the time that the user has waited. `max_seconds` counts on `SEARCH_CLOCK`.
     """
@@ -210,6 +211,8 @@ class Budget:
                     activity=self.activity,
                 )
             )
+        if was_interrupted():
+            return INTERRUPTED
         if limits.max_states is not None and states > limits.max_states:
             return Limit.at(LimitKind.STATES, limits.max_states)
         if limits.max_seconds is not None and self._counted_seconds() >= limits.max_seconds:
@@ -225,7 +228,9 @@ class Budget:
             raise LimitError(limit)
 
     def require_time_left(self) -> None:
-        """Raise LimitError if the time is used up. This is for work that adds no states."""
+        """Raise LimitError if the time is used up, or after Ctrl-C. This is for work that adds no states."""
+        if was_interrupted():
+            raise LimitError(INTERRUPTED)
         most = self.limits.max_seconds
         if most is not None and self._counted_seconds() >= most:
             raise LimitError(Limit.at(LimitKind.TIME, most))

@@ -15,6 +15,7 @@ from itertools import islice
 from typing import Any
 
 from raftproof.common.capacity import workers_within
+from raftproof.common.interrupts import raise_if_interrupted
 from raftproof.common.worker_process import (
     TaskOutcome,
 )
@@ -31,6 +32,13 @@ POLL_SECONDS = 1
 
 class WorkerLostError(ChildProcessError):
     """The worker of a task died in every attempt."""
+
+
+def until_interrupted[T](items: Iterable[T]) -> Iterator[T]:
+    """Yield the items, but raise KeyboardInterrupt instead if an earlier task or the caller has caught Ctrl-C."""
+    for item in items:
+        raise_if_interrupted()
+        yield item
 
 
 class Tasks:
@@ -58,7 +66,7 @@ class Tasks:
 
         With `in_new_process`, each task gets a process in which no other task has run.
         """
-        return map(function, items)
+        return map(function, until_interrupted(items))
 
     def completed[T, R](
         self,
@@ -73,7 +81,7 @@ class Tasks:
         After the last result, workers that may be reused stay for the next call. `while_waiting` is called after each
         second in which other processes have delivered no result. Raises WorkerStartError.
         """
-        return ((item, function(item)) for item in items)
+        return ((item, function(item)) for item in until_interrupted(items))
 
 
 class RemoteTasks(Tasks):
@@ -87,7 +95,7 @@ class RemoteTasks(Tasks):
         raise NotImplementedError
 
     def map[T, R](self, function: Callable[[T], R], items: Iterable[T], in_new_process: bool = False) -> Iterator[R]:
-        futures = (self._submit(function, item, in_new_process) for item in items)
+        futures = (self._submit(function, item, in_new_process) for item in until_interrupted(items))
         try:
             waiting = deque(islice(futures, TASKS_AHEAD * self.width))
             while waiting:
@@ -104,7 +112,7 @@ class RemoteTasks(Tasks):
         in_new_process: bool = True,
         while_waiting: Callable[[], None] | None = None,
     ) -> Iterator[tuple[T, R | None]]:
-        futures = ((self._submit(function, item, in_new_process), item) for item in items)
+        futures = ((self._submit(function, item, in_new_process), item) for item in until_interrupted(items))
         running: dict[Future[TaskOutcome], T] = {}
         try:
             while True:

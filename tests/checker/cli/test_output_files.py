@@ -118,7 +118,10 @@ def test_html_leads_to_the_option_that_writes_a_page(command: str, option: str, 
 
 
 @pytest.mark.usefixtures("inputs")
-@pytest.mark.parametrize("following", ["--verbose", "--junit=report.xml", "-h"])
+@pytest.mark.parametrize(
+    "following",
+    ["--verbose", "--junit=report.xml", "-h", "--verbos", "--junt=x", "-verbose", "-x", "--", "\N{EM DASH}verbose"],
+)
 def test_an_option_is_not_taken_for_the_name_of_a_file(following: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["judge", "history", "run", "--json", following]) == 2
     assert f"option '--json' requires an argument, but the option '{following}' follows it" in capsys.readouterr().err

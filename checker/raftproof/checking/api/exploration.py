@@ -8,6 +8,7 @@ from raftproof.checking.engine.modes import Mode
 from raftproof.checking.engine.result import ResultData
 from raftproof.checking.engine.runner import run_check
 from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.interrupts import remembering_ctrl_c
 from raftproof.common.resource_limits import (
     SearchProgress,
 )
@@ -32,6 +33,7 @@ class Result(ResultData):
 
 
 @checks_arguments
+@remembering_ctrl_c()
 def check(
     system: System,
     properties: Property | Iterable[Property],

@@ -12,6 +12,7 @@ from raftproof.checking.raft.stages.pipeline import Resources, run_levels
 from raftproof.checking.raft.stages.raft_check import new_check
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import unknown_name
+from raftproof.common.interrupts import remembering_ctrl_c
 from raftproof.common.resource_limits import (
     SearchLimits,
 )
@@ -24,6 +25,7 @@ class RaftResult(RaftResultData, Result):
 
 
 @checks_arguments
+@remembering_ctrl_c()
 def check_raft(
     bounds: Bounds | None = None,
     rules: type[Raft] = Raft,

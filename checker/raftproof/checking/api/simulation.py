@@ -7,6 +7,7 @@ from typing import Any
 from raftproof.checking.engine.simulation.scheduler import Faults
 from raftproof.checking.engine.simulation.walks import Measure, Record, SimulationData, run_simulation
 from raftproof.common.argument_checks import checks_arguments
+from raftproof.common.interrupts import remembering_ctrl_c
 from raftproof.common.resource_limits import SearchProgress
 from raftproof.model import Property, System, Value
 
@@ -33,6 +34,7 @@ class Simulation(SimulationData):
 
 
 @checks_arguments
+@remembering_ctrl_c()
 def simulate(
     system: System,
     properties: Sequence[Property],

@@ -19,6 +19,8 @@ from typing import Any
 
 import z3
 
+from raftproof.common.interrupts import HANDLER, is_main_thread
+
 RETRY_SECONDS = 0.05
 
 CLEAN_UP_SECONDS = 1.0
@@ -64,8 +66,7 @@ class InterruptWatcher:
 @contextmanager
 def interruptible_z3() -> Iterator[None]:
     """Raise KeyboardInterrupt promptly after Ctrl-C, even if the block is inside Z3."""
-    is_main_thread = threading.current_thread() is threading.main_thread()
-    if not is_main_thread or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
+    if not is_main_thread() or signal.getsignal(signal.SIGINT) not in (signal.default_int_handler, HANDLER):
         yield
         return
     watcher = InterruptWatcher()

@@ -7,7 +7,7 @@ from functools import partial
 from itertools import zip_longest
 from typing import cast
 
-from raftproof.common.tasks import Tasks
+from raftproof.common.tasks import Tasks, until_interrupted
 from raftproof.judging.campaign.interfaces import InterruptedBatch, Named, Search, Status, Subject, Tally
 from raftproof.judging.campaign.limits import (
     FAIL_FAST,
@@ -119,7 +119,7 @@ class Campaign[B: Named, R]:
         if subject.in_worker and len(batches) > 1 and (tasks.width > 1 or not tasks.shares_memory):
             yield from self._completed_in_workers(subject.in_worker, batches)
             return
-        for position, batch in enumerate(batches):
+        for position, batch in enumerate(until_interrupted(batches)):
             try:
                 own_result = subject.execute(batch, partial(self._show_busy, batch))
             except InterruptedBatch as interruption:

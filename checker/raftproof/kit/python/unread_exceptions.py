@@ -7,6 +7,7 @@ depends on the garbage collector, so the same schedule could fail in a different
 import asyncio
 import gc
 import weakref
+from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import ModuleType
@@ -19,7 +20,8 @@ ErrorContext = dict[str, Any]
 class UnreadExceptions:
     """Keeps failed futures alive, so that they can be garbage-collected only at a known point, in `take_lost`."""
 
-    _may_be_collecting: ClassVar[bool] = True
+    _phases: ClassVar[OrderedDict[str, None]] = OrderedDict(stop=None, start=None)
+    """The last key is the garbage collector's latest phase. While nobody observes it, the collector may be at work."""
 
     def __init__(self) -> None:
         self._futures: list[asyncio.Future[Any]] = []
@@ -30,17 +32,16 @@ class UnreadExceptions:
     @contextmanager
     def observing_collector(cls) -> Iterator[None]:
         """During a block, distinguish the garbage collector's work from that of reference counting."""
-
-        def note_collection(phase: str, _statistics: object) -> None:
-            cls._may_be_collecting = phase == "start"
-
+        # A callback written in Python would swallow a Ctrl-C that arrives during a collection. The collector passes its
+        # phase and a dictionary of statistics, which counts as `last=True`.
+        note_collection: Any = cls._phases.move_to_end
         gc.callbacks.append(note_collection)
-        cls._may_be_collecting = False
+        note_collection("stop")
         try:
             yield
         finally:
             gc.callbacks.remove(note_collection)
-            cls._may_be_collecting = True
+            note_collection("start")
 
     def watch(self, ended: asyncio.Future[Any]) -> None:
         if is_unread(ended):
@@ -50,7 +51,7 @@ class UnreadExceptions:
         """Record the "exception was never retrieved" report that asyncio makes when it destroys a failed future."""
         if id(context["future"]) in self._released:
             self._released[id(context["future"])] = context
-        elif not self._may_be_collecting:
+        elif next(reversed(self._phases)) == "stop":
             # The loop has not created this future, so only its reference count gives a reproducible moment.
             self._lost.append(context)
 
