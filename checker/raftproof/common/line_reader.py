@@ -12,7 +12,7 @@ import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from copy import copy
-from io import BufferedReader, TextIOWrapper
+from io import BufferedReader, StringIO, TextIOWrapper
 from itertools import tee
 from pathlib import Path
 from typing import IO, Any
@@ -23,11 +23,30 @@ from raftproof.common.files import MAX_FILE_BYTES, reading
 MAX_CHARACTERS = MAX_FILE_BYTES
 """The maximum length of a line, and of a file that is read as a whole, so that no invalid file can fill the memory."""
 
+MAX_EXTRA_BLANK_CHARACTERS = 2**20
+"""By how many characters the blank lines so far may exceed the other lines. No other limit ends an endless stream of
+blank lines, because readers skip them."""
+
 CHARACTERS_PER_POLL = 2**17
 ITEMS_PER_POLL = 2**11
 
-
 GZIP_MAGIC = b"\x1f\x8b"
+
+PACKED_FILES = {
+    GZIP_MAGIC: "the file is compressed twice",
+    rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18": "the file is compressed with zstd",
+    rb"\xfd7zXZ\0": "the file is compressed with xz",
+    rb"\x5d\0\0[^\0]|\x5d\0\0\0[\x01\x02\x04]\xff{8}": "the file is compressed with lzma",
+    rb"BZh[1-9](1AY&SY|\x17rE8P)": "the file is compressed with bzip2",
+    rb"\x04\x22\x4d\x18": "the file is compressed with lz4",
+    rb"PK(\x03\x04|\x05\x06)": "the file is a zip archive",
+    rb"7z\xbc\xaf\x27\x1c": "the file is a 7z archive",
+    rb"Rar!\x1a\x07": "the file is a RAR archive",
+    rb".{257}ustar( {2})?\0": "the file is a tar archive",
+}
+"""Patterns for the first bytes of files that a parser would refuse for a misleading reason."""
+
+SIGNATURE_BYTES = 512
 
 BYTE_ORDER_MARK = "\ufeff"
 
@@ -98,17 +117,6 @@ class Lines:
         """Return the next line that is not blank without consuming it, or "" at the end of the file."""
         return next(iter(self.ahead()), "")
 
-    def text(self) -> str:
-        """Return the rest of the file as one string. Raises FormatError if it is longer than MAX_CHARACTERS."""
-        parts = []
-        size = 0
-        for line in self.with_blank_lines():
-            parts.append(line)
-            size += len(line) + 1
-            if size > MAX_CHARACTERS:
-                raise self.error(f"the file is longer than {MAX_CHARACTERS:,} characters", 0)
-        return "\n".join(parts)
-
     def _checked(self, line: str) -> str:
         line = line.removeprefix(BYTE_ORDER_MARK)  # where files were concatenated, each has brought its own
         if invalid := ESCAPED_BYTE.search(line):
@@ -132,32 +140,45 @@ class Lines:
 
 
 @contextmanager
-def lines_of(name: str, stream: IO[bytes], poll: Poll = without_limits) -> Iterator[Lines]:
-    """Decompress and decode a binary stream, which stays open."""
+def decoded(name: str, stream: IO[bytes]) -> Iterator[TextIOWrapper]:
+    """Decompress and decode a binary stream, which stays open. Its content decides how, because stdin has no name."""
     with ExitStack() as wrappers:
         binary: Any = BufferedReader(stream)
         wrappers.callback(binary.detach)
         with reporting_read_errors(name):
-            if binary.peek(2).startswith(GZIP_MAGIC):  # the content decides, because stdin has no name
+            if binary.peek(2).startswith(GZIP_MAGIC):
                 binary = wrappers.enter_context(gzip.open(binary))
-            encoding = json.detect_encoding(binary.peek(4)[:4])
-        text = TextIOWrapper(binary, encoding, errors="surrogateescape")
+            start = binary.peek(SIGNATURE_BYTES)[:SIGNATURE_BYTES]
+        for signature, problem in PACKED_FILES.items():
+            if re.match(signature, start, re.DOTALL):
+                raise FormatError(name, 0, f"{problem}: expected text, plain or compressed with gzip; unpack it first")
+        text = TextIOWrapper(binary, json.detect_encoding(start[:4]), errors="surrogateescape")
         wrappers.callback(text.detach)
-        yield Lines(name, bounded_lines(name, text, poll), encoding, poll)
+        yield text
 
 
 def bounded_lines(name: str, text: IO[str], poll: Poll) -> Iterator[str]:
     number = 0
     unpolled = 0
+    blank_allowance = MAX_EXTRA_BLANK_CHARACTERS
     with reporting_read_errors(name):
         while line := text.readline(MAX_CHARACTERS + 1):
             number += 1
-            unpolled += len(line)
+            size = len(line)
+            unpolled += size
             if unpolled > CHARACTERS_PER_POLL:
                 unpolled = 0
                 poll()
-                if len(line) > MAX_CHARACTERS:
+                if size > MAX_CHARACTERS:
                     raise FormatError(name, number, f"the line is longer than {MAX_CHARACTERS:,} characters")
+            if line.removeprefix(BYTE_ORDER_MARK).isspace():
+                blank_allowance -= size
+                if blank_allowance < 0:
+                    excess = f"more than {MAX_EXTRA_BLANK_CHARACTERS:,} characters"
+                    raise FormatError(name, number, f"too many blank lines: they exceed the other lines by {excess}")
+                line = sys.intern(line)  # a reader that looks ahead keeps every line
+            else:
+                blank_allowance += size
             yield line
 
 
@@ -182,14 +203,26 @@ def open_lines(name: str, poll: Poll = without_limits) -> Iterator[Lines]:
             raise FormatError("stdin", 0, "cannot be read: it is closed")
         with reporting_read_errors(name):
             stream = sys.stdin.buffer if name == "-" else files.enter_context(Path(name).open("rb", buffering=0))
-        yield files.enter_context(lines_of("stdin" if name == "-" else name, stream, poll))
+        name = "stdin" if name == "-" else name
+        text = files.enter_context(decoded(name, stream))
+        yield Lines(name, bounded_lines(name, text, poll), text.encoding, poll)
 
 
 def read_text(path: Path, tolerates_invalid_bytes: bool = False) -> str:
     """Return the text of a whole file. Raises UsageError if it cannot be opened, and FormatError if it is no text."""
-    with reading(path) as stream, lines_of(str(path), stream) as lines:
-        lines.tolerates_invalid_bytes = tolerates_invalid_bytes
-        return lines.text()
+    with reading(path) as stream:
+        return text_of(str(path), stream, tolerates_invalid_bytes)
+
+
+def text_of(name: str, stream: IO[bytes], tolerates_invalid_bytes: bool = False) -> str:
+    """Return the text of a whole stream. Raises FormatError if it is no text, or longer than MAX_CHARACTERS."""
+    with decoded(name, stream) as text, reporting_read_errors(name):
+        content = text.read(MAX_CHARACTERS + 1)  # at once, because millions of short lines would take a minute
+    if len(content) > MAX_CHARACTERS:
+        raise FormatError(name, 0, f"the file is longer than {MAX_CHARACTERS:,} characters")
+    lines = Lines(name, bounded_lines(name, StringIO(content), without_limits))
+    lines.tolerates_invalid_bytes = tolerates_invalid_bytes
+    return "\n".join(lines.with_blank_lines())
 
 
 Record = Mapping[str, Any]

@@ -1,10 +1,14 @@
 """Every kind of file gives the same result, however people, editors and Windows have saved it."""
 
+import bz2
 import gzip
 import io
 import json
+import lzma
 import re
+import shutil
 import sys
+from compression import zstd
 from pathlib import Path
 
 import pytest
@@ -109,7 +113,7 @@ def test_stdin_is_decoded_and_stays_open(monkeypatch: pytest.MonkeyPatch) -> Non
         ("a\n# café\n".encode("cp1252"), "line 2: invalid UTF-8 in column 6"),
         ("a\n".encode("utf-16") + b"b", "begins as UTF-16-LE, but a later part is cut off or in another encoding"),
         (gzip.compress(b"abc\n" * 9)[:-9], "invalid gzip"),
-        (b"a" * 200_001, "line 1: the line is longer than 200,000 characters"),
+        (b"a" * 200_001, "the file is longer than 200,000 characters"),
         (gzip.compress(b"\n" * 200_001), "the file is longer than 200,000 characters"),
     ],
     ids=range(5),
@@ -119,6 +123,64 @@ def test_a_refusal_names_the_cause(content: bytes, cause: str, tmp_path: Path, m
     (file := tmp_path / "file").write_bytes(content)
     with pytest.raises(FormatError, match=cause):
         read_text(file)
+
+
+def test_an_endless_line_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(line_reader, "MAX_CHARACTERS", 200_000)
+    with open_lines("/dev/zero") as lines, pytest.raises(FormatError, match="line 1: the line is longer than 200,000"):
+        lines.peek()
+
+
+READERS = [judge_history, judge_trace, read_baseline, read_schedule]
+
+
+@pytest.mark.parametrize("read", READERS)
+@pytest.mark.parametrize("blank", ["\n", " \t\r\n", "\ufeff\n", "\u00a0" * 600 + "\n"], ids=range(4))
+def test_a_flood_of_blank_lines_is_refused(read, blank: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(line_reader, "MAX_EXTRA_BLANK_CHARACTERS", 1000)
+    (file := tmp_path / "file").write_bytes(gzip.compress(blank.encode() * 2000))
+    with pytest.raises(FormatError, match="too many blank lines"):
+        read(file)
+
+
+def test_a_long_file_may_have_any_number_of_blank_lines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(line_reader, "MAX_EXTRA_BLANK_CHARACTERS", 1000)
+    (file := tmp_path / "file").write_text("\n" * 1000 + "line\n\n\n" * 1000)
+    with open_lines(str(file)) as lines:
+        assert list(lines) == ["line"] * 1000
+    file.write_text(("line" + "\n" * 500) * 1000)
+    with pytest.raises(FormatError, match="line 1019: too many blank lines"):
+        read_text(file)
+
+
+@pytest.mark.parametrize("read", READERS)
+@pytest.mark.parametrize(
+    ("pack", "cause"),
+    [
+        (zstd.compress, "compressed with zstd"),
+        (lzma.compress, "compressed with xz"),
+        (lambda content: lzma.compress(content, lzma.FORMAT_ALONE, preset=1), "compressed with lzma"),
+        (bz2.compress, "compressed with bzip2"),
+        (lambda content: gzip.compress(gzip.compress(content)), "compressed twice"),
+        ("zip", "a zip archive"),
+        ("tar", "a tar archive"),
+        ("gztar", "a tar archive"),
+    ],
+)
+def test_a_packed_file_is_told_so(read, pack, cause: str, tmp_path: Path) -> None:
+    if callable(pack):
+        (file := tmp_path / "file").write_bytes(pack((RELEASE / "history.jsonl").read_bytes()))
+    else:
+        file = Path(shutil.make_archive(str(tmp_path / "file"), pack, RELEASE, "history.jsonl"))
+    with pytest.raises(FormatError, match=f"the file is {cause}: .* unpack it first"):
+        read(file)
+
+
+@pytest.mark.parametrize("text", ["PK 1", "BZh9 wrote", "x" * 257 + "ustar", "]"], ids=range(4))
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-32-le"])
+def test_text_that_resembles_a_packed_file_is_read(text: str, encoding: str, tmp_path: Path) -> None:
+    (file := tmp_path / "file").write_text(text + "\n", encoding)
+    assert read_text(file) == text
 
 
 STEPS = [json.loads(line) for line in (RELEASE / "trace.jsonl").read_text(encoding="utf-8").splitlines()[:4]]

@@ -10,7 +10,7 @@ from typing import Any
 from raftproof.cli.prove.quorum.inventory import Inventory
 from raftproof.cli.prove.quorum.member_and_node_lists import REGION_LABEL, USAGE, ZONE_LABEL, ClusterDocuments
 from raftproof.common.errors import UsageError
-from raftproof.common.line_reader import open_lines, read_text
+from raftproof.common.line_reader import read_text, text_of
 from raftproof.common.wording import listed, printable
 from raftproof.proving.quorum.deployments import MAX_SERVERS, read_zones, zones_in
 from raftproof.proving.quorum.domain_hierarchy import Zones, read_loss
@@ -56,9 +56,7 @@ def read_input(file: str) -> tuple[str, str]:
         return file, read_text(Path(file), tolerates_invalid_bytes=True)
     if sys.stdin is None or sys.stdin.isatty():
         raise UsageError(f"nothing is piped to standard input. {USAGE}")
-    with open_lines(file) as lines:
-        lines.tolerates_invalid_bytes = True
-        return "standard input", lines.text()
+    return "standard input", text_of("stdin", sys.stdin.buffer, tolerates_invalid_bytes=True)
 
 
 def read_sources(options: Mapping[str, Any]) -> dict[str, Any]:
