@@ -11,6 +11,7 @@ from heapq import heappop, heappush
 from typing import Any, NamedTuple, NoReturn
 from weakref import WeakKeyDictionary, ref
 
+from raftproof.common.event_loops import replacing_running_loop
 from raftproof.kit.python.failures import is_interruption, misuse, user_line
 from raftproof.kit.python.unread_exceptions import ErrorContext, UnreadExceptions
 
@@ -124,17 +125,15 @@ class SteppedLoop(asyncio.BaseEventLoop):
         """Execute a block with this loop as the running one, and then all the callbacks that it has made ready."""
         import time_machine  # an adapter without an event loop needs only msgspec
 
-        outer = asyncio._get_running_loop()
-        asyncio._set_running_loop(self)
         self.callbacks_in_a_row = 0
         self._blocked_s = 0.0
         try:
-            with time_machine.travel(EPOCH_S + self.time(), tick=False):  # for the other clocks, see `loop_patches`
+            # For the other clocks, see `loop_patches`.
+            with replacing_running_loop(self), time_machine.travel(EPOCH_S + self.time(), tick=False):
                 yield
                 self._run_ready()
         finally:
             self.callbacks += 1 + self.callbacks_in_a_row
-            asyncio._set_running_loop(outer)
 
     def _run_ready(self) -> None:
         for _ in range(MAX_CALLBACKS):

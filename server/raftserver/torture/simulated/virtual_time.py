@@ -13,6 +13,7 @@ from itertools import count
 from math import inf
 from typing import Any, cast
 
+from raftproof.server_support.user_tests import replacing_running_loop
 from raftserver.torture.simulated.threads import DeadlockError, ThreadScheduler, VirtualPool
 
 MAX_VIRTUAL_S = 100_000
@@ -85,7 +86,7 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
 
 def run[T](main: Coroutine[Any, Any, T], max_steps: float = inf) -> T:
     """Run a coroutine, and all tasks that it starts, in virtual time. Raises OutOfStepsError and DeadlockError."""
-    with asyncio.Runner(loop_factory=partial(VirtualTimeLoop, max_steps)) as runner:
+    with replacing_running_loop(None), asyncio.Runner(loop_factory=partial(VirtualTimeLoop, max_steps)) as runner:
         try:
             return runner.run(main)
         except OutOfStepsError:
