@@ -1,5 +1,6 @@
 """A counterexample as text for the terminal, and as the source of a Mermaid diagram."""
 
+import re
 from collections.abc import Iterator
 
 from raftproof.checking.engine import Counterexample
@@ -8,7 +9,9 @@ from raftproof.common.wording import counted, printable
 from raftproof.narration.records import COMMITTED_LANE, WHOLE_SERVER, Narration
 from raftproof.narration.terminal_layout import server_lines, step_lines
 
-MERMAID_ENTITIES = str.maketrans({"#": "#35;", ";": "#59;"})
+MERMAID_SYNTAX = re.compile(r"[#;%<&$`@°¶\\]|:(?! )|(?<=wrap):")
+"""Matches what Mermaid would take for an entity, the end of a statement, a comment or directive, HTML, a line break, a
+formula, a setting, a style, or one of its own placeholders for entities."""
 
 
 def counterexample_text(
@@ -73,9 +76,10 @@ def mermaid(found: Counterexample, narration: Narration) -> str:
 
 
 def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]:
-    lanes = [_escaped(name) or "state" for name in narration.lanes]
-    for name in lanes:
-        yield f"participant {name}"
+    # Any other name could be a keyword, contain an arrow, or occur twice, so it serves only as a label.
+    lanes = [name if name in (f"s{lane}", f"p{lane}") else f"lane{lane}" for lane, name in enumerate(narration.lanes)]
+    for lane, name in zip(lanes, narration.lanes, strict=True):
+        yield f"participant {lane}" + ("" if lane == name else f" as {_escaped(name).strip() or 'state'}")
     for number, step in enumerate(narration.steps, 1):
         name = lanes[step.lane]
         if number - 1 == found.loop_start:
@@ -97,4 +101,4 @@ def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]
 
 
 def _escaped(text: str) -> str:
-    return printable(text.replace("\n", " ")).translate(MERMAID_ENTITIES)
+    return MERMAID_SYNTAX.sub(lambda special: f"#{ord(special[0])};", printable(text.replace("\n", " ")))
