@@ -81,7 +81,11 @@ class BoundOptions(BoundFields):
         """Raise UsageError if the user has given an option that does not apply to a user-defined model."""
         refused = self.declarations().keys() - allowed
         self.refuse(refused & {"cases", "checkpoint", "ray"}, "a model file, whose search cannot be split")
-        self.refuse(refused, "a model file, which has its own bounds")
+        self.refuse(refused & {"rules", "mutant"}, "a model file: the option changes Raft, which the model replaces")
+        self.refuse(refused & {"exploration", "list_only"}, "a model file: the built-in suite explores only Raft")
+        self.refuse(refused & {"trace"}, "a model file: the trace format describes only the steps of Raft")
+        self.refuse(refused & {*BOUND_NAMES, "candidates", "cut"}, "a model file, which has its own bounds")
+        self.refuse(refused, "a model file: the option applies only to Raft")
 
 
 BOUND_NAMES = tuple(BoundOptions.declarations())

@@ -28,7 +28,7 @@ from raftproof.common.report.json_text import json_lines
 from raftproof.common.resource_limits import SearchProgress
 from raftproof.common.version import __version__
 from raftproof.common.wording import counted, printable
-from raftproof.common.worker_pool import tasks_on
+from raftproof.common.worker_pool import require_valid_workers, tasks_on
 from raftproof.model.model_loader import ModelFile, blaming, load_model
 
 DEFAULT_TOTAL_STEPS = 50_000
@@ -77,8 +77,8 @@ def simulate(options: SimulateOptions) -> int:
     writes, crashes and similar events it may contain. A violation that needs more than a bound that you set is only
     mentioned in the verdict.
 
-    If you pass a MODEL file, the walks explore that model instead of Raft. Random walks do not check liveness or
-    deadlock.
+    If you pass a MODEL file, the walks explore that model instead of Raft, on one core. Random walks do not check
+    liveness or deadlock.
 
     Exit codes:
       0  no violation was found, which proves nothing
@@ -99,7 +99,9 @@ def simulate(options: SimulateOptions) -> int:
     require_writable(options.json, options.trace)
     require_directory(options.save, "--save")
     if options.model is not None:
-        options.refuse_for_model(FOR_MODELS)
+        options.refuse(["ray"], "a model file, whose walks run in this process")
+        options.refuse_for_model({*FOR_MODELS, "workers"})
+        require_valid_workers(options.workers)
         loaded = load_model(options.model, options.settings or ())
         walked = simulate_model(loaded, options, seed, walks)
         code = exit_code(walked.conclusion)

@@ -93,8 +93,9 @@ def explorer(options: ExplorerOptions) -> int:
         options.refuse_for_model({"file", "settings", "at", "html_file", "port", "browser"})
     elif options.settings:
         raise UsageError("--set needs a user-defined model: give the model's file")
-    if options.file is not None and (options.mutant or bounds != Bounds(**DEFAULT_BOUNDS)):
-        raise UsageError(f"{options.file} has its own rules and bounds: omit these options")
+    if options.file is not None:
+        recorded = f"{options.file}, which shows a recorded run"
+        options.refuse(["mutant", *(options.named_bounds if bounds != Bounds(**DEFAULT_BOUNDS) else ())], recorded)
     with ExitStack() as running:
         if is_model:
             model = load_model(str(options.file), options.settings or ())
