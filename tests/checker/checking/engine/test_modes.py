@@ -30,8 +30,7 @@ from raftproof import (
     shared_variables,
 )
 from raftproof.checking.engine import Mode, modes
-from raftproof.checking.engine.bfs.search import ANNOUNCEMENT
-from raftproof.checking.engine.jit.cache import cache_directory, claim_first_use
+from raftproof.checking.engine.jit.cache import ANNOUNCEMENT, cache_directory, claim_announcement
 from raftproof.checking.engine.reference_search import STATES_PER_BUDGET_CHECK
 from tests.conftest import ROOT
 from tests.support.models import tables
@@ -219,7 +218,7 @@ def test_variables_that_the_first_search_changes_are_audited() -> None:
 
 def test_a_cache_has_one_first_use(tmp_path: Path) -> None:
     with patch(f"{cache_directory.__module__}.cache_directory", return_value=tmp_path):
-        assert [claim_first_use(), claim_first_use()] == [True, False]
+        assert [claim_announcement(), claim_announcement()] == [ANNOUNCEMENT, None]
 
 
 def on_a_new_machine(call: str, cache: Path) -> tuple[str, str]:

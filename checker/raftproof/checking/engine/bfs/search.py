@@ -42,7 +42,7 @@ from raftproof.checking.engine.bfs.kernels import (
 from raftproof.checking.engine.bfs.shards import Shard
 from raftproof.checking.engine.counterexamples import counterexample, renamed_behaviours
 from raftproof.checking.engine.interface import SearchOptions
-from raftproof.checking.engine.jit.cache import claim_first_use
+from raftproof.checking.engine.jit.cache import claim_announcement
 from raftproof.checking.engine.jit.kernel import interpreting
 from raftproof.checking.engine.normal_forms import NormalForms
 from raftproof.checking.engine.property_monitor import Monitor
@@ -58,8 +58,6 @@ from raftproof.checking.engine.tables.transitions import BrokenStepError, Tables
 from raftproof.checking.engine.tables.vectors import Vectors
 from raftproof.common.resource_limits import Budget, Limit, LimitKind
 from raftproof.model import Property, System, Value
-
-ANNOUNCEMENT = "compiling bfs mode; this happens only once on each machine"
 
 
 class StateId(NamedTuple):
@@ -108,8 +106,8 @@ class BfsSearch:
 
         After KeyboardInterrupt, LimitError or MemoryError, the results so far can still be read.
         """
-        if claim_first_use() and not self.budget.note(ANNOUNCEMENT):
-            logging.getLogger("raftproof").warning("raftproof: %s", ANNOUNCEMENT)
+        if (announcement := claim_announcement()) and not self.budget.note(announcement):
+            logging.getLogger("raftproof").warning("raftproof: %s", announcement)
         if self.limit is None:
             with closing(self._threads):
                 self._search()

@@ -1,6 +1,7 @@
 """Compiles kernels with numba, into the object files that `object_files` describes."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import cache
 from itertools import count
 from typing import Any
@@ -8,7 +9,7 @@ from typing import Any
 import llvmlite.binding as llvm
 import numba
 from llvmlite import ir
-from numba.core import cgutils, types
+from numba.core import cgutils, config, types
 from numba.core.registry import cpu_target
 from numba.extending import intrinsic
 
@@ -28,6 +29,18 @@ ARRAY_SHAPE = ARRAY_DATA + 2
 ARRAY_STRIDES = ARRAY_DATA + 3
 
 
+@contextmanager
+def jit_enabled() -> Iterator[None]:
+    """Override NUMBA_DISABLE_JIT, which users set to debug their own code. Our searches would take far too long."""
+    before = config.DISABLE_JIT
+    config.DISABLE_JIT = 0
+    try:
+        yield
+    finally:
+        config.DISABLE_JIT = before
+
+
+@jit_enabled()
 def compile_kernel(function: Function, arguments: tuple[Any, ...]) -> ObjectFile:
     """Compile a function for the types of the given arguments. It must return an integer or None."""
     compiled = callable_by_kernels(function)
@@ -56,6 +69,7 @@ def compile_kernel(function: Function, arguments: tuple[Any, ...]) -> ObjectFile
 
 
 @cache
+@jit_enabled()
 def start_runtime() -> None:
     """Make the symbols of numba's runtime library known to LLVM, which numba does before it first compiles."""
     numba.njit(lambda: None)()
@@ -109,6 +123,7 @@ def as_word(typing_context, result):
     return types.int64(result), generate
 
 
+@jit_enabled()
 def callable_by_kernels(function: Function, **options: bool) -> Function:
     """Return a function that only kernels may call. It has no wrappers for Python or C, which take long to compile."""
     compiled: Function = numba.njit(function, no_cpython_wrapper=True, no_cfunc_wrapper=True, **OPTIONS, **options)
