@@ -24,15 +24,9 @@ from raftserver.cli.serve import SERVER, ServeOptions
 from raftserver.etcd.server import backups
 from raftserver.etcd.server.backups import read_backup
 from raftserver.etcd.server.config.options import data_dir_of, options_of
-from raftserver.etcd.store.store import REVISION_BUMP
-from raftserver.report.snapshot import backup_document, backup_table
+from raftserver.report.snapshot import backup_document, backup_table, restore_text
 
 BACKUP = OptionGroup("The backup")
-
-BUMPED = """\
-raised the revision to {} and compacted all earlier ones, so that
-clients read everything again; --bump-revision 0 keeps them. If clients have seen
-a later revision, as after an earlier restore, use a larger --bump-revision."""
 
 FILE = argument("FILE", "A backup file from `etcdctl snapshot save`.")
 
@@ -68,20 +62,21 @@ def restore(
     initial_cluster_token: str | None = ServeOptions.initial_cluster_token,
     initial_advertise_peer_urls: str | None = ServeOptions.initial_advertise_peer_urls,
     skip_hash_check: bool = BACKUP.flag("Accept a backup that has no integrity hash.", "--skip-hash-check"),
-    bump_revision: int = BACKUP.option(
+    bump_revision: int | None = BACKUP.option(
         "N",
         "Add N to the store's revision, and mark all earlier revisions as compacted, so that clients with a cache read "
-        "everything again. 0 keeps the backup's revisions and history, but a resumed watch may then miss writes.",
-        default=REVISION_BUMP,
+        "everything again. 0 keeps the backup's revisions and history, but a resumed watch may then miss writes. "
+        "[default: the new cluster takes its revision from the clock]",
     ),
     mark_compacted: bool = BACKUP.flag("Accepted as in etcd: --bump-revision implies it.", "--mark-compacted"),
+    initial_memory_map_size: int | None = BACKUP.option("BYTES", "Accepted as in etcd: the store is in memory."),
 ) -> int:
     """Restore a backup into a new data directory, for one server of a new cluster.
 
     Run this command once for each server, with the same backup file but a different --name. Then start each server with
     `raftserver serve`, passing the name, data directory and cluster options that you used here. Keys and leases
     come from the backup, and each lease starts again with its full time to live. The new cluster skips the revisions
-    that the old one may have used after the backup.
+    that clients may have seen since the backup, also after earlier restores.
 
     Exit codes:
       0  restored
@@ -93,8 +88,12 @@ def restore(
         --initial-cluster s0=http://a:2380,s1=http://b:2380,s2=http://c:2380
     """
     require_range("--bump-revision", bump_revision, 0)
-    if mark_compacted and not bump_revision:
+    require_range("--initial-memory-map-size", initial_memory_map_size, 0)
+    if mark_compacted and bump_revision == 0:
         raise UsageError("--mark-compacted contradicts --bump-revision 0, which keeps the history")
+    if "," in os.environ.get("ETCD_INITIAL_CLUSTER", "") and not initial_cluster:
+        # `serve` reads the variable, but the data directory has priority, so each server would run alone.
+        raise UsageError("a restore ignores the variable ETCD_INITIAL_CLUSTER: pass --initial-cluster, or unset it")
     values = {
         "name": name,
         "data-dir": data_dir,
@@ -105,11 +104,8 @@ def restore(
     given = {option: value for option, value in values.items() if value is not None}
     with open_backup(file) as backup:
         options = options_of(given, "options")
-        store, _ = backups.restore(backup, options, skip_hash_check, bump_revision)
-    saved = store.revision - bump_revision
-    typer.echo(f"restored revision {saved} for server {options.name} into the directory {data_dir_of(options)}")
-    if bump_revision:
-        typer.echo(BUMPED.format(store.revision))
+        revision, members = backups.restore(backup, options, skip_hash_check, bump_revision)
+    typer.echo(restore_text(revision, bump_revision, members, data_dir_of(options)))
     return SUCCESS
 
 

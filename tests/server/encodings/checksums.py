@@ -102,6 +102,7 @@ STORE_WRITES = (
     requests.LeaseGrant(4, 2**62),
     requests.Alarm(7, True),
     Put(b"a"),
+    requests.RevisionBase(99),
 )
 
 

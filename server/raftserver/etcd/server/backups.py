@@ -11,7 +11,7 @@ from raftserver.etcd.server.config.options import ServerOptions, data_dir_of, me
 from raftserver.etcd.services.cluster_and_maintenance import PAGE_BYTES
 from raftserver.etcd.store.machine import StoreMachine
 from raftserver.etcd.store.snapshots import FORMAT, End, SnapshotRecord, decode_frames, from_records
-from raftserver.etcd.store.store import REVISION_BUMP, Store
+from raftserver.etcd.store.store import Store
 from raftserver.node.errors import ConfigurationError
 from raftserver.node.replica import Replica
 from raftserver.node.storage.files import CHUNK_BYTES, SYSTEM_CALLS, SystemCalls
@@ -87,22 +87,29 @@ def restore(
     file: BinaryIO,
     options: ServerOptions,
     skip_hash_check: bool = False,
-    bump_revision: int = REVISION_BUMP,
+    bump_revision: int | None = None,
     system: SystemCalls = SYSTEM_CALLS,
-) -> tuple[Store, Members]:
+) -> tuple[int, Members]:
     """Create the data directory of one server of a new cluster that begins with the store in a backup.
 
     Nothing else of the old cluster remains: neither its log nor its sessions. All servers of the new cluster must be
-    restored in the same way. A `bump_revision` of 0 keeps the backup's revisions. Raises the errors of `read_backup`,
-    ConfigurationError for invalid options, and DiskError if the directory already contains data.
+    restored in the same way. Without `bump_revision`, they choose a new revision when they start; with 0, they keep the
+    backup's revisions.
+
+    Returns the backup's revision and the new members. Raises the errors of `read_backup`, ConfigurationError for
+    invalid options, and DiskError if the directory already contains data.
     """
     members_of(options)  # raises for invalid options
     store = read_backup(file, skip_hash_check)
-    most = MAX_REVISION - store.revision
-    if not 0 <= bump_revision <= most:
-        raise ConfigurationError(f"invalid --bump-revision {bump_revision}: expected 0 to {most}")
     replica = Replica(StoreMachine)
-    replica.machine.store = store.at_later_revision(bump_revision) if bump_revision else store
+    replica.machine.store = store.recovered() if bump_revision is None else bumped(store, bump_revision)
     replica.applied_index = RESTORED_INDEX
     members = restore_directory(data_dir_of(options), replica.to_snapshot(), partial(members_of, options), system)
-    return replica.machine.store, members
+    return store.revision, members
+
+
+def bumped(store: Store, increase: int) -> Store:
+    most = MAX_REVISION - store.revision
+    if not 0 <= increase <= most:
+        raise ConfigurationError(f"invalid --bump-revision {increase}: expected 0 to {most}")
+    return store.at_later_revision(increase) if increase else store

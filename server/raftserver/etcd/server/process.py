@@ -6,6 +6,7 @@ import gc
 import resource
 import signal
 import sys
+import time
 import traceback
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
@@ -26,6 +27,7 @@ from raftserver.etcd.api_server import ApiServer
 from raftserver.etcd.server.auto_compaction import compact_regularly
 from raftserver.etcd.server.config.options import ServerConfiguration, members_of
 from raftserver.etcd.server.node_backend import NodeBackend
+from raftserver.etcd.server.revision_base import WallClock, establish_base
 from raftserver.etcd.store.machine import StoreMachine
 from raftserver.node import Node
 from raftserver.node.api import Parts
@@ -49,6 +51,7 @@ ETCD_WORDS = {
     "`join=True`": "--initial-cluster-state existing",
     "`force_new_cluster=True`": "--force-new-cluster",
     "`token`": "--initial-cluster-token",
+    "backup or all be new": "backup or all be new; all restores need the same --bump-revision and raftserver version",
 }
 """Maps the library calls that a node's error messages mention to the equivalent commands and options of etcd."""
 
@@ -91,12 +94,16 @@ class Build(NamedTuple):
 
 
 class StartedServer(NamedTuple):
-    """A started server without its client listeners. The `running` task ends when the server must stop."""
+    """A started server without its client listeners.
+
+    The `running` task ends when the server must stop. No client may be served before the task `has_base` has ended.
+    """
 
     configuration: ServerConfiguration
     node: Node[StoreMachine]
     backend: NodeBackend
     running: asyncio.Task[None]
+    has_base: asyncio.Task[None]
 
     @property
     def driver(self) -> Driver:
@@ -157,9 +164,10 @@ async def serve(configuration: ServerConfiguration, build: Build) -> None:
     async with started(configuration, build) as server, AsyncExitStack() as stack:
         stack.callback(asyncio.create_task(log_status(server.node)).cancel)
         ends = [server.running, asyncio.create_task(stop_requested.wait())]
-        recovered = asyncio.create_task(recover_commit_index(server.driver))
+        recovered = asyncio.create_task(recover(server))
         await asyncio.wait([*ends, recovered], return_when=asyncio.FIRST_COMPLETED)
         if recovered.done():
+            recovered.result()
             client_addresses = [(url.host, url.port) for url in configuration.listen_clients]
             tls = configuration.client_tls
             with listen_errors("listen-client-urls", configuration.listen_clients):
@@ -180,6 +188,7 @@ async def started(
     build: Build,
     system: SystemCalls = SYSTEM_CALLS,
     open_trace: Callable[[Members], StepRecorder | None] | None = None,
+    clock: WallClock = time.time,
 ) -> AsyncIterator[StartedServer]:
     """Run a cluster member for the duration of the context. Both real and simulated servers start and stop here.
 
@@ -194,18 +203,22 @@ async def started(
     background = [asyncio.create_task(work) for work in (backend.expire_leases(), compact_regularly(node, retention))]
     for task in background:
         task.add_done_callback(report_failure)
+    has_base = asyncio.create_task(establish_base(node, clock))
+    configuration = configuration._replace(members=node.configuration.members)
     try:
-        yield StartedServer(configuration._replace(members=node.configuration.members), node, backend, running)
+        yield StartedServer(configuration, node, backend, running, has_base)
     finally:
-        for task in background:
+        for task in (*background, has_base):
             task.cancel()
         # `await running` below raises the error, unless the block has raised its own.
         await asyncio.gather(running, node.stop(transfer=False), return_exceptions=True)
     await running
 
 
-async def recover_commit_index(driver: Driver) -> None:
-    """Wait for a leader if the file `committed` was deleted, so that clients never see the data go back in time."""
+async def recover(server: StartedServer) -> None:
+    """Wait until clients cannot see the data go back in time: after a recovery, or if `committed` was deleted."""
+    await server.has_base
+    driver = server.driver
     if driver.disk.commit_index is None and driver.state.log.entries:
         logger.info("the data directory has no commit index yet: clients are served as soon as there is a leader")
         while await driver.measure_read() is None and not (driver.is_stopping or driver.disk.divergence):

@@ -83,5 +83,8 @@ timed_out = refusal(Code.UNAVAILABLE, "request timed out")
 stopped = refusal(Code.UNAVAILABLE, "server stopped")
 transfer_timed_out = refusal(Code.UNAVAILABLE, "request timed out, leader transfer took too long")
 
+# Only a server's own writes can get this, such as the expiry of a lease, because clients are served later.
+awaits_base = partial(RequestError, Code.UNAVAILABLE, "raftproof: the recovered cluster has no new revision yet")
+
 # Unlike etcd's "corrupt cluster", this concerns one server, so its code makes clients try another one.
 diverged = partial(RequestError, Code.UNAVAILABLE, "raftproof: this server's data differs from the majority's")

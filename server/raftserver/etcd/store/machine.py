@@ -7,7 +7,7 @@ from raftserver.common.time_slicing import Steps
 from raftserver.etcd.store.errors import RequestError
 from raftserver.etcd.store.requests import LeaseResponse, Response, Write
 from raftserver.etcd.store.snapshots import decode_frames, from_records
-from raftserver.etcd.store.store import REVISION_BUMP, Store
+from raftserver.etcd.store.store import Store
 
 
 class StoreMachine:
@@ -43,7 +43,7 @@ class StoreMachine:
 
     def on_forced_new_cluster(self) -> None:
         """Skip the revisions that the lost servers may have shown to clients."""
-        self.store = self.store.at_later_revision(REVISION_BUMP)
+        self.store = self.store.recovered()
 
     def tidy_in_steps(self) -> Steps[None] | None:
         return self.store.collect_garbage() if self.store.has_garbage else None

@@ -108,6 +108,8 @@ class Contents:
         """The changes of each uncompacted revision, oldest first, ending with those of `revision`."""
         self.leases = Leases()
         self.alarms: frozenset[int] = frozenset()
+        self.awaits_base = False
+        """Whether the store was recovered, and has no new revision yet. Its history is then empty."""
         # Oldest first, with the uncommitted ones. A key without any is the same at all readable revisions.
         self._changes_of: dict[bytes, list[KeyEvent]] = {}
         # The same changes, but of all keys, and only those that alter the number of keys.

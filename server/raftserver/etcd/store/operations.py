@@ -137,9 +137,18 @@ def alarm(contents: Contents, request: api.Alarm) -> api.EmptyResponse:
     return api.EmptyResponse(contents.revision)
 
 
+def set_base(contents: Contents, request: api.RevisionBase) -> api.EmptyResponse:
+    if contents.awaits_base and request.revision > contents.revision:
+        contents.revision = request.revision
+        contents.set_compact_revision(request.revision)
+        contents.awaits_base = False
+    return api.EmptyResponse(contents.revision)
+
+
 SMALL_WRITES: dict[type, Callable[[Contents, Any], Any]] = {
     api.Put: put,
     api.Alarm: alarm,
+    api.RevisionBase: set_base,
     api.Compaction: compact,
     api.LeaseGrant: grant_lease,
     api.LeaseKeepAlive: keep_lease_alive,

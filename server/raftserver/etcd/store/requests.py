@@ -172,8 +172,18 @@ class Alarm(StoreMessage, frozen=True):
     is_active: bool
 
 
+class RevisionBase(StoreMessage, frozen=True):
+    """Continue at a later revision, if the store awaits that after a recovery. Only the first such request counts.
+
+    Version 0.4.0 would skip this request, but never gets it: it refuses the snapshot with which such a log begins.
+    """
+
+    revision: Int64
+
+
 Operation = Range | Put | DeleteRange | Txn
-Write = Put | DeleteRange | Txn | Compaction | LeaseGrant | LeaseRevoke | LeaseKeepAlive | LeaseExpire | Alarm
+LeaseWrite = LeaseGrant | LeaseRevoke | LeaseKeepAlive | LeaseExpire
+Write = Put | DeleteRange | Txn | Compaction | LeaseWrite | Alarm | RevisionBase
 
 # Responses
 

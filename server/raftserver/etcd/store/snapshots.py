@@ -29,7 +29,7 @@ PIECE_BYTES = 256 * 1024
 
 
 class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """The base of the records in a snapshot. Their order is: a header, alarms, bases, changes, an end."""
+    """The base of the records in a snapshot. Their order is: a header, marks, bases, changes, an end."""
 
 
 class SnapshotHeader(SnapshotRecord, frozen=True, tag="Header"):
@@ -49,6 +49,10 @@ class Alarms(SnapshotRecord, frozen=True):
     """The members with an active NOSPACE alarm. This record is omitted if there are no alarms."""
 
     members: tuple[Annotated[int, msgspec.Meta(ge=0)], ...]
+
+
+class AwaitsBase(SnapshotRecord, frozen=True):
+    """Marks a recovered store that has no new revision yet. Other stores omit this record, which 0.4.0 refuses."""
 
 
 class Base(SnapshotRecord, frozen=True):
@@ -77,7 +81,7 @@ class End(SnapshotRecord, frozen=True):
     revision: int
 
 
-RECORDS: Any = SnapshotHeader | Alarms | Base | RevisionChanges | End
+RECORDS: Any = SnapshotHeader | Alarms | AwaitsBase | Base | RevisionChanges | End
 decode_record: Callable[[bytes], SnapshotRecord] = decoder(RECORDS, "invalid snapshot")
 
 
@@ -118,6 +122,7 @@ class StoreSnapshot:
             leases.last_renewal,
         )
         self._alarms = Alarms(tuple(sorted(contents.alarms)))
+        self._awaits_base = contents.awaits_base
         self.keys = list(contents.keys)
         self._deleted = list(contents.deleted)
         self._current = contents.current.copy()
@@ -129,6 +134,8 @@ class StoreSnapshot:
         yield encode_frame(self._header)
         if self._alarms.members:
             yield encode_frame(self._alarms)
+        if self._awaits_base:
+            yield encode_frame(AwaitsBase())
         yield from self._encoded(self._history)
         yield encode_frame(End(self.revision))
 
@@ -230,10 +237,12 @@ def _fill(contents: Contents, stream: Iterator[SnapshotRecord]) -> None:
         match record:
             case Alarms(members):
                 contents.alarms = frozenset(members)
+            case AwaitsBase() if not contents.history:
+                contents.awaits_base = True
             case Base(kvs):
                 for kv in kvs:
                     _restore(contents, kv)
-            case RevisionChanges(revisions):
+            case RevisionChanges(revisions) if not contents.awaits_base:
                 for changes in revisions:
                     _repeat(contents, changes)
             case End(revision) if revision == contents.revision and next(stream, None) is None:

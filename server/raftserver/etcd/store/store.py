@@ -10,12 +10,18 @@ from raftserver.common.time_slicing import Steps, result_of
 from raftserver.etcd.store import errors, operations
 from raftserver.etcd.store.errors import RequestError
 from raftserver.etcd.store.mvcc import Contents, Lease
-from raftserver.etcd.store.requests import KeyEvent, Range, RangeResponse, Response, Txn, TxnResponse, Write
+from raftserver.etcd.store.requests import (
+    KeyEvent,
+    Range,
+    RangeResponse,
+    Response,
+    RevisionBase,
+    Txn,
+    TxnResponse,
+    Write,
+)
 from raftserver.etcd.store.snapshots import StoreSnapshot
 from raftserver.etcd.store.validation import added_bytes, check, is_read_only
-
-REVISION_BUMP = 10**12
-"""How many revisions a recovered cluster skips: years of writes at full speed, yet exact as a number in JavaScript."""
 
 
 class Store:
@@ -44,6 +50,11 @@ class Store:
         """The ids of the members whose alarm NOSPACE is active."""
         return self._contents.alarms
 
+    @property
+    def awaits_base(self) -> bool:
+        """Whether the store was `recovered`, and refuses all writes until a `RevisionBase`."""
+        return self._contents.awaits_base
+
     def apply(self, request: Write, with_reads: bool = True) -> Response:
         """Apply a write without interruption; see `apply_in_steps`."""
         response = result_of(self.apply_in_steps(request, with_reads))
@@ -57,6 +68,8 @@ class Store:
         Without `with_reads`, the ranges of a transaction are not read: no client waits for the results.
         """
         check(request)
+        if self._contents.awaits_base and not isinstance(request, RevisionBase):
+            raise errors.awaits_base()  # the next revision may be that of a lost write
         # Alarms are in the log, so all servers refuse the same writes.
         if self._contents.alarms and added_bytes(request):
             raise errors.no_space()
@@ -152,6 +165,12 @@ class Store:
         for key in self._contents.keys:
             later.restore(self._contents.current[key])
         return Store(later)
+
+    def recovered(self) -> Store:
+        """Move the keys and leases to a new store without history, whose next revision a `RevisionBase` decides."""
+        store = self.at_later_revision(0)
+        store._contents.awaits_base = True
+        return store
 
     def to_snapshot(self) -> StoreSnapshot:
         """Return the current state, to be encoded while the store changes. Takes about 0.1 us per key."""

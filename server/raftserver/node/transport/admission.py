@@ -38,7 +38,7 @@ def require_same_cluster(handshake: Handshake, own: Members, view: MembershipVie
     if handshake.cluster_id != own.cluster_id:
         raise PeerError(
             f"this server belongs to cluster {own.cluster_id:x}, not {handshake.cluster_id:x}: all servers need the"
-            " same `token`, and must be restored from the same backup or all be new"
+            " same `token` and initial members, and must be restored from the same backup or all be new"
         )
     if own.unique_id and handshake.unique_id and handshake.unique_id != own.unique_id:
         raise PeerError(  # without its own id, which a guest must know

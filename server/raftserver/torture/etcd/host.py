@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from raftserver.etcd.server.config.options import ServerOptions, configuration_of, url_of
 from raftserver.etcd.server.node_backend import NodeBackend
 from raftserver.etcd.server.process import Build, StartedServer, started
+from raftserver.etcd.server.revision_base import EARLIEST_S
 from raftserver.etcd.store import errors
 from raftserver.etcd.store.errors import RequestError
 from raftserver.node.driver.trace_recorder import StepRecorder
@@ -39,6 +40,7 @@ class VirtualServer(VirtualHost):
     """A machine with an etcd server, and its options.
 
     `latest` is the server of the last process that has started completely. `on_start` is called in each such process.
+    `epoch_s` is the time of day that the machine's clock shows when the simulation begins.
     """
 
     call_errors = (*VirtualHost.call_errors, RequestError)
@@ -47,6 +49,7 @@ class VirtualServer(VirtualHost):
         super().__init__(options.name, url_of("listen-peer-urls", options.listen_peer_urls).host, network, seed)
         self.options = options
         self.limits = LIMITS
+        self.epoch_s = EARLIEST_S
         self.trace = TraceFile()
         self.recorder: StepRecorder | None = None  # one for all processes, so that its logical clock continues
         self.latest: StartedServer | None = None
@@ -56,6 +59,9 @@ class VirtualServer(VirtualHost):
     @property
     def url(self) -> str:
         return self.options.listen_peer_urls
+
+    def time_of_day(self) -> float:
+        return self.epoch_s + self.clock.time()
 
     async def call[T](self, request: Callable[[NodeBackend], Coroutine[Any, Any, T]]) -> T:
         """Run a client's request in the server. Raises RefusedError or UnknownOutcomeError."""
@@ -73,16 +79,17 @@ class VirtualServer(VirtualHost):
     async def serve(self, system: ProcessSystem) -> None:
         timing = SLOW_MACHINE_TIMING if self._random.random() < SLOW_MACHINE_PROBABILITY else TIMING
         configuration = configuration_of(self.options, system)._replace(timing=timing, limits=self.limits)
-        async with started(configuration, self._build, system, lambda _: self.recorder) as server:
+        async with started(configuration, self._build, system, lambda _: self.recorder, self.time_of_day) as server:
             await self._serve(server)
 
     async def _serve(self, server: StartedServer) -> None:
         server.driver.stops_at_contradictions = True
         self.on_start(server)
         self.latest = server
-        self.is_serving = True
-        stop_requested = asyncio.create_task(self._stop_requested.wait())
-        await asyncio.wait([server.running, stop_requested], return_when=asyncio.FIRST_COMPLETED)
+        ends = [server.running, asyncio.create_task(self._stop_requested.wait())]
+        await asyncio.wait([*ends, server.has_base], return_when=asyncio.FIRST_COMPLETED)
+        self.is_serving = server.has_base.done()
+        await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         if not server.running.done():
             await server.node.resign()
         self.is_serving = False

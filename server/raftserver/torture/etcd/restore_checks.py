@@ -26,7 +26,7 @@ from raftserver.etcd.server.node_backend import NodeBackend
 from raftserver.etcd.server.process import Build, StartedServer
 from raftserver.etcd.services.cluster_and_maintenance import MaintenanceService
 from raftserver.etcd.store.requests import Put, Range
-from raftserver.etcd.store.store import REVISION_BUMP, Store
+from raftserver.etcd.store.store import Store
 from raftserver.torture.checks import missing_writes
 from raftserver.torture.etcd.host import VirtualServer, initial_member_options, moved
 from raftserver.torture.lasting_cuts import cut_text, find_outage
@@ -39,6 +39,11 @@ from raftserver.torture.violations import TortureViolation
 from raftserver.torture.workload import CompletedOperation, RefusedError, UnknownOutcomeError
 
 WRITE_TIMEOUT_S = 15.0
+
+EXPLICIT_BUMP = 10**12
+"""A --bump-revision that exceeds all revisions of a run. Version 0.4.0 added the same at every recovery."""
+
+MAX_EXACT_REVISION = 2**53
 
 LASTING_CUTS = 3
 """How many random sets of links are cut in a row. Each inherits stale logs and raised terms from the one before."""
@@ -119,6 +124,8 @@ class DisasterChecks:
         self._random = Random(f"{seed}/disasters")
         self._build = build
         self._counts = counts
+        self._seen_revision = 0
+        """The highest revision that any of the clusters so far has reached. No recovery may use it again."""
 
     async def violations(
         self, images: Sequence[ClusterImage], changes: Sequence[ClusterImage], backups: Sequence[Backup]
@@ -155,6 +162,8 @@ class DisasterChecks:
             yield servers
         finally:
             for server in servers:
+                if server.latest:
+                    self._seen_revision = max(self._seen_revision, server.latest.backend.store.revision)
                 server.kill()
             await asyncio.sleep(1)  # for their tasks to unwind
 
@@ -226,7 +235,7 @@ class DisasterChecks:
         return ""
 
     async def _survivor(self, image: ClusterImage) -> str:
-        """Check that a sole surviving voter serves no stale backup, and keeps all writes after --force-new-cluster."""
+        """Check that a sole survivor serves no stale backup; once forced, it keeps all writes and skips revisions."""
         survivor = self._random.choice(list(image.voters.values()))
         if survivor is None:
             return ""
@@ -238,8 +247,10 @@ class DisasterChecks:
                     return f"{title}, and its backup is stale: {problem}"
             server.kill()
             server.options = replace(server.options, force_new_cluster=True)
+            kept: list[int] = []
+            server.on_start = lambda started: kept.append(started.backend.store.revision)
             server.start()
-            problem = await writes_and_has([server], image.acknowledged)
+            problem = await self._check_bases([server]) or await writes_and_has([server], image.acknowledged, kept[0])
             return f"{title}, with --force-new-cluster: {problem}" if problem else ""
 
     async def _wiped_majority(self, image: ClusterImage) -> str:
@@ -261,23 +272,60 @@ class DisasterChecks:
             return f"{title}, and {', '.join(started)} start with empty directories" if started else ""
 
     async def _restore(self, backups: Sequence[Backup]) -> str:
-        """Check that each backup contains all earlier writes, and so does a cluster restored from the last backup."""
+        """Check that each backup contains all earlier writes, and so do two clusters restored one after the other.
+
+        The second restore uses the last backup again, or a backup of the first restored cluster.
+        """
         for backup in backups:
             problem = lost_in_backup(backup)
             if problem:
                 return f"a backup is stale: {problem}"
         if not backups:
             return ""
+        content, acknowledged = backups[-1]
+        kept = read_backup(io.BytesIO(content)).revision
+        for title, bump in (("a restore", self._random.choice((None, 0, EXPLICIT_BUMP))), ("a second restore", None)):
+            async with self._running(title, self._restored(content, bump)) as servers:
+                problem = await self._check_bases(servers) if bump is None else ""
+                if problem := problem or await writes_and_has(servers, acknowledged, None if bump == 0 else kept):
+                    return f"after {title}: {problem}"
+                if self._random.random() < 0.5:
+                    with suppress(RefusedError, UnknownOutcomeError):
+                        content = await servers[0].call(save_snapshot)
+        return ""
+
+    def _restored(self, backup: bytes, bump_revision: int | None) -> list[ServerImage]:
+        self._counts["restored clusters"] += 1
         images = []
-        bump_revision = self._random.choice((0, REVISION_BUMP))
         for options in initial_member_options(self._random.randint(1, 3)):
             system = MemoryFileSystem()
-            restore(io.BytesIO(backups[-1].content), options, bump_revision=bump_revision, system=system)
+            restore(io.BytesIO(backup), options, bump_revision=bump_revision, system=system)
             images.append(ServerImage(options, system.root))
-        self._counts["restored clusters"] += 1
-        async with self._running("a restore", images) as servers:
-            problem = await writes_and_has(servers, backups[-1].acknowledged)
-            return f"after a restore: {problem}" if problem else ""
+        return images
+
+    async def _check_bases(self, servers: Sequence[VirtualServer]) -> str:
+        return problem_with_bases(await asyncio.gather(*map(first_served_base, servers)), self._seen_revision)
+
+
+async def first_served_base(server: VirtualServer) -> int | None:
+    """Return the oldest revision that a server's first client could read; None if the server never serves."""
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + WRITE_TIMEOUT_S
+    while loop.time() < deadline:
+        if server.latest and server.is_serving:
+            return server.latest.backend.store.compact_revision
+        await asyncio.sleep(POLL_INTERVAL_S)
+    return None
+
+
+def problem_with_bases(bases: Sequence[int | None], seen_revision: int) -> str:
+    """Check that all recovered servers begin at one revision, which is later than all that clients have seen."""
+    base = bases[0]
+    if base is None or len(set(bases)) > 1:
+        return f"the servers begin at the revisions {bases}"
+    if not seen_revision < base < MAX_EXACT_REVISION:
+        return f"the servers begin at revision {base}, and clients have seen revision {seen_revision} before"
+    return ""
 
 
 async def next_leader(servers: Sequence[VirtualServer], followers: int) -> VirtualServer | None:
@@ -335,8 +383,10 @@ async def fails_to_write(servers: Sequence[VirtualServer], position: int) -> boo
     return True
 
 
-async def writes_and_has(servers: Sequence[VirtualServer], acknowledged: Sequence[CompletedOperation]) -> str:
-    """Write through any of these servers, then look for the acknowledged writes there. Return the problem, or ""."""
+async def writes_and_has(
+    servers: Sequence[VirtualServer], acknowledged: Sequence[CompletedOperation], kept_revision: int | None = None
+) -> str:
+    """Write through any of these servers, then call `first_lost` there. Return the problem, or ""."""
 
     async def write(backend: NodeBackend) -> Store:
         await backend.write(Put(b"after the disaster"))
@@ -347,7 +397,7 @@ async def writes_and_has(servers: Sequence[VirtualServer], acknowledged: Sequenc
     while loop.time() < deadline:
         for server in servers:
             with suppress(RefusedError, UnknownOutcomeError):
-                return first_lost(acknowledged, await server.call(write))
+                return first_lost(acknowledged, await server.call(write), kept_revision)
         await asyncio.sleep(POLL_INTERVAL_S)
     errors = "".join(f"; {server.name} stopped: {server.error!r}" for server in servers if server.error)
     return f"no write succeeds in {WRITE_TIMEOUT_S:g} s{errors}"
@@ -357,14 +407,15 @@ def lost_in_backup(backup: Backup) -> str:
     return first_lost(backup.acknowledged, read_backup(io.BytesIO(backup.content)))
 
 
-def first_lost(acknowledged: Sequence[CompletedOperation], store: Store) -> str:
-    if store.compact_revision < REVISION_BUMP:
+def first_lost(acknowledged: Sequence[CompletedOperation], store: Store, kept_revision: int | None = None) -> str:
+    """Describe the first acknowledged write that a store lacks. A recovered store has data up to `kept_revision`."""
+    if kept_revision is None:
         return next((violation.text for violation in missing_writes(acknowledged, store)), "")
     # A recovery drops the history, so only the last revision and the latest version of each key can be checked.
     for write in acknowledged:
         for key, value in written_keys(write.operation, write.result).items():
             kvs = store.read(Range(key.encode())).kvs  # type: ignore[union-attr]
             is_wrong = any(kv.mod_revision <= write.revision and kv.value.decode() != value for kv in kvs)
-            if is_wrong or write.revision > store.compact_revision - REVISION_BUMP:
+            if is_wrong or write.revision > kept_revision:
                 return f"the acknowledged write of {key} at revision {write.revision} is lost"
     return ""

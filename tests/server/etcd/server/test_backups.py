@@ -256,19 +256,62 @@ main(["snapshot", "status", {str(backup)!r}])
 
 
 @pytest.mark.parametrize(
-    ("options", "increase"),
-    [([], 10**12), (["--bump-revision", "5", "--mark-compacted"], 5), (["--bump-revision", "0"], 0)],
+    ("options", "revisions", "awaits_base"),
+    [
+        ([], (6, 6), True),
+        (["--mark-compacted", "--initial-memory-map-size", "1000000"], (6, 6), True),
+        (["--bump-revision", "5", "--mark-compacted"], (11, 11), False),
+        (["--bump-revision", "0"], (6, 3), False),
+    ],
 )
-def test_every_restored_member_skips_the_same_revisions(
-    backup: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], options: list[str], increase: int
+def test_only_an_explicit_bump_decides_the_revision_at_the_restore(
+    backup: Path,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+    options: list[str],
+    revisions: tuple[int, int],
+    awaits_base: bool,
 ) -> None:
-    for name in ("s1", "s2"):
-        member = ["--name", name, "--data-dir", str(tmp_path / name), "--initial-cluster", THREE]
+    assert main(["snapshot", "restore", str(backup), "--data-dir", str(tmp_path / "data"), *options]) == 0
+    output = capsys.readouterr().out
+    assert ("raised the revision to 11 and compacted" in output) == ("5" in options)
+    assert ("will skip to an unused revision" in output) == awaits_base
+    [snapshot] = (tmp_path / "data/snapshots").iterdir()
+    store = load_replica(snapshot.name.encode(), [snapshot.read_bytes()]).machine.store
+    assert (store.revision, store.compact_revision, store.awaits_base) == (*revisions, awaits_base)
+
+
+@pytest.mark.parametrize(
+    "difference",
+    [
+        ["--initial-cluster-token", "other"],
+        ["--bump-revision", "0"],
+        ["--bump-revision", "7"],
+        ["--initial-cluster", THREE.replace("s3", "s4")],
+    ],
+)
+def test_servers_print_the_same_cluster_only_if_they_can_form_one(
+    backup: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], difference: list[str]
+) -> None:
+    def last_line(directory: str, name: str, *options: str) -> str:
+        member = ["--name", name, "--data-dir", str(tmp_path / directory / name), "--initial-cluster", THREE]
         assert main(["snapshot", "restore", str(backup), *member, *options]) == 0
-        assert (f"raised the revision to {6 + increase} and compacted" in capsys.readouterr().out) == bool(increase)
-        [snapshot] = (tmp_path / name / "snapshots").iterdir()
-        store = load_replica(snapshot.name.encode(), [snapshot.read_bytes()]).machine.store
-        assert (store.revision, store.compact_revision) == (6 + increase, 6 + increase if increase else 3)
+        return capsys.readouterr().out.splitlines()[-1]
+
+    first = last_line("same", "s1")
+    cluster_id = configuration_of(options_for(tmp_path / "same")).members.cluster_id
+    assert first.startswith(f"cluster {cluster_id:x} of s1, s2, s3")
+    assert last_line("same", "s2") == first
+    assert f"{cluster_id:x}" not in last_line("other", "s2", *difference)
+
+
+def test_a_restore_does_not_make_a_lone_server_of_a_member_in_the_variables(
+    backup: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("ETCD_INITIAL_CLUSTER", THREE)
+    command = ["restore", str(backup), "--name", "s1", "--data-dir", str(tmp_path / "data")]
+    assert "ETCD_INITIAL_CLUSTER: pass --initial-cluster" in run(capsys, *command)
+    assert main(["snapshot", *command, "--initial-cluster", THREE]) == 0
 
 
 def test_restore_refuses_a_directory_with_data(

@@ -14,6 +14,7 @@ from raftserver.cli.main import main
 from raftserver.etcd.proto import rpc_pb2 as rpc
 from raftserver.etcd.services.cluster_and_maintenance import MaintenanceService
 from raftserver.etcd.store.errors import RequestError
+from raftserver.launcher import message_of
 from raftserver.node.errors import DiskError, RemovedError
 from raftserver.node.storage.commit_file import encode_index
 from raftserver.node.storage.files import Files
@@ -332,17 +333,20 @@ def test_a_watch_that_resumes_after_a_default_restore_is_cancelled(tmp_path: Pat
     with running(tmp_path, servers=1) as cluster:
         assert int(cluster.client(0).status()["dbSize"]) > 0, "etcdctl 3.6 divides by the size of an empty store"
         (tmp_path / "backup.db").write_bytes(cluster.client(0).snapshot())
-        seen = cluster.client(0).put("name", "lost")
-        cluster.kill(0)
-        shutil.rmtree(tmp_path / "s0")
-        assert main(["snapshot", "restore", str(tmp_path / "backup.db"), "--data-dir", str(tmp_path / "s0")]) == 0
-        cluster.restart(0)
-        cluster.wait_until_ready()
-        assert min(cluster.client(0).put("name", value) for value in "ab") > seen
-        request = json.dumps({"create_request": {"key": encoded("name"), "start_revision": seen + 1}}).encode()
-        with urlopen(f"{cluster.client(0).url}/v3/watch", request, timeout=30) as stream:
-            _created, answer = (json.loads(stream.readline())["result"] for _ in range(2))
-        assert answer.get("canceled")
+        for _ in range(2):
+            seen = cluster.client(0).put("name", "lost")
+            cluster.kill(0)
+            shutil.rmtree(tmp_path / "s0")
+            assert main(["snapshot", "restore", str(tmp_path / "backup.db"), "--data-dir", str(tmp_path / "s0")]) == 0
+            cluster.restart(0)
+            cluster.wait_until_ready()
+            messages = list(map(message_of, cluster.servers[0].log_lines()))
+            assert messages.index("the recovered cluster has its new revision") < messages.index("serving")
+            assert min(cluster.client(0).put("name", value) for value in "ab") > seen
+            request = json.dumps({"create_request": {"key": encoded("name"), "start_revision": seen + 1}}).encode()
+            with urlopen(f"{cluster.client(0).url}/v3/watch", request, timeout=30) as stream:
+                _created, answer = (json.loads(stream.readline())["result"] for _ in range(2))
+            assert answer.get("canceled")
 
 
 @on_machines

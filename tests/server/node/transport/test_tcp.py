@@ -350,7 +350,7 @@ REFUSED: list[tuple[Handshake, str]] = [
     ),
     (
         Handshake(VERSION, 0xBAD, 0, 1, (1,)),
-        "this server belongs to cluster c1, not bad: all servers need the same `token`, and must be"
+        "this server belongs to cluster c1, not bad: all servers need the same `token` and initial members, and must be"
         " restored from the same backup or all be new",
     ),
     (Handshake(VERSION, CLUSTER, 0, 2, (1,)), "this is s2, but s1 wanted to connect to server 2"),

@@ -223,7 +223,7 @@ def test_a_cluster_is_restored_from_a_backup(tmp_path: Path) -> None:
     with running(new, absent=1) as cluster:
         cluster.restart(2)
         for server in (0, 2):
-            cluster.wait_for_log(server, "must be restored from the same backup or all be new")
+            cluster.wait_for_log(server, "the same backup or all be new; all restores need the same --bump-revision")
         cluster.kill(2)
         shutil.rmtree(new / "s2")
         (tmp_path / "restored").rename(new / "s2")
