@@ -33,4 +33,4 @@ def test_a_file_does_not_silently_drop_the_authority_of_a_variable(
     lines = [f"{prefix}{kind}-file: {file}" for kind in kinds]
     file.write_text("\n".join([*lines, f"listen-{prefix or 'client-'}urls: https://localhost:1"]))
     assert main(["serve", "--config-file", str(file)]) == (0 if is_in_file else 2)
-    assert (f"ignores the ETCD_* variable for {prefix}trusted-ca-file" in capsys.readouterr().err) != is_in_file
+    assert (f"set {prefix}trusted-ca-file in the file" in capsys.readouterr().err) != is_in_file

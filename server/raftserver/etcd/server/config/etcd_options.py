@@ -14,29 +14,42 @@ WITHOUT_EFFECT = {
     "backend-.*|compaction-(batch-limit|sleep-interval)": "the store is in memory",
     "wal-dir|max-wals|max-snapshots": "the log and the snapshots are in --data-dir, as long as they are needed",
     "cipher-suites|tls-max-version": "TLS 1.2 and 1.3 are used, with the ciphers of Python's ssl module",
-    "grpc-keepalive-.*|max-concurrent-streams|socket-reuse-.*": "connections have fixed settings",
+    "snapshot-catch-?up-entries": "a tenth of --snapshot-count is kept for slow followers",
+    "grpc-(keepalive-.*|additional-server-options)|max-concurrent-streams": "connections have fixed settings",
     "metrics|enable-(pprof|v2|grpc-gateway)": "the pages of a server are fixed",
-    "raft-(read|write)-timeout": "connections have fixed settings",
+    "raft-(read|write)-timeout|socket-(reuse-.*|options)": "connections have fixed settings",
     "listen-client-http-urls": "HTTP is served at --listen-client-urls",
     "(enable-)?distributed-tracing.*|warning-.*-duration": "requests are not traced",
     "unsafe-no-fsync": "the log is always fsynced",
     "enable-lease-checkpoint.*": "a new leader renews all leases",
-    "peer-skip-client-san-verification": "a certificate must name its member",
+    "(peer-)?skip-client-san-verification": "a certificate must name its member",
     "v2-deprecation|enable-v2v3|downgrade-check-time|memory-mlock|txn-mode-.*|.*-defrag.*": "it does not apply",
     "client-(cert|key)-file": "a server is not its own client",
     "auth-token.*|bcrypt-cost": "there are no users and roles",
-    "proxy-.*|discovery-(fallback|proxy)|self-signed-cert-validity|initial-election-tick-advance": "it does not apply",
+    "discovery-(fallback|proxy|.*-timeout|keepalive-time|insecure-.*|cert|key|cacert|user|password)": (
+        "there is no discovery"
+    ),
+    "proxy-.*|self-signed-cert-validity|initial-election-tick-advance": "it does not apply",
 }
 """The etcd options that are ignored with a warning. Maps a pattern of option names to the reason in the warning."""
 
+DISCOVERY = "discovery(-(srv|srv-name|token|endpoints|config))?"
+"""The options with which etcd finds its peers. A server that ignored them would found a cluster of its own."""
+
 UNSUPPORTED = {
+    DISCOVERY: "",
     "(peer-)?auto-tls": "false",
-    "discovery(-srv)?|(peer-)?(cert-)?allowed-(cn|hostname)|client-cert-allowed-hostname|(client|peer)-crl-file": "",
-    "discovery-srv-name|peer-client-(cert|key)-file": "",
+    "(peer-)?(cert-)?allowed-(cn|hostname)|client-cert-allowed-hostname|(client|peer)-crl-file": "",
+    "peer-client-(cert|key)-file": "",
     "proxy": "off",
     "tls-min-version": "TLS1.2",
 }
 """The etcd options that are refused, since ignoring them is unsafe. Maps a name pattern to the one accepted value."""
+
+NEVER_IGNORED = (
+    f"name|data-dir|initial-(cluster.*|advertise-peer-urls)|force-new-cluster|{DISCOVERY}|proxy|(peer-)?trusted-ca-file"
+)
+"""The options that decide which cluster a server joins, and whether others need a certificate to use it."""
 
 UNIT_S = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 DURATION_PART = rf"([0-9]{{1,18}}(?:\.[0-9]{{1,9}})?)({'|'.join(UNIT_S)})"
@@ -67,6 +80,10 @@ def from_environment(environment: Mapping[str, str], own: Iterable[str]) -> tupl
             else:
                 unknown.append(variable)
     return options, unknown
+
+
+def variable_of(option: str) -> str:
+    return f"ETCD_{option.upper().replace('-', '_')}"
 
 
 def duration_s(text: str, default_unit: str) -> float | None:

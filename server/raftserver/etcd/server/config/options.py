@@ -16,7 +16,16 @@ from raftserver.common.json_logging import LEVELS
 from raftserver.common.net.tls import TlsFiles
 from raftserver.etcd.api_methods import DEFAULTS, ApiOptions
 from raftserver.etcd.server.auto_compaction import Retention
-from raftserver.etcd.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, duration_s, flattened, lookup
+from raftserver.etcd.server.config.etcd_options import (
+    DISCOVERY,
+    NEVER_IGNORED,
+    UNSUPPORTED,
+    WITHOUT_EFFECT,
+    duration_s,
+    flattened,
+    lookup,
+    variable_of,
+)
 from raftserver.etcd.store.validation import MAX_OPERATIONS
 from raftserver.etcd.wire.browser_protection import BrowserPolicy
 from raftserver.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name
@@ -61,6 +70,7 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     election_timeout: int = 1000
     pre_vote: bool = True
     strict_reconfig_check: bool = True
+    max_learners: int = 1
     snapshot_count: int = Limits().snapshot_entries
     quota_backend_bytes: int = 0
     max_request_bytes: int = DEFAULTS.max_request_bytes
@@ -123,7 +133,7 @@ class ServerConfiguration(NamedTuple):
             pre_vote=self.options.pre_vote,
             force_new_cluster=self.options.force_new_cluster,
             keeps_quorum=self.options.strict_reconfig_check,
-            max_learners=1,  # as in etcd
+            max_learners=self.options.max_learners,
             client_urls=tuple(map(str, self.client_urls)),
             given_urls=urls_by_name(members_of(self.options)) if gives_peer_urls(self.options) else {},
             listen_option="--listen-peer-urls",
@@ -206,11 +216,27 @@ def options_of(given: Mapping[Any, Any], source: str, unknown_variables: Sequenc
         elif (harmless := lookup(UNSUPPORTED, name)) is None:
             own[name] = value
         elif value and value != harmless:
-            raise ConfigurationError(f"{source}: --{name} is not supported: leave it out")
+            instead = ", and list the members in --initial-cluster" if re.fullmatch(DISCOVERY, name) else ""
+            raise ConfigurationError(
+                f"{source}: --{name} is not supported: remove that option and the variable {variable_of(name)}{instead}"
+            )
     try:
         return msgspec.convert(own | {"notes": notes}, ServerOptions, strict=False)
     except (msgspec.ValidationError, ValueError) as error:
         raise ConfigurationError(f"{source}: {error}") from error
+
+
+def require_nothing_ignored(variables: Mapping[str, str], chosen: Mapping[str, Any], source: str) -> None:
+    """Raise ConfigurationError if it is unsafe that a file turns off the `variables`, which are given by option name.
+
+    `chosen` contains the options from the file and the command line.
+    """
+    for name, value in variables.items():
+        is_dropped = re.fullmatch(NEVER_IGNORED, name) and chosen.get(name) in (None, "")
+        if is_dropped and options_of({name: value}, "the variables") != ServerOptions():
+            raise ConfigurationError(
+                f"{source} ignores the variable {variable_of(name)}: set {name} in the file, or unset the variable"
+            )
 
 
 def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS) -> ServerConfiguration:
@@ -381,6 +407,8 @@ def problems(options: ServerOptions) -> Iterator[str]:  # noqa: C901 - one condi
     for name in ("heartbeat_interval", "election_timeout", "snapshot_count", "max_request_bytes", "max_txn_ops"):
         if getattr(options, name) < 1:
             yield f"invalid --{name.replace('_', '-')} {getattr(options, name)}: expected at least 1"
+    if options.max_learners < 0:
+        yield f"invalid --max-learners {options.max_learners}: expected at least 0"
     if options.election_timeout < 5 * options.heartbeat_interval:
         yield (
             f"invalid --election-timeout {options.election_timeout}: expected at least 5 times --heartbeat-interval "

@@ -59,6 +59,10 @@ def test_times_are_in_milliseconds() -> None:
     assert timing == Timing(0.05, 0.5, 6.0)
 
 
+def test_the_limit_of_learners_reaches_the_node() -> None:
+    assert (configured().of_node.max_learners, configured(max_learners="3").of_node.max_learners) == (1, 3)
+
+
 def test_listening_to_other_machines_without_tls_causes_a_warning() -> None:
     found = configured(
         listen_client_urls="http://0.0.0.0:2379,http://127.0.0.1:2379,http://127.evil.com:2379,http://[::1]:1"
@@ -198,6 +202,7 @@ FAULTS: list[tuple[dict[str, object], str]] = [
     ({"election_timeout": 10**9}, "invalid --election-timeout 1000000000: expected at most 50000"),
     ({"name": "../x"}, "invalid --name ../x: expected a name without a slash"),
     ({"heartbeat_interval": 300}, "invalid --election-timeout 1000: expected at least 5 times --heart"),
+    ({"max_learners": -1}, "invalid --max-learners -1: expected at least 0"),
     ({"snapshot_count": 0}, "invalid --snapshot-count 0: expected at least 1"),
     ({"log_level": "loud"}, "invalid --log-level 'loud': expected one of debug, info, warn, error"),
     ({"election_timeout": "soon"}, "test: Expected `int`, got `str` - at `$.election-timeout`"),
