@@ -119,7 +119,9 @@ def addition(
 def removal(view: MembershipView, id: int | str) -> Proposal:
     member = view.find(id)
     if view.configuration.voters == {member.number}:
-        raise RequestRefusedError(Reason.TOO_FEW_STARTED)
+        raise RequestRefusedError(
+            Reason.TOO_FEW_STARTED, f"{described(member)} is the only voter, so none would remain"
+        )
     return Proposal(member, Membership.REMOVED)
 
 
@@ -167,7 +169,7 @@ def joint_change(
     if not change.removed <= view.configuration.voters:
         raise RequestRefusedError(Reason.NOT_A_VOTER, "use remove_member for a learner")
     if change.removed == view.configuration.voters and not change.added:
-        raise RequestRefusedError(Reason.TOO_FEW_STARTED)
+        raise RequestRefusedError(Reason.TOO_FEW_STARTED, "the change removes every voter, and promotes no learner")
     return change
 
 
@@ -184,24 +186,39 @@ def require_quorum_after(view: MembershipView, proposal: Proposal | JointChange,
     """
     voters = view.configuration.voters
     if isinstance(proposal, JointChange):
-        require_connected((voters | proposal.added) - proposal.removed, connected)
+        require_connected(view, (voters | proposal.added) - proposal.removed, connected)
         return
     number = proposal.member.number
     if proposal.to is Membership.REMOVED and number in voters:
-        require_connected(voters - {number}, connected)
+        require_connected(view, voters - {number}, connected)
     future_voters = [member for member in view.members.values() if not member.is_learner]
     # One that remains a learner changes no quorum. It is how a failed server is replaced by joint consensus.
     if number not in view.members and not proposal.member.is_learner and len(future_voters) > 1:
         needed = majority(len(future_voters) + 1)
-        if sum(bool(member.name) for member in future_voters) < needed:
-            raise RequestRefusedError(Reason.TOO_FEW_STARTED)
-        if sum(member.number in connected for member in future_voters) < needed:
-            raise RequestRefusedError(Reason.TOO_FEW_CONNECTED)
+        unstarted = [member for member in future_voters if not member.name]
+        if len(future_voters) - len(unstarted) < needed:
+            raise refusal_for(Reason.TOO_FEW_STARTED, unstarted, view)
+        unreachable = [member for member in future_voters if member.number not in connected]
+        if len(future_voters) - len(unreachable) < needed:
+            raise refusal_for(Reason.TOO_FEW_CONNECTED, unreachable, view)
 
 
-def require_connected(voters: frozenset[int], connected: Collection[int]) -> None:
+def require_connected(view: MembershipView, voters: frozenset[int], connected: Collection[int]) -> None:
     if len(voters.intersection(connected)) < majority(len(voters)):
-        raise RequestRefusedError(Reason.TOO_FEW_CONNECTED)
+        missing = voters.difference(connected)
+        unreachable = [member for member in view.members.values() if member.number in missing]
+        raise refusal_for(Reason.TOO_FEW_CONNECTED, unreachable, view)
+
+
+def refusal_for(reason: Reason, absent: Iterable[Member], view: MembershipView) -> RequestRefusedError:
+    """Return a refusal that names the members whose absence causes it."""
+    voters = view.configuration.voters
+    names = (described(member) + ("" if member.number in voters else " (a future voter)") for member in absent)
+    return RequestRefusedError(reason, f"first start or remove {', '.join(names)}")
+
+
+def described(member: Member) -> str:
+    return member.name or f"the never started member {member.id:x} at {','.join(member.peer_urls)}"
 
 
 # The leader

@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Sequence
 
 from prometheus_client import Histogram
 
+from raftserver.common.json_logging import logger
 from raftserver.etcd.backend_interface import Measurements
 from raftserver.etcd.server.lease_expiry import LeaseKeeper
 from raftserver.etcd.store import errors
@@ -52,6 +53,8 @@ async def with_etcd_errors[T](request: Awaitable[T]) -> T:
     try:
         return await request
     except RequestFailedError as error:
+        if error.reason in (Reason.TOO_FEW_STARTED, Reason.TOO_FEW_CONNECTED):  # etcd's error names no member
+            logger.warning(f"refused a membership change: {error.detail}")
         raise etcd_error(error) from None
 
 
