@@ -92,6 +92,16 @@ def test_a_disputed_server_stays_in_service_but_says_so_and_refuses_backups() ->
     run(scenario)
 
 
+def test_an_alarm_of_no_type_is_ignored_as_in_etcd() -> None:
+    async def scenario(one: Served) -> None:
+        assert not (await one.call("Maintenance/Alarm", rpc.AlarmRequest(action="ACTIVATE", memberID=7))).alarms
+        assert not (await one.call("Maintenance/Alarm", rpc.AlarmRequest())).alarms
+        corrupt = rpc.AlarmRequest(action="ACTIVATE", memberID=7, alarm="CORRUPT")
+        assert "not supported" in (await refusal(one.call("Maintenance/Alarm", corrupt)))[1]
+
+    run(scenario)
+
+
 def test_prometheus_can_parse_the_metrics() -> None:
     async def scenario(one: Served) -> None:
         await one.put(b"a")

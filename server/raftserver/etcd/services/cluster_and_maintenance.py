@@ -104,7 +104,7 @@ class MaintenanceService:
         return header(self._backend, self._backend.store.revision)
 
     async def alarm(self, message: rpc.AlarmRequest) -> rpc.AlarmResponse:
-        activates = message.action == rpc.AlarmRequest.ACTIVATE
+        activates = message.action == rpc.AlarmRequest.ACTIVATE and message.alarm != rpc.AlarmType.NONE  # as in etcd
         if activates and message.alarm != rpc.AlarmType.NOSPACE:
             raise not_supported("other alarms than NOSPACE")
         if not (message.action == rpc.AlarmRequest.GET and self._backend.diverged.is_set()):  # it refuses all reads
