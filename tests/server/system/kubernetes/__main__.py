@@ -116,6 +116,32 @@ def stream_list(plane: ControlPlane) -> None:
     assert next(events)[1]["annotations"] == {"k8s.io/initial-events-end": "true"}
 
 
+def restore_twice(plane: ControlPlane) -> None:
+    """restore one backup twice, while the API server runs"""
+
+    def create(name: str) -> int:
+        """Create an object, and wait until it is the only new one in the API server's cache; return its revision."""
+
+        def attempt() -> None:
+            status(plane, "POST", MAPS, named(name))  # the API server may still be reconnecting
+            cached = set(names(plane.call("GET", f"{MAPS}?resourceVersion=0"))) - set(NAMES)
+            if cached != {name}:
+                raise OSError(f"the cache has {cached}")
+
+        systems.eventually(attempt, [plane.api_server], plane.directory)
+        return int(plane.call("GET", f"{MAPS}/{name}")["metadata"]["resourceVersion"])
+
+    backup = plane.directory / "backup.db"
+    plane.save(backup)
+    seen = create("lost")
+    for number in (1, 2):
+        plane.restore(backup, etcd_bump=number * 10**9)
+        revision = create(f"after-restore-{number}")
+        assert seen < revision < 2**53
+        seen = revision
+    change(plane)
+
+
 def kill_leader(plane: ControlPlane) -> None:
     """kill -9 the leader during 200 writes: all listed and watched"""
     leader_id = int(post(plane.members[0].client, "/v3/maintenance/status", {})["leader"])
@@ -173,7 +199,7 @@ def use_new_server(plane: ControlPlane) -> None:
 
 
 SCENARIOS = (change, define_resource, expire, create_many, list_many, list_pages, stream_list)
-FAULTS = (kill_leader, replace_server, use_new_server)
+FAULTS = (restore_twice, kill_leader, replace_server, use_new_server)
 
 
 def seconds(scenario: Callable[[ControlPlane], None], plane: ControlPlane) -> float:

@@ -1,9 +1,13 @@
 """A kube-apiserver on a cluster of three, and requests as kubectl makes them."""
 
 import json
+import os
 import secrets
+import shutil
+import signal
 import ssl
 import subprocess
+import sys
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
 from http.client import HTTPResponse, HTTPSConnection
@@ -11,6 +15,9 @@ from pathlib import Path
 from typing import Any
 
 from tests.server.system.differential import systems
+from tests.support import toolchains
+
+STORE_OPTION = "--experimental-watch-progress-notify-interval=5s"
 
 
 class ApiError(OSError):
@@ -26,7 +33,7 @@ class ControlPlane:
         self.directory = directory
         self._stack = stack
         self._program = api_server
-        cluster = systems.cluster(system, 3, directory, "--experimental-watch-progress-notify-interval=5s")
+        cluster = systems.cluster(system, 3, directory, STORE_OPTION)
         self.members = list(stack.enter_context(cluster).members)
         self._token, [self._port] = secrets.token_hex(), systems.free_ports(1)
         (directory / "tokens").write_text(f"{self._token},admin,1,system:masters\n")
@@ -57,6 +64,29 @@ class ControlPlane:
         self.api_server = self.start("api", [self._program, *(f"--{flag}={value}" for flag, value in flags.items())])
         self.wait_for("/readyz")
         self.wait_for("/api/v1/namespaces/default")
+
+    def save(self, backup: Path) -> None:
+        command = [toolchains.etcdctl(), "snapshot", "save", backup, f"--endpoints={self.members[0].client}"]
+        subprocess.run(command, capture_output=True, check=True)
+
+    def restore(self, backup: Path, etcd_bump: int) -> None:
+        """Replace the cluster with one from a backup, at the same addresses. Only etcd must be told how far to skip."""
+        for member in self.members:
+            os.kill(member.pid, signal.SIGKILL)
+            os.waitid(os.P_PID, member.pid, os.WEXITED | os.WNOWAIT)
+        restore: list[str] = [sys.executable, "-m", "raftserver", "snapshot", "restore", str(backup)]
+        if self.system == "etcd":
+            restore = [str(toolchains.etcdctl()), *restore[3:], f"--bump-revision={etcd_bump}", "--mark-compacted"]
+        program = [*systems.program_of(self.system), STORE_OPTION]
+        peers = {member.name: member.peer for member in self.members}
+        servers = []
+        for member in self.members:
+            server = systems.server_at((member.name, member.client, member.peer), program, peers, self.directory)
+            shutil.rmtree(self.directory / member.name)
+            identity = [flag for flag in server.command if flag.startswith(("--name", "--data-dir", "--initial-"))]
+            subprocess.run([*restore, *identity], capture_output=True, check=True)
+            servers.append(server)
+        self.members = list(self._stack.enter_context(systems.started(servers, self.directory)).members)
 
     def wait_for(self, path: str) -> None:
         systems.eventually(lambda: self.open("GET", path).close(), [self.api_server], self.directory)
