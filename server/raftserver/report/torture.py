@@ -41,7 +41,7 @@ SIMULATED_CHECKS = (
     "a watch receives every change to its server's store once, in order",
     "clients see only committed membership changes, and a restart never lowers the revision",
     "with only a majority running, writes succeed and no acknowledged write is lost",
-    "backup, restore and --force-new-cluster lose no writes; wiped servers refuse to start",
+    "restores and --force-new-cluster lose no writes and reuse no revisions; wiped servers refuse to start",
     "calls never hang; stopped nodes close their files; nodes can restart after a power failure",
     "corrupted state is detected by comparing replicas, with no false alarms",
     "a retried request id has no further effect; embedded nodes survive long faults and interrupted repairs",

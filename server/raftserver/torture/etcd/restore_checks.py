@@ -140,7 +140,7 @@ class DisasterChecks:
             "lost leaders": await self._lost_leaders(changes),
             "lost majority": await self._survivor(images[-1]),
             "empty directories": await self._wiped_majority(images[-1]),
-            "backups": await self._restore(backups),
+            "backups": await self._restore(backups or await self._backups_of(images[-1])),
             "lasting cuts": await self._lasting_cuts(images[-1]),
         }
         return [TortureViolation(check, problem) for check, problem in problems.items() if problem]
@@ -270,6 +270,14 @@ class DisasterChecks:
             await asyncio.sleep(1)
             started = [server.name for server in servers[1:] if server.latest]
             return f"{title}, and {', '.join(started)} start with empty directories" if started else ""
+
+    async def _backups_of(self, image: ClusterImage) -> list[Backup]:
+        """Back up a cluster that made no backup during its run. The other checks report if it does not work."""
+        async with self._running("a last backup", image.voters.values()) as servers:
+            if not await writes_and_has(servers, ()):
+                with suppress(RefusedError, UnknownOutcomeError):
+                    return [Backup(await servers[0].call(save_snapshot), image.acknowledged)]
+        return []
 
     async def _restore(self, backups: Sequence[Backup]) -> str:
         """Check that each backup contains all earlier writes, and so do two clusters restored one after the other.
