@@ -82,7 +82,7 @@ def write_backup(files: Files, path: Path, snapshot: Generator[bytes]) -> None:
     checksum = hashlib.sha256()
     size = 0
     try:
-        with closing(snapshot), files.create(unfinished) as file:
+        with closing(snapshot), files.replacing(path, unfinished) as file:
             for piece in chain((FORMAT, header), snapshot):
                 file.write(piece, size)
                 checksum.update(piece)
@@ -90,13 +90,10 @@ def write_backup(files: Files, path: Path, snapshot: Generator[bytes]) -> None:
                 if size % SYNC_BYTES < len(piece):
                     file.sync_data()
             file.write(checksum.digest(), size)
-            file.sync()
-        files.rename(unfinished, path)
     except BaseException:
         with suppress(DiskError):
             files.remove(unfinished)
         raise
-    files.sync_directory(path.parent)
 
 
 def restore_backup(

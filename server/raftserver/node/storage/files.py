@@ -282,9 +282,14 @@ class Files:
 
     def replace(self, path: Path, content: bytes) -> None:
         """Replace the content of a file, durably and atomically."""
-        unfinished = path.with_name(path.name + TEMPORARY_SUFFIX)
-        with self.create(unfinished) as file:
+        with self.replacing(path, path.with_name(path.name + TEMPORARY_SUFFIX)) as file:
             file.write(content, 0)
+
+    @contextlib.contextmanager
+    def replacing(self, path: Path, unfinished: Path) -> Iterator[File]:
+        """Create the file `unfinished`. If the block succeeds, that file replaces `path`, durably and atomically."""
+        with self.create(unfinished) as file:
+            yield file
             file.sync()
         self.rename(unfinished, path)
         self.sync_directory(path.parent)
