@@ -8,7 +8,8 @@
 # make lint-pages   check the types of the scripts for the browser; needs Node.js
 # make bench  measure the explorers, also against SPIN and Stateright if spin and Rust are installed
 # make docs   build the documentation as a site, in site/
-# make release   build the wheels and sdists in dist/, and try them in a clean environment; publishes nothing
+# make release   build the wheels and sdists in dist/, and try them with the newest and the oldest dependencies;
+#                publishes nothing
 # make lock   choose the newest versions of the dependencies, in constraints.txt
 # make proto  generate the messages of the API from their .proto files
 
@@ -26,7 +27,7 @@ unexport PYTHONDONTWRITEBYTECODE
 WORKERS = $$($(BIN)/python -c 'from raftproof.common.capacity import default_workers; print(default_workers())')
 compile = $(BIN)/python -m compileall -qq -j $(WORKERS) -x /tests/ $(1) || true
 
-.PHONY: run install test test-external soak coverage kubernetes lint lint-pages bench docs release lock proto clean
+.PHONY: run install test test-external soak coverage kubernetes lint lint-pages bench docs release try-oldest lock proto clean
 
 run: install
 	@$(BIN)/raftproof demo
@@ -92,6 +93,19 @@ release: $(VENV)/installed-dev
 	$(RELEASE_INSTALL) "$$(echo dist/raftproof-*.whl)[explorer]" "$$(echo dist/raftserver-*.whl)[all]"
 	$(RELEASE_TEST) tests/structure/test_examples.py -k run.md
 	$(RELEASE_TEST) tests/checker/checking/explorer/test_browser.py -k test_elect_commit
+	$(MAKE) --no-print-directory try-oldest
+
+# A few tests that use each dependency, with the wheels in dist/, on the oldest Python and the oldest dependencies.
+# The last packages are the clients that these tests need.
+try-oldest: $(VENV)/installed-dev
+	"$$(.ci/find-python $$(cat .python-version))" -m venv --clear --without-pip build/oldest
+	$(BIN)/python tests/system/lower_bounds.py > build/oldest/constraints.txt
+	$(BIN)/python -m pip --python build/oldest/bin/python --disable-pip-version-check install --quiet --no-compile \
+		--only-binary :all: --constraint build/oldest/constraints.txt dist/raftspec-*.whl dist/raftimpl-*.whl \
+		"$$(echo dist/raftproof-*.whl)[explorer,testing]" "$$(echo dist/raftserver-*.whl)[all]" \
+		grpcio h2 uvloop websockets
+	"$(CURDIR)/build/oldest/bin/python" -m pytest --quiet @tests/system/lower_bounds_tests.txt
+	build/oldest/bin/raftproof check --mode bfs --servers 2 --terms 1
 
 lock: | $(VENV)/python-is-new-enough
 	$(PIP) uv
