@@ -12,7 +12,8 @@ A design names its timers with their durations. Any rule may start or stop a tim
             return not self.is_running(state, "promise") and super().may_campaign(state)
 
 A driver must measure each timer on a monotonic clock that also runs while the process is paused, and must report an
-expiry before any other input. Like the core, this module reads no clock: time is an input.
+expiry before any other input. After a pause, it reports the expiry late, and a timer that the handler starts begins
+only then. So a chain of timers may last arbitrarily long. Like the core, this module reads no clock: time is an input.
 """
 
 import math
@@ -110,16 +111,20 @@ class TimedDesign(Design):
             raise ValueError(f"unknown timer {name!r}: `durations` has {list(self.durations)}")
         return timers_in(state)
 
+    def step(self, state: ServerState, input: Any) -> Step:
+        """Process an input. Each expiry that `TimePassed` causes is a whole step, as it is in the model checker."""
+        if isinstance(input, TimePassed):
+            return self._pass_time(state, input.election_timeouts)
+        return super().step(state, input)
+
     def is_own_input(self, input: Input) -> bool:
-        """Return whether an input is unknown to the core: an own message, or the passing of time."""
-        return isinstance(input, TimerExpired | TimePassed) or super().is_own_input(input)
+        """Return whether an input is unknown to the core: an own message, or the expiry of a timer."""
+        return isinstance(input, TimerExpired) or super().is_own_input(input)
 
     def handle(self, state: ServerState, input: Any) -> Step:
         """Dispatch an input to its handler."""
         if isinstance(input, TimerExpired):
             return self._expire(state, input.name, input.key)
-        if isinstance(input, TimePassed):
-            return self._pass_time(state, input.election_timeouts)
         return super().handle(state, input)
 
     def _expire(self, state: ServerState, name: str, key: int | None) -> Step:
@@ -134,7 +139,7 @@ class TimedDesign(Design):
         step = Step(replace(state, timers=tuple(aged)))
         for timer in sorted(aged, key=self._time_left):
             if self._time_left(timer) <= 0 and timer in timers_in(step.state):  # an earlier expiry may have stopped it
-                expired = self._expire(step.state, timer.name, timer.key)
+                expired = self.step(step.state, TimerExpired(timer.name, timer.key))
                 step = Step(expired.state, step.outputs + expired.outputs)
         return step
 

@@ -30,7 +30,11 @@ MAX_COMPILED_PERMUTATIONS = 1 << 30
 """The most permutations that bfs mode uses. Their numbers must fit into `tables.symmetry_kernels.PERMUTATION_BITS`."""
 
 
-class AsymmetryError(ModelError):
+class ReductionError(ModelError):
+    """A reduction of the state space would lose behaviours. Every search passes this error on to its caller."""
+
+
+class AsymmetryError(ReductionError):
     """The processes are not interchangeable."""
 
 

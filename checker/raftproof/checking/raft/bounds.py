@@ -92,7 +92,7 @@ class Bounds:
         terms: Highest term in which an election may start.
         writes: Maximum number of client writes.
         crashes: Maximum number of server crashes. Each crash is followed by a restart.
-        reads: Maximum number of linearizable reads.
+        reads: Maximum number of linearizable reads. Each may arrive at any server.
         heartbeats: Maximum number of times that a leader's heartbeat timer fires. Leaders send entries and commit
             indexes at once, so heartbeats only retransmit.
         compactions: Maximum number of log compactions, in which a server replaces log entries with a snapshot.
@@ -100,7 +100,8 @@ class Bounds:
         quorum_timeouts: Maximum number of times that a leader steps down because it has not heard from a quorum.
         changes: Maximum number of membership changes, in which a server joins or is removed.
         spares: Number of extra servers that may join the cluster.
-        forwarding: Let clients send requests to followers, which forward them to the leader.
+        forwarding: Let followers forward writes to the leader. Rules that treat such writes differently from Raft get
+            them even without this option.
         learners: Let servers join as learners, which receive the log but do not vote.
         promotions_only: Allow only two kinds of membership change: adding a new server as a learner, and promoting that
             learner.
@@ -214,7 +215,9 @@ class Bounds:
         cost=2.7,
         by_terms="keeps",
     )
-    forwarding: bool = bound(False, "features", "clients ask any server", feature="forwarded requests", sampled=OFTEN)
+    forwarding: bool = bound(
+        False, "features", "clients write at any server", feature="forwarded writes", sampled=OFTEN, by_terms="keeps"
+    )
     learners: bool = bound(
         False,
         "features",

@@ -20,6 +20,8 @@ from raftproof.checking.engine.execution import Execution, TakenEvent
 from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.own_timers import LateExpiry
+from raftproof.checking.raft.process import Resume
 from raftproof.checking.raft.state_machine import command
 from raftproof.common.randomness import Rng
 from raftproof.model import Envelope
@@ -185,10 +187,11 @@ class RandomRun(MacroStepRun):
     def _give_random(self, pid: int, kind: type, among: Group) -> None:
         """Give a random input of a kind. If the server takes no such input, an old message arrives instead.
 
-        One of the server's own timers may expire first.
+        One of the server's own timers may expire first, or its pause may end.
         """
-        if timers_in(self.server(pid)) and self._rng.chance(EXPIRY_CHANCE):
-            self.give(pid, self._rng.one_of(self._inputs(pid, TimerExpired)), among)
+        node: Any = self.execution.processes[pid]
+        if (timers_in(node.server) or node.held is not None) and self._rng.chance(EXPIRY_CHANCE):
+            self.give(pid, self._rng.one_of(self._inputs(pid, TimerExpired, LateExpiry, Resume)), among)
         if kind is core.ClientRequest:
             self.write(pid, among)
         elif kind is core.ReadRequest:
@@ -198,9 +201,9 @@ class RandomRun(MacroStepRun):
         elif inbox := [envelope for envelope in self.sent if envelope.to == pid]:
             self.deliver([self._rng.one_of(inbox)], among)
 
-    def _inputs(self, pid: int, kind: type) -> list[Any]:
+    def _inputs(self, pid: int, *kinds: type) -> list[Any]:
         inputs = self.execution.semantics.inputs(pid, self.execution.processes[pid])
-        return [input for input in inputs if kind_of_input(input) is kind]
+        return [input for input in inputs if kind_of_input(input) in kinds]
 
     def _group(self, pid: int) -> list[int]:
         """Draw the servers on the same side of a partition as `pid`. Half of the time, they are a bare majority."""

@@ -15,8 +15,9 @@ import msgspec
 from raftimpl.core import types as core
 from raftimpl.design import own_on_disk, with_own
 from raftimpl.timed_design import TimePassed, Timer, TimerExpired
+from raftproof.checking.raft.own_timers import LateExpiry
 from raftproof.checking.raft.own_values import defaults_of, own_names, renamed_field
-from raftproof.checking.raft.process import Crash, CrashWithin, ExtraRequest, HearsLeader, ModelNode
+from raftproof.checking.raft.process import Crash, CrashWithin, ExtraRequest, HearsLeader, ModelNode, Resume
 from raftproof.checking.raft.state_machine import entries_in, whole
 from raftproof.common.wording import counted
 from raftproof.model import Deliver
@@ -31,9 +32,12 @@ INPUT_TEXTS: dict[type, str] = {
     Crash: "crashes and restarts from its disk",
     CrashWithin: "will crash in its next step, after its first {0.outputs} outputs",
     HearsLeader: "has recently heard from a leader",
+    TimerExpired: "sees its timer {} expire",
+    LateExpiry: "is paused when its timer {} runs out, and will handle that when it resumes",
+    Resume: "resumes after its pause",
     TimePassed: "notices that time has passed",
 }
-"""The sentence for each input, without its subject. `{0}` is the input."""
+"""The sentence for each input, without its subject. `{0}` is the input, and `{}` the name of a timer."""
 
 CHANGE_TEXTS = {
     core.Membership.VOTER: "is asked to make {} a voter",
@@ -161,7 +165,7 @@ class RaftLabels:
             message: core.Message = input.message  # type: ignore[assignment]
             return f"receives {self.value(message)} from {self.process(input.sender)}"
         if isinstance(input, TimerExpired):
-            return f"sees its timer {self.value(input)} expire"
+            return INPUT_TEXTS[type(input)].format(self.value(input))
         if isinstance(input, core.ClientRequest):
             if input.change is None:
                 return f"is asked by a client to write {command_text(input.command)}"
@@ -194,6 +198,8 @@ class RaftLabels:
             texts.append(f"will crash after {counted(state.crash_after, 'output')}")
         if state.hears_leader:
             texts.append("hears a leader")
+        if state.held is not None:
+            texts.append("paused")
         return ", ".join([*texts, *self._deviations(state)])
 
     def changes(self, before: ModelNode, after: ModelNode) -> list[str]:

@@ -24,6 +24,17 @@ class TimerStarted(core.Value, frozen=True, tag=True):
     duration: float
 
 
+class LateExpiry(TimerExpired, frozen=True, tag=True):
+    """A timer runs out while its server is paused, so the server handles the expiry only when it resumes.
+
+    A driver reports the expiry before any other input, so no input can meet the state with the overdue timer. The model
+    therefore changes the server's state at once, and postpones only what depends on the time: until the input `Resume`,
+    the server takes no other input, its messages are held back, and its new timers keep the age 0.
+
+    A pause begins only at an expiry that starts a timer. Any other pause looks like a delay of messages and inputs.
+    """
+
+
 def is_timed(rules: type[Raft]) -> bool:
     """Return whether the rules have timers of their own."""
     return issubclass(rules, TimedDesign)
@@ -48,22 +59,30 @@ def drift_clause(rules: type[Raft], drift: float | None) -> str:
     return f", if {str(DECLARATIONS['drift'].words).format(percent)}" if is_timed(rules) else ""
 
 
+def older_timers(server: core.ServerState) -> list[Timer]:
+    """Return the timers whose start the model has announced. The others come from the latest step, or from a pause."""
+    return [timer for timer in timers_in(server) if timer.age is None]
+
+
+def has_new_timer(server: core.ServerState) -> bool:
+    return any(timer.age is not None for timer in timers_in(server))
+
+
 def without_ages(raft: Raft, server: core.ServerState) -> tuple[core.ServerState, tuple[TimerStarted, ...]]:
     """Return a server as the model stores it, and an output for each timer that its latest step has started."""
-    if not isinstance(raft, TimedDesign) or all(timer.age is None for timer in timers_in(server)):
+    if not (isinstance(raft, TimedDesign) and has_new_timer(server)):
         return server, ()
-    older = [timer for timer in timers_in(server) if timer.age is None]
     new = [Timer(timer.name, timer.key) for timer in timers_in(server) if timer.age is not None]
     new.sort(key=lambda timer: raft.durations[timer.name])  # they start together, so the shorter one ends first
     started = tuple(TimerStarted(timer, raft.durations[timer.name]) for timer in new)
-    return structs.replace(server, timers=(*older, *new)), started
+    return structs.replace(server, timers=(*older_timers(server), *new)), started
 
 
 def possible_expiries(raft: Raft, server: core.ServerState) -> Iterator[TimerExpired]:
     """Yield the timers that may expire next. They share a clock, so none overtakes an earlier one that is no longer."""
     if isinstance(raft, TimedDesign):
         shortest = float("inf")
-        for timer in timers_in(server):
+        for timer in older_timers(server):
             # To find a cause, a step is repeated under a base class, which may not know the timer.
             if raft.durations.get(timer.name, shortest) < shortest:
                 shortest = raft.durations[timer.name]
@@ -85,7 +104,7 @@ def timer_changes(
         return TimerId(before.id, timer.name, () if timer.key is None else (timer.key,))
 
     started = tuple((id_of(start.timer), start.duration) for start in started_in(outputs))
-    continuing = {id_of(timer) for timer in timers_in(after)} - {timer for timer, _ in started}
-    ended = frozenset(map(id_of, timers_in(before))) - continuing
+    continuing = {id_of(timer) for timer in older_timers(after)} - {timer for timer, _ in started}
+    ended = frozenset(map(id_of, older_timers(before))) - continuing
     expired = id_of(input) if isinstance(input, TimerExpired) else None
     return TimerChanges(expired, ended, started, is_restart) if expired or ended or started else None

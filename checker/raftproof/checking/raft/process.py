@@ -3,13 +3,17 @@
 The disk changes only by the step's Persist outputs, and a restarted server knows only its disk. So the checker also
 verifies that the core persists the right data in the right order. The same holds for a variant's own durable fields.
 
+A driver can give any input in any role, so the model skips an input only after it has executed the step, and only if
+the step has no effect, or is Raft's own step for a feature that the bounds leave out.
+
 `state_machine` defines what a server has applied, and `requests` chooses and judges the requests that it must refuse.
 """
 
 import dis
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
-from itertools import product
+from itertools import islice, product
+from operator import attrgetter
 from types import FunctionType, UnionType
 from typing import Any, Literal, get_args
 
@@ -22,8 +26,9 @@ from raftimpl.core.raft import Raft
 from raftimpl.design import DesignDisk, disk_after_write, named_values, own_on_disk, with_own
 from raftimpl.timed_design import TimerExpired
 from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.forgotten_reads import NO_READS, OpenReads, unlisted_reads_after
 from raftproof.checking.raft.membership import KINDS_OF_CHANGE, changed, joint_changes_within, members_in
-from raftproof.checking.raft.own_timers import TimerStarted, possible_expiries, without_ages
+from raftproof.checking.raft.own_timers import LateExpiry, TimerStarted, has_new_timer, possible_expiries, without_ages
 from raftproof.checking.raft.own_values import EXTENSIBLE, own_names, refuse_unsupported, without_custom_fields
 from raftproof.checking.raft.requests import Request, answer_faults, extra_requests, has_other_leader
 from raftproof.checking.raft.state_machine import applied_after, command, saved, whole
@@ -42,6 +47,10 @@ class ModelNode(core.Value, frozen=True):
     applied: core.Entries = ()
     hears_leader: bool = False
     """Whether the server has recently heard from a leader when it takes its next step. See `HearsLeader`."""
+    held: tuple[core.Send, ...] | None = None
+    """The messages that a paused server will send when it resumes, or None if it is running. See `LateExpiry`."""
+    unlisted_reads: OpenReads = NO_READS
+    """The reads that a leader has accepted and not answered, although its state does not list them."""
 
 
 class PartlyDeferredDisk(DesignDisk, frozen=True):
@@ -78,6 +87,10 @@ class CrashWithin(core.Value, frozen=True, tag=True):
     outputs: int
 
 
+class Resume(core.Value, frozen=True, tag=True):
+    """A paused server runs again. It sends the messages and starts the timers of each `LateExpiry` in its pause."""
+
+
 class Lost(core.Value, frozen=True, tag=True):
     """The last output of a step that ends at a crash point: the state that the server had in memory when it crashed."""
 
@@ -85,11 +98,10 @@ class Lost(core.Value, frozen=True, tag=True):
 
 
 class ExtraRequest(core.Value, frozen=True, tag=True):
-    """A request that no bound counts, because the server must refuse it, forward it, or find it redundant.
+    """A request beyond the bounds, which the server must refuse, forward, or find redundant.
 
-    The model judges the answer and then discards it, so these requests add no states. The input exists only in states
-    in which the answer is wrong, and its step outputs a `WrongAnswer` for the property Requests Are Executed
-    Faithfully.
+    The input exists only in states in which the answer is wrong. Its step only outputs a `WrongAnswer` for the property
+    Requests Are Executed Faithfully. The ordinary requests, which the bounds count, show what such an answer leads to.
     """
 
     request: Request
@@ -107,9 +119,9 @@ NondeterministicChoice = CrashWithin | HearsLeader
 They are separate steps because that next step may be a delivery, whose input is only a message and cannot carry them.
 """
 
-ModelInput = core.Input | TimerExpired | Crash | NondeterministicChoice | ExtraRequest
+ModelInput = core.Input | TimerExpired | LateExpiry | Resume | Crash | NondeterministicChoice | ExtraRequest
 
-NOT_OF_THE_CORE = Crash | NondeterministicChoice | ExtraRequest
+NOT_OF_THE_CORE = Crash | Resume | NondeterministicChoice | ExtraRequest
 
 RAFT_TYPES = DeclaredTypes(
     state=ModelNode,
@@ -124,8 +136,11 @@ RAFT_TYPES = DeclaredTypes(
 
 OUTPUTS = get_args(core.Output)  # a tuple is much faster to hash than the union
 
-MAX_REFUSED = 8
-"""The maximum number of distinct writes, and of reads, to offer to a server that knows no leader and refuses them."""
+MAX_SKIPPED = 8
+"""After so many skipped writes or reads, a server gets no further ones in that state. Only simulations have more."""
+
+DISPATCH = ("step", "handle", "handle_message")
+"""The rules that see every received message, together with `hears_leader`."""
 
 MAX_LOST = 16
 """The maximum number of entries that one crash may lose. Only simulations have longer logs."""
@@ -147,6 +162,10 @@ class RaftProcess:
         self._cut = {link for pair in cut for link in (pair, pair[::-1])}
         self.raft = raft
         self.bounds = bounds
+        self._standard = bounds.raft()
+        # For Raft's own rules, a forwarded write is like a direct one, and an ignored candidate is like a lost message.
+        self._offers_forwarding = bounds.forwarding or changes_any(raft, *DISPATCH, "handle_client_request")
+        self._offers_stickiness = bounds.pre_vote or changes_any(raft, *DISPATCH, "ignores_candidate")
 
     def initial(self, pid: int) -> ModelNode:
         server = self.raft.start(pid)
@@ -159,22 +178,35 @@ class RaftProcess:
     def inputs(self, node: ModelNode) -> Iterable[ModelInput]:
         """Yield the possible timeouts, requests and crashes. The constraint limits how often they occur.
 
-        A driver can give any input in any role. An input that the server's role does not expect is executed here as a
-        trial, and is skipped if it has no effect.
+        An input that the server's role does not expect is executed here as a trial, and is skipped if it adds nothing.
         """
-        yield from (input for input, is_expected in self._core_inputs(node) if is_expected or self._reacts(node, input))
+        offered = self._core_inputs(node)
+        yield from (input for input, is_expected in offered if is_expected or self._matters(node, input))
         yield from self._choices(node)
-        if node.crash_after is None and not node.hears_leader:  # these choices do not affect the answers
+        if node is at_rest(node):  # the choices do not affect the answers
             for request in extra_requests(self.raft, node.server, self.bounds):
                 if self._wrong_answers(node.server, request):
                     yield ExtraRequest(request)
 
     def _choices(self, node: ModelNode) -> Iterator[ModelInput]:
-        """Yield the inputs that the model handles instead of the core: crashes, and `HearsLeader`."""
+        """Yield the inputs that the model handles instead of the core: crashes, `HearsLeader` and pauses."""
+        if node.held is not None:
+            yield from (LateExpiry(expiry.name, expiry.key) for expiry in possible_expiries(self.raft, node.server))
+            yield Resume()
+            return
         if self.bounds.crashes:
             yield from self._crashes(node)
-        if self.bounds.pre_vote and not node.hears_leader:
+        if self._offers_stickiness and not node.hears_leader:
             yield HearsLeader()
+        for expiry in possible_expiries(self.raft, node.server):
+            if node is at_rest(node) and self._starts_timer(node.server, expiry):
+                yield LateExpiry(expiry.name, expiry.key)
+
+    def _starts_timer(self, server: core.ServerState, expiry: TimerExpired) -> bool:
+        try:
+            return has_new_timer(self.raft.step(server, expiry).state)  # type: ignore[arg-type]
+        except Exception:  # the punctual expiry raises it again
+            return False
 
     def _wrong_answers(self, server: core.ServerState, request: Request) -> tuple[WrongAnswer, ...]:
         """Give the core an `ExtraRequest`, and return the ways in which its answer is wrong."""
@@ -184,32 +216,42 @@ class RaftProcess:
         except MemoryError:
             raise
         except Exception as error:
-            if isinstance(error, core.MalformedInputError) and isinstance(request, core.TransferLeadership):
-                return ()  # the core's way to refuse a target
-            return (WrongAnswer(f"it raises {type(error).__name__}"),)
+            return () if refuses_target(request, error) else (WrongAnswer(f"it raises {type(error).__name__}"),)
 
     def ignored_inputs(self, node: ModelNode) -> list[core.Input]:
-        """Return the inputs that the method `inputs` skips because they have no effect on this node."""
+        """Return the inputs that the method `inputs` skips, except for the requests that a follower forwards."""
         return [
-            input for input, is_expected in self._core_inputs(node) if not (is_expected or self._reacts(node, input))
+            input
+            for input, is_expected in self._core_inputs(node)
+            if not (is_expected or is_forwarded(node.server, input) or self._matters(node, input))
         ]
 
     def _core_inputs(self, node: ModelNode) -> Iterator[tuple[core.Input, bool]]:
         """Yield each input within the bounds, and whether it is expected to have an effect."""
+        if node.held is not None:
+            return
         server = node.server
         leads = server.role is core.Role.LEADER
         if server.current_term < self.bounds.terms:
             yield core.ElectionTimeout(), not leads
+        elif not self._leaves_term_on_timeout(server):
+            yield core.ElectionTimeout(), False
         yield from ((timeout, leads) for timeout in self._heartbeat_timeouts(server))
         if self.bounds.quorum_timeouts:
             yield core.CheckQuorum(), leads
         yield from ((expiry, True) for expiry in possible_expiries(self.raft, server))  # type: ignore[misc]
         yield from self._requests_of_operator(server)
-        if self.bounds.forwarding or not has_other_leader(server):
-            yield from self._requests_of_clients(has_leader=leads or has_other_leader(server))
+        yield from self._requests_of_clients(node)
         if self.bounds.compactions:  # up to any applied index, even a compacted one; `core_input` adds the content
             for index in range(max(1, server.log.first_index - 2), server.commit_index + 1):
                 yield core.Compact(index, b""), index >= server.log.first_index
+
+    def _leaves_term_on_timeout(self, server: core.ServerState) -> bool:
+        try:
+            after, outputs = self.raft.step(server, core.ElectionTimeout())
+            return campaign_term(server, server.current_term, after, outputs) not in (None, server.current_term)
+        except Exception:  # `step` will raise it again
+            return False
 
     def _heartbeat_timeouts(self, server: core.ServerState) -> Iterator[core.HeartbeatTimeout]:
         """Yield the heartbeat timeouts that a server may get.
@@ -225,17 +267,14 @@ class RaftProcess:
             yield core.HeartbeatTimeout(awaiting)
 
     def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
-        """Yield each membership change and leadership transfer, and whether it is expected to have an effect.
-
-        A forwarded change may reach the leader twice, and is then redundant the second time. So followers forward
-        changes only if the bounds set `redundant_changes`.
-        """
-        may_forward = self.bounds.forwarding and self.bounds.redundant_changes
-        if self.bounds.changes and (may_forward or not has_other_leader(server)):
+        """Yield each membership change and leadership transfer, and whether it is expected to have an effect."""
+        if self.bounds.changes:
             yield from ((core.ClientRequest(None, change), False) for change in self._changes(server))
         if self.bounds.transfers:
-            for target in sorted(self.raft.configuration(server).voters):
-                yield core.TransferLeadership(target), server.role is core.Role.LEADER and target != server.id
+            voters = self.raft.configuration(server).voters
+            successors = voters - {server.id} if server.role is core.Role.LEADER else ()
+            for target in sorted({*voters, *range(self.bounds.all_servers)}):
+                yield core.TransferLeadership(target), target in successors
 
     def _changes(self, server: core.ServerState) -> Iterator[core.Change | core.JointChange]:
         bounds = self.bounds
@@ -250,12 +289,20 @@ class RaftProcess:
         if bounds.joint:
             yield from joint_changes_within(bounds)
 
-    def _requests_of_clients(self, has_leader: bool) -> Iterator[tuple[core.Input, bool]]:
-        most = None if has_leader else MAX_REFUSED
-        for number in range(1, self.bounds.writes + 1)[:most]:
-            yield core.ClientRequest(command(number)), has_leader
-        for number in range(1, self.bounds.reads + 1)[:most]:
-            yield core.ReadRequest(number), has_leader
+    def _requests_of_clients(self, node: ModelNode) -> Iterator[tuple[core.Input, bool]]:
+        leads = node.server.role is core.Role.LEADER
+        follows = has_other_leader(node.server)
+        writes = map(core.ClientRequest, map(command, range(1, self.bounds.writes + 1)))
+        yield from self._numbered(node, writes, is_expected=leads or (follows and self._offers_forwarding))
+        yield from self._numbered(node, map(core.ReadRequest, range(1, self.bounds.reads + 1)), leads or follows)
+
+    def _numbered(
+        self, node: ModelNode, requests: Iterator[core.Input], is_expected: bool
+    ) -> Iterator[tuple[core.Input, bool]]:
+        first = [*islice(requests, MAX_SKIPPED)]
+        yield from ((request, is_expected) for request in first)
+        if len(first) == MAX_SKIPPED and (is_expected or any(self._matters(node, request) for request in first)):
+            yield from ((request, is_expected) for request in requests)
 
     def _crashes(self, node: ModelNode) -> Iterator[ModelInput]:
         saved_commits = range(node.disk.log.first_index, len(node.applied) + 1) if self.bounds.saved_commits else ()
@@ -293,27 +340,40 @@ class RaftProcess:
         may_lose = self.bounds.lost_entries and self._may_lose(node, lost_entries)
         return without_last(node.disk, lost_entries) if may_lose else node.disk
 
-    def _reacts(self, node: ModelNode, input: core.Input) -> bool:
-        """Return whether an input has an effect.
-
-        Appending a redundant membership change counts as an effect only if the bounds set `redundant_changes`.
-        """
+    def _matters(self, node: ModelNode, input: core.Input) -> bool:
+        """Return whether an input has an effect, other than Raft's own step for a feature outside the bounds."""
+        server = node.server
+        given = core_input(node, input)
         try:
-            server, outputs = self.raft.step(node.server, core_input(node, input))
-            if isinstance(input, core.ClientRequest) and input.change and server.log != node.server.log:
-                members = members_in(whole(node.server.log), self.bounds)
-                is_redundant = members == changed(members, input.change) == server.log.entries[-1].configuration
-                return self.bounds.redundant_changes or not is_redundant
-        except Exception:  # `step` will raise it again, and the checker then reports a counterexample
-            return True
-        return server != node.server or outputs not in self._idle_outputs
+            step = self.raft.step(server, given)
+            if step.state == server and step.outputs in self._idle_outputs:
+                return False
+            if self._is_outside_bounds(server, given):
+                return type(self.raft) is not type(self._standard) and step != self._standard.step(server, given)
+        except Exception as error:  # `step` will raise it again, and the checker then reports a counterexample
+            return not refuses_target(input, error)
+        return True
+
+    def _is_outside_bounds(self, server: core.ServerState, input: core.Input) -> bool:
+        """Return whether Raft would forward a request or find it redundant, and the bounds ask for no such request."""
+        if not isinstance(input, core.ClientRequest):
+            return False
+        if has_other_leader(server):  # a forwarded change may arrive twice, and is redundant the second time
+            return not (self._offers_forwarding and (self.bounds.redundant_changes or not input.change))
+        if input.change is None or self.bounds.redundant_changes:
+            return False
+        members = members_in(whole(server.log), self.bounds)
+        return members == changed(members, input.change) == self._standard.configuration_after(server, input.change)
 
     def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
         """Execute one step of the core and its outputs."""
         match input:
             case Deliver():
-                if (node.server.id, input.sender) in self._cut:
+                if node.held is not None or (node.server.id, input.sender) in self._cut:
                     return DEFER
+            case Resume():
+                server, started = without_ages(self.raft, node.server)
+                return Step(replace(node, server=server, held=None), sends_of(node.held or ()), started)
             case Crash(commit_index, lost_entries):
                 return self._restart(node.server.id, self._disk_after_crash(node, lost_entries), commit_index)
             case CrashWithin(outputs):
@@ -322,16 +382,27 @@ class RaftProcess:
                 return Step(replace(node, hears_leader=True))
             case ExtraRequest(request):
                 return Step(node, (), self._wrong_answers(node.server, request))
-        server, done = core_step(self.raft, node.server, core_input(node, input))  # type: ignore[arg-type]
-        if server is node.server and not done and node.crash_after is None:
+        return self._run_core(node, input)
+
+    def _run_core(self, node: ModelNode, input: core.Input | TimerExpired | Deliver) -> Step | Deferral:
+        given = core_input(node, input)
+        server, done = step = core_step(self.raft, node.server, given)
+        if server is node.server and not done and node.crash_after is None and type(input) is not core.ReadRequest:
             return Step(node)  # keep `hears_leader`, so that ignoring a candidate changes nothing at all
         require_types(server, core.ServerState)
         for output in done:
             require_types(output, OUTPUTS)
         if node.crash_after is not None:
             return self._crash_within(node, server, done)
+        disk = self._disk_after(node.disk, done)
+        applied = applied_after(node.applied, done)
+        unlisted = unlisted_reads_after(node.unlisted_reads, node.server, given, step)
+        if type(input) is LateExpiry:
+            sends = (*(node.held or ()), *(output for output in done if isinstance(output, core.Send)))
+            held = tuple(sorted(sends, key=attrgetter("to")))  # only the order on each link matters
+            return Step(ModelNode(server, disk, applied=applied, held=held, unlisted_reads=unlisted), (), done)
         server, started = without_ages(self.raft, server)
-        after = ModelNode(server, self._disk_after(node.disk, done), applied=applied_after(node.applied, done))
+        after = ModelNode(server, disk, applied=applied, unlisted_reads=unlisted)
         return Step(after, sends_of(done), (*done, *started))
 
     def _crash_within(
@@ -418,22 +489,57 @@ def has_fixed_members(variant: type[Raft]) -> bool:
     return isinstance(rule, FunctionType) and instructions(rule) == instructions(lambda: None)
 
 
+def changes_any(raft: Raft, *rules: str) -> bool:
+    """Return whether one of the named rules comes neither from the core nor from a base class for designs."""
+    return not all(is_ours(getattr(type(raft), rule)) for rule in rules)
+
+
+def is_ours(definition: object) -> bool:
+    """Return whether a class or a rule belongs to the core, or to a base class for designs."""
+    return getattr(definition, "__module__", "").startswith("raftimpl.")
+
+
+def campaign_term(
+    before: core.ServerState, term: int, after: core.ServerState, outputs: Iterable[object]
+) -> int | None:
+    """Return the term for which a step campaigns, or None. `term` is the latest that the server knew or has heard."""
+    is_pre_candidate = after.role is core.Role.PRE_CANDIDATE and before.role is not core.Role.PRE_CANDIDATE
+    if after.current_term > term or is_pre_candidate:  # a crash may come before the requests
+        return term + 1
+    for output in outputs:
+        if isinstance(output, core.Send) and isinstance(output.message, core.VoteRequest):
+            is_for_next_term = isinstance(output.message, core.RequestPreVote) or output.message.term > term
+            return term + 1 if is_for_next_term else term
+    return None
+
+
+def is_forwarded(server: core.ServerState, input: core.Input) -> bool:
+    return isinstance(input, core.ClientRequest) and has_other_leader(server)
+
+
+def refuses_target(input: core.Input, error: Exception) -> bool:
+    """Return whether an exception is the core's way to refuse the target of a leadership transfer."""
+    return isinstance(input, core.TransferLeadership) and isinstance(error, core.MalformedInputError)
+
+
 def at_rest(node: ModelNode) -> ModelNode:
-    """Return the node without the choices that `CrashWithin` and `HearsLeader` have made for its next step."""
-    return ModelNode(node.server, node.disk, applied=node.applied)
+    """Return the node without a pause, and without the choices of `CrashWithin` and `HearsLeader` for its next step."""
+    if node.crash_after is None and node.held is None and not node.hears_leader:
+        return node
+    return replace(node, crash_after=None, hears_leader=False, held=None)
 
 
 def is_delivery(input: ModelInput | Deliver, message: type | UnionType) -> bool:
     return isinstance(input, Deliver) and isinstance(input.message, message)
 
 
-def core_input(node: ModelNode, input: core.Input | Deliver) -> core.Input:
+def core_input(node: ModelNode, input: core.Input | TimerExpired | Deliver) -> core.Input:
     """Convert an input of the model for the core. A compaction gets a snapshot of the server's state machine."""
     if isinstance(input, Deliver):
         return core.Receive(input.sender, input.message, node.hears_leader)  # type: ignore[arg-type]
     if isinstance(input, core.Compact):
         return core.Compact(input.last_included_index, saved(node.applied[: input.last_included_index]))
-    return input
+    return TimerExpired(input.name, input.key) if type(input) is LateExpiry else input  # type: ignore[return-value]
 
 
 def core_step(raft: Raft, server: core.ServerState, input: core.Input) -> core.Step:

@@ -14,6 +14,7 @@ from raftproof.checking.raft.membership import KINDS_OF_CHANGE, changed, members
 from raftproof.checking.raft.state_machine import command, whole
 
 Request = core.ClientRequest | core.ReadRequest | core.TransferLeadership
+"""A read is never an extra request, but a saved counterexample may contain one."""
 
 
 def has_other_leader(server: core.ServerState) -> bool:
@@ -25,10 +26,6 @@ def extra_requests(raft: Raft, server: core.ServerState, bounds: Bounds) -> Iter
     leads = server.role is core.Role.LEADER
     if bounds.writes and not leads:
         yield core.ClientRequest(command(bounds.writes + 1))
-    # The remaining servers get ordinary reads only, because a wrong answer to an extra read would end the search
-    # before it could show a stale read.
-    if bounds.reads and has_other_leader(server) and not bounds.forwarding:
-        yield core.ReadRequest(bounds.reads + 1)
     if bounds.transfers:
         successors = raft.configuration(server).voters - {server.id} if leads else ()
         targets = range(bounds.all_servers + 1)  # the last id belongs to no server
@@ -74,8 +71,6 @@ def answer_faults(before: core.ServerState, request: Request, answer: core.Step,
             message.command, message.change
         ):
             yield "it forwards a different request"
-    if isinstance(request, core.ReadRequest) and core.ReadReady(request.request_id) in answer.outputs:
-        yield "it answers a read without asking a leader"
 
 
 def accepted_change_faults(

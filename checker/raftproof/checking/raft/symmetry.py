@@ -8,6 +8,7 @@ the step of the renamed server. The engine compares the two for every step, and 
 """
 
 from functools import lru_cache, partial
+from operator import attrgetter
 from typing import Any
 
 from msgspec.structs import replace
@@ -27,11 +28,14 @@ def permute_node(node: ModelNode, permutation: Permutation) -> ModelNode:
         rename = partial(_permute_own, permutation)
         own = tuple((name, renamed_field(type(node.server), name, value, rename)) for name, value in disk.own)
         disk = replace(disk, own=own)
+    held = (core.Send(permutation[send.to], permute_message(send.message, permutation)) for send in node.held or ())
     return replace(
         node,
         server=permute_server(node.server, permutation),
         disk=disk,
         applied=permute_entries(node.applied, permutation),
+        held=node.held and tuple(sorted(held, key=attrgetter("to"))),
+        unlisted_reads=frozenset(read._replace(origin=permutation[read.origin]) for read in node.unlisted_reads),
     )
 
 

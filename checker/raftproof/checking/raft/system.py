@@ -10,7 +10,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.design import term_of
 from raftimpl.timed_design import TimedState, TimerExpired
 from raftproof.checking.engine.permutations import Permutation
-from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
 from raftproof.checking.raft.clocks import Clocks, ExactClocks, TimerChanges, Timing, permute_timing
 from raftproof.checking.raft.kept_fields import KeptFields, durable_own_fields, permute_kept_fields
 from raftproof.checking.raft.membership import members_in
@@ -22,6 +22,7 @@ from raftproof.checking.raft.process import (
     ModelInput,
     ModelNode,
     RaftProcess,
+    campaign_term,
     is_delivery,
 )
 from raftproof.checking.raft.state_machine import applied_after, command, whole
@@ -241,8 +242,7 @@ class BoundsConstraint(LabelledConstraint):
         self.bounds = bounds
         self._clocks = clocks or ExactClocks(drift_of(bounds))
         self.initial = HistoryVariables()
-        # A duplicating network is a set, so forwarding a write again adds nothing. On others, it adds a message.
-        self._counts_forwards = bounds.network is not Network.DUPLICATING
+        self._commands = frozenset(map(command, range(1, min(bounds.writes, MAX_COUNT) + 1)))
 
     def label(self, pid: int, before: ModelNode, input: ModelInput | Deliver, step: Step) -> ActionLabel | None:
         """Return the facts about a step that matter to the bounds or the history, or None if there are none."""
@@ -262,13 +262,15 @@ class BoundsConstraint(LabelledConstraint):
             return None  # most steps
         command = input.command if isinstance(input, core.ClientRequest) else None
         read = input.request_id if isinstance(input, core.ReadRequest) else None
+        # A duplicating network is a set, so merely forwarding a write again adds nothing to the state.
+        is_repeatable = self.bounds.network is Network.DUPLICATING and server == was
         label = ActionLabel(
             forbidden=is_forbidden,
             command=command,
             read=read,
-            writes=int(led and (command is not None or is_delivery(input, core.ForwardedRequest))),
-            forwards=int(self._counts_forwards and command is not None and not led),
-            read_rounds=int(led and (read is not None or is_delivery(input, core.ReadIndexRequest))),
+            writes=int(led and (command is not None or self._relays_write(was, input, server))),
+            forwards=int(command is not None and not (led or is_repeatable)),
+            read_rounds=int(led and (read is not None or relays_read(was, input, server))),
             heartbeats=int(isinstance(input, core.HeartbeatTimeout) and not self._ends_joint(was, step)),
             crashes=int(isinstance(input, Crash | CrashWithin)),
             compactions=int(isinstance(input, core.Compact)),
@@ -281,6 +283,12 @@ class BoundsConstraint(LabelledConstraint):
             timers=timers,
         )
         return None if label == NOTHING else label
+
+    def _relays_write(self, leader: core.ServerState, input: ModelInput | Deliver, after: core.ServerState) -> bool:
+        """Return whether a message brings a client's write to a leader. A design may use its own message for that."""
+        if not is_own_delivery(input):
+            return is_delivery(input, core.ForwardedRequest)
+        return any(entry.command in self._commands for entry in whole(after.log)[leader.log.last_index :])
 
     def _ends_joint(self, before: core.ServerState, step: Step) -> bool:
         """Return whether a heartbeat timeout has ended joint consensus, which it does by appending an entry.
@@ -306,29 +314,22 @@ class BoundsConstraint(LabelledConstraint):
         bounds = self.bounds
         if isinstance(input, Deliver) and ((pid, input.sender) in bounds.cut or (input.sender, pid) in bounds.cut):
             return True
-        if self._campaigns(before, input, step):
-            term = heard_term(before, input) + 1
-            return term > bounds.terms or bounds.candidates.get(term, pid) != pid
-        return False
+        if not self._may_cause_campaign(before.server, input):
+            return False
+        after: ModelNode = step.state  # type: ignore[assignment]
+        term = campaign_term(before.server, heard_term(before, input), after.server, step.outputs)
+        return term is not None and (term > bounds.terms or bounds.candidates.get(term, pid) != pid)
 
-    def _campaigns(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> bool:
-        """Return whether a step starts a campaign for the next term, in one of the ways that the bounds limit.
+    def _may_cause_campaign(self, server: core.ServerState, input: ModelInput | Deliver) -> bool:
+        """Return whether an input is one of the causes of a campaign that the bounds limit.
 
         These are an election timeout, a TimeoutNow, a vote request that makes a learner campaign, and a variant's own
         message or timer. Other campaigns of faulty rules stay unlimited, so that the properties see them.
         """
-        was = before.server
-        server: core.ServerState = step.state.server  # type: ignore[attr-defined]
-        if is_delivery(input, core.TimeoutNow):
-            return server != was or bool(step.outputs)
         if self.bounds.learners and is_delivery(input, core.VoteRequest):
-            asks = any(isinstance(send.message, core.VoteRequest) for send in step.sends)
-            has_next_term = server.current_term > heard_term(before, input)  # a crash may come before the requests
-            return (asks or has_next_term) and was.id in members_in(whole(was.log), self.bounds).learners
-        if isinstance(input, TimerExpired) or (isinstance(input, Deliver) and is_own_message(input.message)):
-            asks_first = any(isinstance(send.message, core.RequestPreVote) for send in step.sends)
-            return asks_first or server.current_term > heard_term(before, input)
-        return isinstance(input, core.ElectionTimeout)
+            return server.id in members_in(whole(server.log), self.bounds).learners
+        is_timeout = isinstance(input, core.ElectionTimeout | TimerExpired)
+        return is_timeout or is_delivery(input, core.TimeoutNow) or is_own_delivery(input)
 
     def update(self, history: HistoryVariables, label: ActionLabel) -> HistoryVariables | Prohibition:
         """Return the history after a step, or FORBID if the step exceeds the bounds."""
@@ -355,6 +356,17 @@ class BoundsConstraint(LabelledConstraint):
         for answer in label.answered:
             reads = with_answer(reads, answer)
         return HistoryVariables(**counts, elected=elected, committed=committed, reads=reads, timing=timing)
+
+
+def is_own_delivery(input: ModelInput | Deliver) -> bool:
+    return isinstance(input, Deliver) and is_own_message(input.message)
+
+
+def relays_read(leader: core.ServerState, input: ModelInput | Deliver, after: core.ServerState) -> bool:
+    """Return whether a message brings a client's read to a leader. A design may use its own message for that."""
+    if is_own_delivery(input):
+        return len(after.pending_reads) > len(leader.pending_reads)
+    return is_delivery(input, core.ReadIndexRequest)
 
 
 def applied_in(before: ModelNode, input: ModelInput | Deliver, step: Step) -> tuple[AppliedAt, ...]:

@@ -13,7 +13,7 @@ This translation is tested, but not verified during a check. It loses no violati
 - Not counting events only adds behaviours. A second search counts them, and a count does not depend on the order of
   steps.
 - Each command may be written once in any order of terms, because a deposed leader can get a later write than its
-  successor.
+  successor. Any other server may get any command at any time.
 - Every applied entry is recorded with its earliest term, which demands the most of leaders. Two different entries at
   one index match no log.
 - Only the latest term's elections are counted, and every term is the latest while it is explored.
@@ -47,6 +47,11 @@ from raftspec.quorum import majority
 CONTRADICTION = core.Entry(-1, b"contradiction")
 """A placeholder entry for an index at which different entries were applied, or which was skipped."""
 
+FORWARDS = "forwards"
+"""The count of the writes that have changed a server other than the leader."""
+
+RELAYED_WRITES = "relayed writes"
+"""The count of the writes that have reached a leader in a message."""
 
 UNDERSTAND_TERM_HISTORY = {
     properties.ELECTION_SAFETY.name,
@@ -71,9 +76,8 @@ def suits_terms(bounds: Bounds, property_names: Collection[str] = ()) -> bool:
 def obstacles_to_terms(bounds: Bounds, property_names: Collection[str]) -> list[str]:
     """Return the bounds and the properties that rule out the term-by-term search, in words for an error message.
 
-    Bounds with reads are unsuitable, because Linearizable Reads depends on real time. So are bounds with forwarding,
-    because a forwarded request can cross from one term to another. Bounds with fixed candidates or cut links are
-    excluded because their ordinary search is already small.
+    Bounds with reads are unsuitable, because Linearizable Reads depends on real time. Bounds with fixed candidates or
+    cut links are excluded because their ordinary search is already small.
     """
     of_cluster = {checked.name for checked in safety(bounds) if checked.over == "cluster"}
     of_cluster.update(CONTINUING_PROPERTIES)
@@ -168,7 +172,7 @@ class TermLabel(core.Value, frozen=True):
     elected_in: int | None = None
     applied: AppliedEntries = frozenset()
     counted: tuple[str, ...] = ()
-    """The name of the bound that counts this step, if the constraint keeps to the number of that bound."""
+    """The names of the counts that this step raises: `FORWARDS`, `RELAYED_WRITES`, or a bound whose number is kept."""
 
 
 IRRELEVANT = TermLabel()
@@ -204,6 +208,8 @@ class TermConstraint(LabelledConstraint):
         self.initial = TermHistory()
         self._bounds = bounds
         self._kept = [name for name in UNCOUNTED if name in kept]
+        self._limits = {name: getattr(bounds, name) for name in self._kept}
+        self._limits |= dict.fromkeys((FORWARDS, RELAYED_WRITES), bounds.writes)
         self._exact = BoundsConstraint(bounds)
         self._numbers = {command(number): number for number in range(1, bounds.writes + 1)}
         self._fixed_terms = dict(enumerate(case[: bounds.writes], 1))
@@ -218,16 +224,17 @@ class TermConstraint(LabelledConstraint):
         # Faulty rules may have a leader in a term outside the bounds. Clamp it, so that the request belongs to a case.
         term = max(1, min(before.server.current_term, self._bounds.terms))
         write = None
-        if exact.writes:
-            if exact.command is None:
-                raise ValueError("a server forwards a write, although clients ask only leaders")
+        counted = [name for name in self._kept if getattr(exact, name)]
+        if exact.writes and exact.command:
             write = (self._numbers[exact.command], term)
+        elif exact.writes or exact.forwards:
+            counted.append(RELAYED_WRITES if exact.writes else FORWARDS)
         label = TermLabel(
             write=write,
             changes=(term if self._terms_of_changes else 0,) * exact.changes,
             elected_in=exact.elected[0] if exact.elected else None,
             applied=frozenset((at.index, at.committed.entry, at.committed.term) for at in exact.applied),
-            counted=tuple(name for name in self._kept if getattr(exact, name)),
+            counted=tuple(counted),
         )
         return None if label == IRRELEVANT else label
 
@@ -239,7 +246,10 @@ class TermConstraint(LabelledConstraint):
             return FORBID
         if label.write and not self._may_write(history, *label.write):
             return FORBID
-        if any(history.counted.count(name) >= getattr(self._bounds, name) for name in label.counted):
+        if any(history.counted.count(name) >= self._limits[name] for name in label.counted):
+            return FORBID
+        has_all_writes = len(history.writes) + history.counted.count(RELAYED_WRITES) >= self._bounds.writes
+        if has_all_writes and (label.write or RELAYED_WRITES in label.counted):
             return FORBID
         return TermHistory(
             writes=history.writes | {label.write} if label.write else history.writes,
@@ -255,6 +265,7 @@ class TermConstraint(LabelledConstraint):
         Clients number their writes in real time, so a deposed leader may receive a write with a higher number than its
         successor does. The writes cannot be renumbered, because rules may inspect commands. Instead, the leader of each
         term receives its writes in ascending order, and may skip a number if a later leader could still receive it.
+        A write that has arrived in a message has used up a number too, so it allows the leader to skip one more.
         """
         terms = dict(history.writes)
         if number in terms or self._fixed_terms.get(number, term) != term:
@@ -262,7 +273,8 @@ class TermConstraint(LabelledConstraint):
         if any(later > number and its_term == term for later, its_term in terms.items()):
             return False
         skipped = [earlier for earlier in range(1, number) if earlier not in terms]
-        return all(self._fixed_terms.get(earlier, self._bounds.terms) > term for earlier in skipped)
+        missing = sum(self._fixed_terms.get(earlier, self._bounds.terms) <= term for earlier in skipped)
+        return missing <= history.counted.count(RELAYED_WRITES)
 
 
 def with_election(elected: tuple[Election, ...], term: int) -> tuple[Election, ...]:

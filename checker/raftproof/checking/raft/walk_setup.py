@@ -10,6 +10,7 @@ from raftimpl.timed_design import TimerExpired
 from raftproof.checking.engine import GlobalState
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.notation import RaftLabels
+from raftproof.checking.raft.own_timers import LateExpiry
 from raftproof.checking.raft.process import (
     Crash,
     CrashWithin,
@@ -17,6 +18,7 @@ from raftproof.checking.raft.process import (
     HearsLeader,
     ModelNode,
     NondeterministicChoice,
+    Resume,
     core_input,
 )
 from raftproof.checking.raft.system import HistoryVariables
@@ -31,6 +33,8 @@ RATES: Mapping[Value, float] = {
     core.CheckQuorum: 0.02,
     core.ElectionTimeout: 0.05,
     TimerExpired: 0.3,
+    LateExpiry: 0.1,
+    Resume: 0.1,
     Crash: 0.03,
     CrashWithin: 0.01,
     HearsLeader: 0.05,
@@ -94,7 +98,7 @@ class WalkRecorder:
         A step that ends at a crash point is recorded with the messages that it sent, followed by a restart from disk.
         """
         after: ModelNode = step.state  # type: ignore[assignment]
-        if isinstance(input, NondeterministicChoice | ExtraRequest):
+        if isinstance(input, NondeterministicChoice | ExtraRequest | Resume):
             return
         if isinstance(input, Crash):
             yield trace_encoding.start_record(self._names, after.server, before.server.log)

@@ -24,10 +24,9 @@ from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.checking.raft.notation import PER_SERVER_FIELDS
 from raftproof.checking.raft.own_timers import started_in
 from raftproof.checking.raft.process import (
+    NOT_OF_THE_CORE,
     Crash,
-    ExtraRequest,
     ModelNode,
-    NondeterministicChoice,
     RaftProcess,
     core_input,
 )
@@ -239,7 +238,7 @@ class RaftNarrator(Narrator):
         elif node.crash_after is not None:
             told.kind = "crash"
             told.text += ", but crashes during the step"
-        elif not isinstance(input, NondeterministicChoice | ExtraRequest):
+        elif not isinstance(input, NOT_OF_THE_CORE):
             # The sentences are about traces, so that other implementations get the same words.
             given = core_input(node, input)
             record = trace_encoding.step_record(self._names, node.server, given, step.state.server, step.outputs)

@@ -93,8 +93,8 @@ def check(options: CheckOptions) -> int:
     the check stops early, the report names the largest bounds that were fully checked.
 
     --crashes, --heartbeats, --compactions, --transfers and --quorum-timeouts take a number or `any`. The command
-    refuses `any` with options that need a search that counts events, such as --reads, --forwarding, --candidates, --cut
-    or --mode. A number asks only for that many events, but the quickest search may cover more. The report then says so.
+    refuses `any` with options that need a search that counts events, such as --reads, --candidates, --cut or --mode. A
+    number asks only for that many events, but the quickest search may cover more. The report then says so.
 
     If a server takes a step that the specification forbids, the search continues, to find out whether that step can
     lead to a property violation.

@@ -53,6 +53,10 @@ class RequestVote:
 class Gossip(core.Value, frozen=True):
     """A message that only a variant sends."""
 
+    rumour: str = ""
+    success: str = "perhaps"
+    target: int = -1
+
 
 class RankedRequest(core.RequestVote, frozen=True):
     index: str = "first"
@@ -440,6 +444,10 @@ CORRECT = [
     "isinstance(input, (Crash, core.Compact, core.ReadRequest)) or input is START",
     "any(isinstance(output, Lost | core.Restore) for output in step.outputs)",
     "any(isinstance(message, Gossip) for message in messages(step))",
+    "any(type(m).__name__ == 'Gossip' or type(m).__name__.startswith('Goss') for m in messages(step))",
+    "any(hasattr(m, 'rumour') or getattr(m, 'rumour', None) == 'war' for m in each_message(step))",
+    "any(type(m) is Gossip and (m.success == 'perhaps' or m.target == -1) for m in each_message(step))",
+    "isinstance(input, core.Receive) and input.message.__class__.__name__ in ('Gossip', 'TimeoutNow')",
     "any(type(m) is RankedRequest and m.index == 'last' for m in messages(step))",
     "any(type(m).__name__ == 'RankedRequest' for m in each_message(step))",
     "getattr(node.server, 'priority', 'low') == 'high'",

@@ -104,13 +104,11 @@ class IgnoresForwardedChange(Raft):
 @pytest.mark.parametrize(
     ("variant", "bounds", "fault"),
     [
-        (ReaddingResetsProgress, ONE_CHANGE, "match_index without an acknowledgement"),
         (RevivesRemovedServer, ONE_CHANGE, "adds a removed server again"),
         (RemovesLastVoter, ONE_CHANGE, "it raises"),
         (DemotesVoter, ONE_CHANGE, "the change was already made"),
         (ForwardsOnlyTheCommand, ONE_CHANGE, "forwards a different request"),
         (RefusesAndForwards, replace_bounds(ONE_TERM, writes=1), "also forwards"),
-        (FollowerReadsLocally, replace_bounds(ONE_TERM, reads=1), "without asking a leader"),
         (TransfersToAnyone, replace_bounds(ONE_TERM, transfers=1), "transfer that it must refuse"),
         (ResignsForItself, replace_bounds(ONE_TERM, transfers=1), "changes its role"),
     ],
@@ -130,12 +128,14 @@ def test_only_an_extra_request_reveals_the_mistake(
 @pytest.mark.parametrize(
     ("variant", "bounds"),
     sized(
-        [(CommitsRedundantChangeAlone, ONE_CHANGE)],
+        [(CommitsRedundantChangeAlone, ONE_CHANGE), (ReaddingResetsProgress, ONE_CHANGE)],
         plus=[(IgnoresForwardedChange, replace_bounds(ONE_CHANGE, writes=1, forwarding=True))],
     ),
 )
 def test_all_properties_judge_redundant_and_forwarded_changes(variant: type[Raft], bounds: Bounds) -> None:
-    assert check(raft_system(bounds, variant), safety(bounds)).verdict == "holds"
+    # The step of a redundant change is followed unasked only if it differs from Raft's.
+    unasked = "holds" if variant is IgnoresForwardedChange else "violated"
+    assert check(raft_system(bounds, variant), safety(bounds)).verdict == unasked
     bounds = replace_bounds(bounds, redundant_changes=True)
     assert check(raft_system(bounds, variant), safety(bounds), mode="reference").verdict == "violated"
     assert check(raft_system(bounds), safety(bounds)).verdict == "holds"
@@ -150,14 +150,15 @@ def test_a_tour_contains_redundant_and_forwarded_changes(variant: type[Raft]) ->
     )
 
 
-def test_an_extra_request_does_not_hide_a_stale_read() -> None:
+@pytest.mark.parametrize("variant", [MUTANTS["read-locally-without-leader"].variant, FollowerReadsLocally])
+def test_an_extra_request_does_not_hide_a_stale_read(variant: type[Raft]) -> None:
     bounds = replace_bounds(ONE_TERM, servers=3, reads=1)
     properties = [
         checked
         for checked in safety(bounds)
         if checked.name in ("Linearizable Reads", "Requests Are Executed Faithfully")
     ]
-    system = raft_system(bounds, MUTANTS["read-locally-without-leader"].variant)
+    system = raft_system(bounds, variant)
     found = check(system, properties, mode="reference").counterexample
     assert found is not None
     assert found.violated == "Linearizable Reads"

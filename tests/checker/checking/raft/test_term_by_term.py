@@ -49,6 +49,7 @@ FEATURES = {
     "five servers": {"servers": 5, "crashes": 1},
     "three terms": {"terms": 3, "crashes": 1},
     "two writes": {"servers": 2, "writes": 2},
+    "forwarding": {"writes": 1, "forwarding": True},
     "disks": {"crashes": 1, "saved_commits": True, "lost_entries": True},
     "crash points": {"servers": 2, "crashes": 1, "crash_points": True},
     "snapshots": {"compactions": 1, "heartbeats": 1},
@@ -124,8 +125,10 @@ def reached_by_terms(bounds: Bounds, case: Case = WHOLE, kept: Collection[str] =
     sized(
         [
             {"servers": 2, "crashes": 1},
+            {"servers": 2, "terms": 1, "writes": 2, "forwarding": True},
         ],
         plus=[
+            {"servers": 2, "writes": 2, "forwarding": True},
             {"terms": 3},
             {"servers": 4},
             {"writes": 2},

@@ -42,7 +42,6 @@ def test_the_report_and_its_suggestion_keep_what_was_asked_for(capsys: Capture) 
     ("options", "obstacle"),
     [
         ("--reads 1", "the option 'reads'"),
-        ("--forwarding", "the option 'forwarding'"),
         ("--candidates 1:0", "the option 'candidates'"),
         ("--cut s0-s1", "the option 'cut'"),
         ("--network fifo", "the option 'network'"),

@@ -25,7 +25,7 @@ from raftproof.checking.engine.result import (
     may_be_violated,
 )
 from raftproof.checking.engine.semantics import Semantics, describe
-from raftproof.checking.engine.symmetry import AsymmetryError, Symmetry
+from raftproof.checking.engine.symmetry import ReductionError, Symmetry
 from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind
 from raftproof.model import Property, PropertyKind, System, Value
 
@@ -87,7 +87,7 @@ class AbstractionSearch:
         self.symmetry.verify_initial(self.semantics.initial())
         try:
             self._explore_and_confirm()
-        except LimitError, MemoryError, AsymmetryError:
+        except LimitError, MemoryError, ReductionError:
             raise
         except OverflowError as error:
             self.give_up_reason = self.give_up_reason or give_up_reason_of(error)

@@ -31,7 +31,7 @@ from raftproof.checking.engine.semantics import Semantics, describe
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.engine.subsumption.outcomes import OutcomeTable
 from raftproof.checking.engine.subsumption.relevance import Relevance
-from raftproof.checking.engine.symmetry import MAX_COMPILED_PERMUTATIONS, AsymmetryError, Symmetry
+from raftproof.checking.engine.symmetry import MAX_COMPILED_PERMUTATIONS, ReductionError, Symmetry
 from raftproof.checking.engine.tables.numbering import IDENTITY, colours_of
 from raftproof.checking.engine.tables.views import postpones_images
 from raftproof.common.resource_limits import Budget, Limit, LimitError, LimitKind
@@ -142,7 +142,7 @@ class SubsumptionSearch:
                 raise
             # The paths are not the shortest, so bfs mode may still find a violation within the same limit.
             self.give_up_reason = GiveUpReason(f"the search of maximal networks has reached {error.limit}")
-        except MemoryError, AsymmetryError:
+        except MemoryError, ReductionError:
             raise
         except (AlarmError, OverflowError) as error:
             self.give_up_reason = None if self.counterexample else give_up_reason_of(error)

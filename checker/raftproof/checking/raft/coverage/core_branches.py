@@ -24,7 +24,7 @@ from raftproof.checking.engine.semantics import execute_step
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.situations import duplicates_among, situations_of
 from raftproof.checking.raft.own_timers import TimerStarted
-from raftproof.checking.raft.process import ModelNode, RaftProcess, at_rest, has_fixed_members
+from raftproof.checking.raft.process import ModelNode, RaftProcess, at_rest, has_fixed_members, is_ours
 from raftproof.checking.raft.rule_effects import differ
 from raftproof.model import Property, Step, sometimes
 
@@ -46,7 +46,6 @@ OPTIONS = {
     r"transfer|timeout_?now|take_over": "--transfers 1 --terms 2",
     r"check_?quorum|step_down_in_term": "--quorum-timeouts 1",
     r"snapshot|compact|restored|installed": "--compactions 1 --heartbeats 1",
-    r"readindex|read\.origin|read_index_response": "--reads 1 --forwarding",
     r"(\b|_)read": "--reads 1",
     r"forwarded|to_leader|client_request": "--writes 1 --forwarding",
     r"configuration|change|number_of_ids|committed_in_term": "--changes 2 --spares 1 --learners",
@@ -154,11 +153,6 @@ def overridden_rules(variant: type[Raft]) -> list[str]:
     return [name for name, rule in rules if name not in declarations and getattr(variant, name) is not rule]
 
 
-def is_ours(definition: object) -> bool:
-    """Return whether a class or a rule belongs to the core, or to a base class for designs."""
-    return getattr(definition, "__module__", "").startswith("raftimpl.")
-
-
 def record_calls(rules: Raft, names: Iterable[str]) -> set[str]:
     """Return a set that collects the calls of some rules. Arcs would miss a lambda, or a class from a notebook."""
     calls = set()
@@ -223,6 +217,8 @@ def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple
             is_in_use = report["executed_lines"] or (report["missing_lines"] and not is_replaced)
             if rule and is_in_use and (module in CORE or owner in classes):
                 yield file, rule if module in CORE else name, report
+            elif rule and report["executed_lines"]:  # a function, or a method of another class, that the rules call
+                yield file, name if owner else f"{Path(file).stem}.{name}", report
 
 
 @lru_cache(maxsize=256)

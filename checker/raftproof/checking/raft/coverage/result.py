@@ -12,6 +12,7 @@ from raftproof.checking.engine import ResultData, SimulationData
 from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, Coverage, coverage_of, options_for, uncalled_rules
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES, TIMED_PROPERTIES
+from raftproof.checking.raft.liveness.recovery import RECOVERY
 from raftproof.checking.raft.liveness.stability import LEADER_STABILITY
 from raftproof.checking.raft.longer_runs import LongerRun
 from raftproof.checking.raft.own_timers import drift_clause
@@ -30,6 +31,10 @@ BEYOND_SUITE = ("larger bounds", "most combinations of many features")
 
 BEYOND_RECOVERY = ("recovery under lossy links or clock drift",)
 """What the Recovery property leaves unchecked, because its links never lose only some messages and no clock drifts."""
+
+TIMING_RULES_OF_FAULTS = ("after_pause", "on_activity", "on_disconnect")
+UNMODELLED_TIMING_RULES = ("is_leaderless", "live_leader", "on_contradiction")
+"""The methods of `Timers` that only Recovery calls, and those that no property calls."""
 
 
 @dataclass(frozen=True)
@@ -62,7 +67,18 @@ class RaftResult(ResultData):
         if LEADER_STABILITY in checked_names(self) and not (self.has_tour or self.sampled_runs or self.counts):
             claim = f"no property is violated within the bounds, where {LEADER_STABILITY} is sampled"
         assumption = drift_clause(variant_named(self.variant), self.bounds.get("drift"))
-        return waivers_clause(self.waivers) + claim + assumption
+        unrun = f"; but some changed code never ran, in {listed(self._partly_run)}" if self._partly_run else ""
+        return waivers_clause(self.waivers) + claim + assumption + unrun
+
+    @property
+    def _partly_run(self) -> tuple[str, ...]:
+        """The names of the design's methods and functions of which some code never ran, and so was not checked."""
+        if self.coverage is None:
+            return ()
+        timers = timers_of(variant_named(self.variant))
+        idle = UNMODELLED_TIMING_RULES + (() if RECOVERY in checked_names(self) else TIMING_RULES_OF_FAULTS)
+        changed = (f"{timers.__name__}.{name}" for name in idle if getattr(timers, name) is not getattr(Timers, name))
+        return (*dict.fromkeys(gap.rule for gap in self.coverage.gaps if gap.is_own), *changed)
 
     @property
     def _outcome(self) -> Verdict:
@@ -105,7 +121,7 @@ def with_coverage(result: ResultData, bounds: Bounds | None, variant: Variant) -
         result,
         unused=None,  # the coverage of the source says more than the unused inputs
         is_vacuous=result.is_vacuous or bool(unchecked),
-        warning="; ".join(warnings_about_rules(result, coverage, unchecked)) or result.warning,
+        warning="; ".join(warnings_about_rules(result, unchecked)) or result.warning,
     )
     return RaftResult(
         **vars(result),
@@ -124,17 +140,13 @@ def find_unchecked_rules(result: ResultData, bounds: Bounds | None, rules: type[
         yield "timers", "--property recovery"
 
 
-def warnings_about_rules(result: ResultData, coverage: Coverage | None, unchecked: dict[str, str]) -> Iterator[str]:
-    """Yield warnings if the verdict says nothing about the changed rules, or about a part of them."""
+def warnings_about_rules(result: ResultData, unchecked: dict[str, str]) -> Iterator[str]:
+    """Yield warnings if the verdict says nothing about a changed rule."""
     if unchecked:
         names = [f"{name} (try {options})" if options else name for name, options in unchecked.items()]
         yield f"no explored step ran {listed(names, 'or')}"
-    gaps = coverage.gaps if coverage else ()
-    partly_run = dict.fromkeys(gap.rule for gap in gaps if gap.is_own and gap.rule.split(".")[-1] not in unchecked)
     if never_differs(result):
         yield "no explored step differs from Raft's: the changed rules were not checked"
-    elif partly_run:
-        yield f"some changed code never ran, and was not checked, in {', '.join(partly_run)}"
 
 
 def never_differs(result: ResultData) -> bool:

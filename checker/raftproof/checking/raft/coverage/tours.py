@@ -20,7 +20,7 @@ from raftproof.checking.engine.tour import Tour
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.situations import LARGE_CLUSTERS
 from raftproof.checking.raft.macro_steps import VOTING, Group, MacroStepRun
-from raftproof.checking.raft.process import MAX_REFUSED, Crash, HearsLeader
+from raftproof.checking.raft.process import MAX_SKIPPED, Crash, HearsLeader
 from raftspec.quorum import majority
 
 VOTERS = (0, 1, 2)
@@ -36,8 +36,8 @@ REPLACE_S2 = core.JointChange(added=frozenset({SPARE}), removed=frozenset({2}))
 
 FIXED = Bounds(
     terms=9,
-    writes=MAX_REFUSED,
-    reads=MAX_REFUSED,
+    writes=MAX_SKIPPED,
+    reads=MAX_SKIPPED,
     crashes=9,
     heartbeats=99,
     compactions=9,

@@ -1,14 +1,17 @@
 """Leader Stability: under the real timers and without any fault, a leader that all servers follow stays in office.
 
+Nor may any other leader lose its office after it has sent nothing to one of its peers for a whole election timeout.
+
 Recovery cannot notice a needless election, because writes resume after it. Such an election is often rare: it takes,
 say, one very long and one very short timeout. So these runs prefer the extremes of each random timeout: two thirds
-of their timeouts are nearly the shortest or the longest possible. From one state of each kind, there are 12 runs, half
-of them without writes.
+of their timeouts are nearly the shortest or the longest possible. In two further runs, a leader's followers are as
+impatient as they can be, so that no silence escapes by luck. From one state of each kind, there are 14 runs, half of
+them without writes.
 """
 
 from collections.abc import Hashable, Iterator
 from functools import cache
-from itertools import product
+from itertools import pairwise, product
 from random import Random
 from typing import NamedTuple
 
@@ -37,7 +40,10 @@ from raftspec import properties
 
 LEADER_STABILITY = properties.LEADER_STABILITY.name
 
-SEEDS = range(6)
+IMPATIENT_SEED = 7
+"""In its runs, each timeout that a message starts is the shortest, and expires before a message of the same tick."""
+
+SEEDS = (*range(6), IMPATIENT_SEED)
 """The seeds of the runs from one state. Each is used with and without writes, because a write acts as a heartbeat."""
 
 EXTREME_DRAWS = (0.01, 0.99)
@@ -60,37 +66,54 @@ class HealthyRun:
         self._random = Random(seed)
         self._writes = writes
         self._cluster = TimedCluster(driver, len(start), LastingFault(in_step=seed % 2 == 1))
+        self._is_impatient = seed == IMPATIENT_SEED
         self._tick = 0
         self._steps: list[ObservedStep] = []
-        """The steps since all servers have followed the present leader."""
 
-    def _draw(self) -> float:
-        return self._random.choice((*EXTREME_DRAWS, self._random.random()))
+    def _draw(self, follows_message: bool) -> float:
+        drawn = self._random.choice((*EXTREME_DRAWS, self._random.random()))
+        return 0 if self._is_impatient and follows_message else drawn
 
     def _react(
         self, server: core.ServerState, timers: TimerState, event: TimedEvent
     ) -> list[tuple[float, Reaction, TimerState]]:
-        timers, inputs = self._driver.run_timers(server, timers, event, self._draw(), self._writes)
-        reaction, timers = self._driver.run_core(server, timers, inputs, self._draw())
+        is_message = isinstance(event, core.Receive)
+        timers, inputs = self._driver.run_timers(server, timers, event, self._draw(is_message), self._writes)
+        reaction, timers = self._driver.run_core(server, timers, inputs, self._draw(is_message))
         self._steps.append(ObservedStep(self._tick, server, reaction))
         return [(1.0, reaction, timers)]
 
     def lost_office(self) -> str | None:
         """Return how a leader loses its office, or None. If no leader is elected at all, that is for Recovery."""
         per_timeout = self._driver.ticks_per_timeout
-        state = TimedState(self._start, tuple(self._driver.start(server, self._draw()) for server in self._start))
+        timers = (self._driver.start(server, self._draw(server.leader_id is not None)) for server in self._start)
+        state = TimedState(self._start, tuple(timers))
         leader, since = None, 0
         while self._tick - since < (STEADY_TIMEOUTS if leader else MAX_EXPECTED_TIMEOUTS) * per_timeout:
             self._tick += 1
+            leaders = [server for server in state.servers if leads(server)]
             ((_, state),) = self._cluster.tick(state, self._react)
             if any(isinstance(sent.message, core.TimeoutNow) for _, sent in self._messages_of_tick()):
                 return None  # the rules hand the office over on purpose
-            if leader is None:
-                if leader := followed_leader(state.servers, self._driver.raft):
-                    since = self._tick
-                self._steps.clear()
-            elif not is_in_office(state.servers[leader.id], leader):
-                return "\n".join(self._story(leader, since))
+            for deposed in (old for old in leaders if not is_in_office(state.servers[old.id], old)):
+                if leader and leader.id == deposed.id:
+                    return "\n".join(self._story(deposed, since, f"all servers follow s{deposed.id}"))
+                if (elected := self._start_of_silent_office(deposed)) is not None:
+                    return "\n".join(self._story(deposed, elected, f"s{deposed.id} leads"))
+            if leader is None and (leader := followed_leader(state.servers, self._driver.raft)):
+                since = self._tick
+        return None
+
+    def _start_of_silent_office(self, leader: core.ServerState) -> int | None:
+        """Return when a deposed leader took office, if it has left a peer without a message for an election timeout."""
+        steps = [step for step in self._steps if step.before.id == leader.id]
+        in_office = [step for step in steps if is_in_office(step.reaction.state, leader)]
+        raft = self._driver.raft
+        for peer in raft.peers(leader) if in_office and raft.configuration(leader) == raft.first_configuration else ():
+            sent = [step.tick for step in in_office if any(to == peer for to, _ in step.reaction.messages)]
+            ticks = pairwise((in_office[0].tick, *sent, self._tick))
+            if any(later - earlier >= self._driver.ticks_per_timeout for earlier, later in ticks):
+                return in_office[0].tick
         return None
 
     def _messages_of_tick(self) -> Iterator[tuple[int, core.Receive]]:
@@ -99,15 +122,16 @@ class HealthyRun:
                 return
             yield from step.reaction.messages
 
-    def _story(self, leader: core.ServerState, since: int) -> Iterator[str]:
+    def _story(self, leader: core.ServerState, since: int, beginning: str) -> Iterator[str]:
         name = f"s{leader.id}"
+        steps = [step for step in self._steps if step.tick > since]
         yield f"{name} loses its office in term {leader.current_term}, although all servers and links work"
         yield f"An election timeout lasts at least {self._driver.ticks_per_timeout} ticks. In this run:"
-        yield f"  tick {since}: all servers follow {name}"
-        in_office = [step for step in self._steps if step.before.id == leader.id and is_in_office(step.before, leader)]
-        sending = [step.tick for step in in_office[:-1] if step.reaction.messages]
-        yield f"  tick {sending[-1]}: {name} sends its last messages" if sending else f"  {name} sends nothing more"
-        for tick, before, (after, inputs, *_) in self._steps[: self._steps.index(in_office[-1]) + 1]:
+        yield f"  tick {since}: {beginning}"
+        in_office = [step for step in steps if step.before.id == leader.id and is_in_office(step.before, leader)]
+        sending = [step.tick for step in in_office[:-1] if step.reaction.messages and step.tick < self._tick]
+        yield f"  tick {max(sending, default=since)}: after this, {name} sends nothing before tick {self._tick}"
+        for tick, before, (after, inputs, *_) in steps[: steps.index(in_office[-1]) + 1]:
             if (before.role, before.current_term) != (after.role, after.current_term):
                 what = " and ".join(map(input_text, inputs))
                 yield f"  tick {tick}: s{before.id} {what}, and is {after.role.value} in term {after.current_term}"

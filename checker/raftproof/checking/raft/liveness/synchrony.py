@@ -236,6 +236,9 @@ class SynchronousCluster:
             # as lost, and the driver repeats it. `_read_and_write` requires that the repeated read is answered.
             if server.pending_reads or any(read.read_index <= len(log) for read in server.confirmed_reads):
                 return f"a read waits at s{pid} forever"
+        for origin, request_id in sorted(nodes[leader.id].unlisted_reads):
+            read = f"read {request_id} at s{origin}" if request_id < FIRST_READ_ID else f"a new read at s{origin}"
+            return f"the leader s{leader.id} has accepted {read}, but never answers or refuses it"
         if members.outgoing:
             return "joint consensus never ends"
         return None if leader.id in members.voters else f"s{leader.id} is removed, but leads forever"

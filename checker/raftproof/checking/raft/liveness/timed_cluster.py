@@ -13,7 +13,7 @@ from typing import NamedTuple
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID, leads
 from raftimpl.core.raft import Raft
-from raftimpl.timed_design import TimePassed, timers_in
+from raftimpl.timed_design import TimedDesign, TimePassed, timers_in
 from raftimpl.timers import Timers, TimerState, timers_of
 from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.checking.raft.process import core_step
@@ -60,7 +60,7 @@ class ConnectionEnded(core.Value, frozen=True):
     sender: int
 
 
-TimedEvent = Ticked | core.Receive | ChunkAcknowledged | ConnectionEnded
+TimedEvent = Ticked | TimePassed | core.Receive | ChunkAcknowledged | ConnectionEnded
 
 Addressed = tuple[int, TimedEvent]
 
@@ -140,8 +140,8 @@ class ModelDriver:
                 timers, inputs = rules.check(timers, state, draw)
             if event is Ticked.RUNNING and leads(state) and count_writes(state, state.log.last_index) < writes:
                 inputs = (*inputs, core.ClientRequest(WRITE))
-            if timers_in(state):  # a design's own timers expire on time, even during a pause
-                inputs = (TimePassed(1 / self.ticks_per_timeout), *inputs)  # type: ignore[arg-type]
+        elif isinstance(event, TimePassed):
+            inputs = (event,) if timers_in(state) else ()  # type: ignore[assignment]
         elif isinstance(event, ConnectionEnded):
             timers = rules.on_disconnect(timers, state, event.sender, draw)
         else:
@@ -223,7 +223,7 @@ class TimedCluster:
             if server in paused:
                 turns.append([(server, Ticked.PAUSED)])
                 continue
-            turn: list[Addressed] = [(server, Ticked.RUNNING)]
+            turn: list[Addressed] = [*self._time_for_own_timers(server, state.phase), (server, Ticked.RUNNING)]
             if state.waiting:
                 turn += [addressed for addressed in state.waiting if addressed[0] == server]
             if server in self.fault.transferring:
@@ -232,6 +232,13 @@ class TimedCluster:
                 turn += [(server, ConnectionEnded(peer)) for peer in sorted(self.fault.reconnecting - {server})]
             turns.append(turn)
         return [[addressed for turn in turns for addressed in turn]] if self.fault.in_step else turns
+
+    def _time_for_own_timers(self, server: int, phase: int) -> Iterator[Addressed]:
+        """Yield the time since a server last ran, if the rules have timers. Their expiries wait for a pause to end."""
+        if isinstance(self.driver.raft, TimedDesign):
+            has_paused = server in self.fault.pausing and phase == self._pause_ticks
+            ticks = 1 + self._pause_ticks if has_paused else 1
+            yield server, TimePassed(ticks / self.driver.ticks_per_timeout)
 
     def is_available(self, servers: Servers) -> bool:
         """Whether a leader has committed a write during the fault, and would commit another write now.

@@ -97,6 +97,8 @@ def observed(before: ModelNode, input: ModelInput | Deliver, step: Step) -> Obse
     """
     after: ModelNode = step.state  # type: ignore[assignment]
     sends: Any = tuple([core.Send(sent.to, sent.message) for sent in step.sends])  # type: ignore[arg-type]
+    if before.held is not None or after.held is not None:  # a held message belongs to the step that has produced it
+        sends = tuple(output for output in step.outputs if isinstance(output, core.Send))
     if isinstance(input, Crash):
         return Observed(before.server, None, before.server, (), after.server, lost_entries=input.lost_entries)
     received = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else None  # type: ignore[arg-type]

@@ -26,6 +26,7 @@ from raftproof.checking.raft.interchangeable import interchangeable_servers, wit
 from raftproof.checking.raft.kept_fields import every_own_field, has_own_fields
 from raftproof.checking.raft.liveness.continuations import TIMED_PROPERTIES
 from raftproof.checking.raft.liveness.recovery import RECOVERY, RecoveryMonitor
+from raftproof.checking.raft.narrow_process import NarrowProcess, OmittedInputError
 from raftproof.checking.raft.own_timers import is_timed, with_drift
 from raftproof.checking.raft.process import ProcessWithRefusals, RaftProcess, has_fixed_members
 from raftproof.checking.raft.properties import on_request, raft_properties
@@ -170,9 +171,9 @@ class RaftCheck:
             raise UsageError(f"the code of {self.variant} has changed, or is different on {socket.gethostname()}")
         return variant_named(self.variant)
 
-    def system(self, case: Case) -> System:
-        sees_steps = any(checked.over == "step" for checked in self.custom_properties)
-        process = ProcessWithRefusals if sees_steps else RaftProcess
+    def system(self, case: Case, process: type[RaftProcess] = RaftProcess) -> System:
+        if any(checked.over == "step" for checked in self.custom_properties):
+            process = ProcessWithRefusals
         whole = raft_system(self.bounds, variant_named(self.variant), process)
         whole = replace(whole, audit=needs_full_audit(self.variant))
         return replace(whole, constraint=CaseConstraint(self.bounds, case)) if case else whole
@@ -303,7 +304,8 @@ def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resu
 def search_for(problem: RaftCheck, properties: Sequence[Property], case: Case, options: dict[str, Any]) -> ResultData:
     """Explore one case, with only the symmetry that short runs of a user's rules suggest.
 
-    If the rules turn out to treat even those servers differently, the search starts again without symmetry.
+    If the rules turn out to treat even those servers differently, the search starts again without symmetry. It also
+    starts again, with more inputs, if the rules turn out to need those that `NarrowProcess` omits.
     """
     bounds, rules, route = problem.bounds, problem.rules(), problem.route
     options = {
@@ -316,8 +318,12 @@ def search_for(problem: RaftCheck, properties: Sequence[Property], case: Case, o
     }
 
     def search(groups: Sequence[list[int]] = (), **options: Any) -> ResultData:
+        with suppress(OmittedInputError):
+            return search_in(with_groups(problem.system(case, NarrowProcess), groups), options)
         # New rules each time, because a search may have changed their attributes.
-        system = with_groups(problem.system(case), groups)
+        return search_in(with_groups(problem.system(case), groups), options)
+
+    def search_in(system: System, options: dict[str, Any]) -> ResultData:
         if route.by_terms:
             return search_by_terms(problem, route.widest, case, system, properties, options)
         if is_timed(rules) and may_order_timers(problem, system, properties):

@@ -13,8 +13,7 @@ contract.
 
 Fixed candidates and cut links keep a search small, but they hide the bugs that nobody expected. An exploration that is
 marked `unrestricted()` drops them, because the term-by-term search can afford that. The other explorations need these
-restrictions for reads, forwarding or liveness, which that search does not cover, or because they would take
-too long.
+restrictions for reads or liveness, which that search does not cover, or because they would take too long.
 
 `python -m benchmarks.mutation` measures how many bugs the suite finds.
 """
@@ -183,7 +182,11 @@ BY_HAND = (
     Exploration("reads of a deposed leader", Bounds(writes=0, reads=1, quorum_timeouts=1, candidates=S0_THEN_S1)),
     Exploration("reads in two terms", Bounds(servers=2, writes=0, reads=2, quorum_timeouts=1)),
     # Each delivery of a forwarded read counts as a read, so a duplicate needs a second one.
-    Exploration("a duplicated read", Bounds(servers=2, writes=0, reads=2, forwarding=True, candidates=S0_THEN_S1)),
+    Exploration(
+        "a duplicated read",
+        Bounds(servers=2, writes=0, reads=2, forwarding=True, candidates=S0_THEN_S1),
+        also=(LIVENESS,),
+    ),
     Exploration(
         "a read outlives its index",
         Bounds(terms=3, writes=0, reads=1, quorum_timeouts=1, candidates={1: 0, 2: 0, 3: 1}, cut=((0, 2),)),

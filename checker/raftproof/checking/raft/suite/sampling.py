@@ -25,7 +25,7 @@ from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.liveness.synchrony import LIVENESS, StuckError, SynchronousCluster, liveness_property
-from raftproof.checking.raft.macro_steps import Group, RandomRun, kind_of_input
+from raftproof.checking.raft.macro_steps import Group, RandomRun
 from raftproof.checking.raft.own_timers import with_drift
 from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest
 from raftproof.checking.raft.properties import safety
@@ -97,7 +97,7 @@ class LazyProcess(RaftProcess):
         yield from self._choices(node)
 
     def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
-        if kind_of_input(input) is core.Change and not self._reacts(node, input):  # type: ignore[arg-type]
+        if isinstance(input, core.ClientRequest | core.TransferLeadership) and not self._matters(node, input):
             return DEFER
         return super().step(node, input)
 

@@ -60,6 +60,23 @@ def with_heartbeats_every(ticks: int) -> type[Raft]:
     return type("SlowHeartbeats", (Raft,), {"timers": SlowTimers})
 
 
+def silent_after_election(ticks: int, sends_its_first_entry: bool = True) -> type[Raft]:
+    class SilentTimers(QuietTimers):
+        def on_step(self, timers, before, input, after, draw):
+            timers = Timers.on_step(self, timers, before, input, after, draw)
+            is_elected = leads(after) and not leads(before)
+            return replace(timers, quiet_for=ticks * self.heartbeat_interval) if is_elected else timers
+
+    class Silent(Raft):
+        timers = SilentTimers
+
+        def become_leader(self, state):
+            leader, outputs = super().become_leader(state)
+            return core.Step(leader, outputs if sends_its_first_entry else ())
+
+    return Silent
+
+
 class PrefersFirstServer(Raft):
     def handle_heartbeat_timeout(self, state: core.ServerState) -> core.Step:
         if leads(state) and state.id != 0 and self.may_take_over(state, 0):
@@ -82,6 +99,12 @@ def test_correct_timers_keep_the_leader_in_office(rules: type[Raft], pre_vote: b
 @pytest.mark.parametrize(("servers", "pre_vote"), [(3, False), (5, True)])
 def test_late_heartbeats_cost_the_leader_its_office(rules: type[Raft], servers: int, pre_vote: bool) -> None:
     assert "although all servers and links work" in (loss_in_new_cluster(rules, servers, pre_vote) or "")
+
+
+@pytest.mark.parametrize("sends_its_first_entry", [True, False])
+@pytest.mark.parametrize(("ticks", "is_lost"), [(9, False), (10, True)])
+def test_a_silence_of_one_election_timeout_is_too_long(ticks: int, is_lost: bool, sends_its_first_entry: bool) -> None:
+    assert (loss_in_new_cluster(silent_after_election(ticks, sends_its_first_entry)) is not None) == is_lost
 
 
 def test_the_explorations_of_the_timers_check_it() -> None:

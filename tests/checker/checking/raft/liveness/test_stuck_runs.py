@@ -145,4 +145,4 @@ def test_a_new_read_must_not_wait_for_a_write() -> None:
 
     bounds = Bounds(servers=1, reads=1)
     node = RaftProcess(Raft(1), bounds).initial(0)
-    assert SynchronousCluster(bounds, ReadsTooFar(1)).stuck_reason((node,)) == "a new read at s0 is never answered"
+    assert "a new read at s0, but never answers" in SynchronousCluster(bounds, ReadsTooFar(1)).stuck_reason((node,))
