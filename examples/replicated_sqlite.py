@@ -5,7 +5,9 @@ To use it in a program, copy this file and start a node with `Database`:
     node.propose("create table account (name primary key, cents check (cents >= 0))")
     node.propose(Statement("insert into account values (?, 100), (?, 0)", ("Ann", "Bob")))
     add = "update account set cents = cents + ? where name = ?"
-    node.propose([Statement(add, (-30, "Ann")), Statement(add, (30, "Bob"))])  # both or neither
+    transfer = [Statement(add, (-30, "Ann")), Statement(add, (30, "Bob"))]  # both or neither
+    request_id = node.new_request_id()
+    node.propose(transfer, request_id=request_id)  # after a timeout, repeat this call: it transfers at most once
     node.read(lambda database: database.query("select cents from account where name = ?", ("Bob",)))
 
 `Database` is the state machine. `Guard` refuses the statements that would stop the nodes or make their copies differ.

@@ -11,6 +11,7 @@ from contextlib import asynccontextmanager
 from fastapi import FastAPI, Request, Response
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
 
+from examples.http_statuses import status_for
 from examples.job_queue import JobQueue
 from raftserver.node import Node, RequestFailedError
 from raftserver.node.metrics import NodeCollector
@@ -30,9 +31,15 @@ app = FastAPI(lifespan=lifespan)
 
 
 # The handlers are async, so they run in the node's event loop.
+@app.post("/request-ids")
+async def new_request_id() -> Response:
+    """A client gets one id for each job, and sends it as the Idempotency-Key of every attempt."""
+    return Response(await app.state.node.new_request_id(), media_type="text/plain")
+
+
 @app.post("/jobs/{job}")
-async def put(job: str) -> str:
-    return await app.state.node.propose(job)
+async def put(job: str, request: Request) -> str:
+    return await app.state.node.propose(job, request_id=request.headers.get("Idempotency-Key"))
 
 
 @app.get("/jobs")
@@ -41,8 +48,8 @@ async def show() -> list[str]:
 
 
 @app.exception_handler(RequestFailedError)
-async def unavailable(request: Request, error: RequestFailedError) -> Response:
-    return Response(str(error), 503)
+async def failed(request: Request, error: RequestFailedError) -> Response:
+    return Response(str(error), status_for(error), media_type="text/plain")
 
 
 @app.get("/live")

@@ -7,8 +7,9 @@ import atexit
 import json
 import os
 
-from flask import Flask
+from flask import Flask, Response, request
 
+from examples.http_statuses import status_for
 from examples.job_queue import JobQueue
 from raftserver.node import BlockingNode, RequestFailedError
 
@@ -19,9 +20,15 @@ atexit.register(node.stop)
 app = Flask(__name__)
 
 
+@app.post("/request-ids")
+def new_request_id() -> Response:
+    """A client gets one id for each job, and sends it as the Idempotency-Key of every attempt."""
+    return Response(node.new_request_id(), mimetype="text/plain")
+
+
 @app.post("/jobs/<job>")
 def put(job: str) -> str:
-    return json.dumps(node.propose(job))
+    return json.dumps(node.propose(job, request_id=request.headers.get("Idempotency-Key")))
 
 
 @app.get("/jobs")
@@ -30,8 +37,8 @@ def show() -> list[str]:
 
 
 @app.errorhandler(RequestFailedError)
-def unavailable(error: RequestFailedError) -> tuple[str, int]:
-    return str(error), 503
+def failed(error: RequestFailedError) -> Response:
+    return Response(str(error), status_for(error), mimetype="text/plain")
 
 
 @app.get("/live")

@@ -6,7 +6,6 @@ Arguments: "ids" or "plain", for commands with or without request ids; the node'
 import asyncio
 import sys
 import time
-import uuid
 
 from raftserver.node import Node
 
@@ -34,7 +33,7 @@ async def main(mode: str, number: str, directory: str, *ports: str) -> None:
     async def client(end: float) -> int:
         done = 0
         while time.monotonic() < end and node.leadership.is_leader:
-            await node.propose(1, request_id=str(uuid.uuid4()) if mode == "ids" else None)
+            await node.propose(1, request_id=await node.new_request_id() if mode == "ids" else None)
             done += 1
         return done
 

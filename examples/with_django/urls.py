@@ -4,13 +4,23 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.urls import path
 from django.views.decorators.http import require_POST
 
+from examples.http_statuses import status_for
 from examples.replicated_sqlite import Database, Statement
 from examples.with_django import raft
-from raftserver.node import Reason, RequestFailedError
+from raftserver.node import RequestFailedError
 
 # The schema changes through commands too. Creating it at startup would make each server wait for a majority.
 SCHEMA = "create table if not exists account (name text primary key, cents integer check (typeof(cents) = 'integer'))"
 DEPOSIT = "insert into account values (?, ?) on conflict do update set cents = cents + excluded.cents returning cents"
+
+
+@require_POST
+def new_request_id(request: HttpRequest) -> HttpResponse:
+    """A client gets one id for each deposit, and sends it as the Idempotency-Key of every attempt."""
+    try:
+        return HttpResponse(raft.node.new_request_id(), content_type="text/plain")
+    except RequestFailedError as error:
+        return failure_response(error)
 
 
 @require_POST
@@ -38,8 +48,7 @@ def balances(request: HttpRequest) -> HttpResponse:
 
 
 def failure_response(error: RequestFailedError) -> HttpResponse:
-    statuses = {Reason.INVALID_COMMAND: 400, Reason.ALREADY_APPLIED: 409, Reason.REUSED_REQUEST_ID: 422}
-    return JsonResponse({"error": str(error)}, status=statuses.get(error.reason, 503))
+    return JsonResponse({"error": str(error)}, status=status_for(error))
 
 
 def live(request: HttpRequest) -> HttpResponse:
@@ -54,6 +63,7 @@ def ready(request: HttpRequest) -> HttpResponse:
 urlpatterns = [
     path("accounts", balances),
     path("accounts/<name>/deposit/<int:cents>", deposit),
+    path("request-ids", new_request_id),
     path("live", live),
     path("ready", ready),
 ]

@@ -32,9 +32,11 @@ async def cluster(machine: Callable[[], Any], names: str = "abc") -> AsyncIterat
 
 
 async def in_rounds(node: Node[Any], commands: list[Any], clients: int = CLIENTS, has_ids: bool = False) -> None:
+    async def send(command: Any) -> None:
+        await node.propose(command, request_id=await node.new_request_id() if has_ids else None)
+
     for first in range(0, len(commands), clients):
-        batch = commands[first : first + clients]
-        await asyncio.gather(*(node.propose(command, request_id=command if has_ids else None) for command in batch))
+        await asyncio.gather(*map(send, commands[first : first + clients]))
 
 
 async def propose(commands: int, clients: int = CLIENTS, has_ids: bool = False) -> None:

@@ -14,9 +14,9 @@ The modules form layers, and each layer imports only from the layers below it:
     configuration            the options, and the members of a new cluster
     storage/, membership     the data directory, with the log and the snapshots; which changes are allowed
     replica                  applies each batch of commands once to the state machine
-    request_ids              recognizes a retried command
+    request_ids              issues request ids, and recognizes a retried command
     disk_machine             a state machine in files, and its thread
-    checksums, machine, records, errors, limits
+    checksums, machine, limits, records, errors
 """
 
 from raftserver.common.net.tls import TlsFiles

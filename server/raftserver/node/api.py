@@ -28,7 +28,7 @@ from raftserver.node.errors import (
     RequestFailedError,
     RequestRefusedError,
 )
-from raftserver.node.limits import Limits, Timing
+from raftserver.node.limits import Limits, Timing, valid
 from raftserver.node.machine import result_of_read
 from raftserver.node.membership import MembershipView
 from raftserver.node.membership_changes import MemberChanges, valid_urls
@@ -167,8 +167,8 @@ class Node[Machine]:
             StateMachineError: The state machine failed to restore the stored snapshot or to replay the log.
         """
         configuration = bootstrap.configuration_for(name, peers, data_dir, listen, tls, token, join)._replace(
-            timing=bootstrap.valid(timing or Timing(), Timing),
-            limits=bootstrap.valid(limits or Limits(), Limits),
+            timing=valid(timing or Timing(), Timing),
+            limits=valid(limits or Limits(), Limits),
             force_new_cluster=force_new_cluster,
         )
         return await cls.open(machine, configuration, Parts())
@@ -326,6 +326,24 @@ class Node[Machine]:
 
     # Commands and reads
 
+    async def new_request_id(self) -> str:
+        """Return an id with which `propose` applies one command at most once, however late it is retried.
+
+        The id is a short string of ASCII letters, digits and hyphens, so you can pass it through a URL or a header. It
+        is valid on every node of this cluster, also after restarts. Get it shortly before the command's first attempt,
+        because an id that is too old is answered with OutcomeUnknownError, even if it was never used.
+
+        The call normally returns at once. A node that has just started, or has lost contact with the cluster, first
+        catches up as `read` does, so that it issues no id that is already too old.
+
+        Raises:
+            RequestFailedError: The node has not caught up in time, or has stopped. You may simply call again.
+        """
+        self.driver.require_serving()
+        if not self.readiness.is_up_to_date:
+            await self.readiness.catch_up()
+        return self.driver.issue_request_id()
+
     async def propose(self, command: Any, *, request_id: str | None = None) -> Any:
         """Commit a command, and return the result of applying it to this node's state machine.
 
@@ -334,19 +352,22 @@ class Node[Machine]:
 
         Args:
             command: The command, which must be of the type that the state machine's `apply` method accepts.
-            request_id: A unique string of at most 128 bytes, such as a UUID, which makes it safe to retry the command
-                on any node (Raft thesis, section 6.3). If the cluster has already applied a command with this id, the
-                call returns the original result instead of applying the command again. An id is remembered for at least
-                five request timeouts, and for as long as it is among the last `Limits.request_ids`. Commands are
-                compared by a hash of their encoding, in which the order within sets and dicts does not count. An id
-                that version 0.3.0 has stored in a snapshot has no hash, so any command counts as its retry.
+            request_id: An id from `new_request_id`, which makes it safe to retry the command on any node (Raft thesis,
+                section 6.3). If the cluster has already applied a command with this id, the call returns the original
+                result instead of applying the command again. An id is remembered for at least five request timeouts,
+                and for as long as it is among the last `Limits.request_ids`. Commands are compared by a hash of their
+                encoding, in which the order within sets and dicts does not count.
+
+                If you set `Limits.request_key_lifetime`, you may instead pass a unique key of your own, of at most 128
+                bytes. A retry with such a key is safe only within that lifetime.
 
         Raises:
             RequestRefusedError: This call had no effect, for example because the command is of the wrong type, or
                 because another command has used its `request_id` (`Reason.REUSED_REQUEST_ID`). An earlier attempt's
                 outcome remains unknown.
             OutcomeUnknownError: The command may or may not have been applied. Retry with the same `request_id`, or call
-                `read` on this node to find out.
+                `read` on this node to find out. With `Reason.EXPIRED_REQUEST_ID`, this attempt had no effect, but the
+                id is too old for the cluster to know the outcome of earlier attempts, so stop retrying.
             AlreadyAppliedError: This `request_id` was already applied, but its result was not stored.
         """
         outcome = self.driver.propose(command, request_id)
@@ -577,9 +598,9 @@ class Node[Machine]:
         `learner=True` to keep it a learner until you call `promote_member` or `change_voters`.
         """
         id = self.driver.random.randrange(1, 2**64)
-        valid = valid_urls(*urls)
+        peer_urls = valid_urls(*urls)
         most = self.configuration.max_learners
-        added = await self._changes.commit(lambda view: membership.addition(view, id, valid, learner, most))
+        added = await self._changes.commit(lambda view: membership.addition(view, id, peer_urls, learner, most))
         return replace(added.member, is_learner=True)
 
     async def promote_member(self, member: int | str) -> None:
@@ -594,8 +615,8 @@ class Node[Machine]:
 
     async def update_member(self, member: int | str, *urls: str) -> None:
         """Replace a member's peer URLs."""
-        valid = valid_urls(*urls)
-        await self._changes.commit(lambda view: membership.update(view, member, valid))
+        peer_urls = valid_urls(*urls)
+        await self._changes.commit(lambda view: membership.update(view, member, peer_urls))
 
     async def change_voters(self, add: Collection[int | str] = (), remove: Collection[int | str] = ()) -> None:
         """Promote the learners in `add` and remove the voters in `remove`, in a single membership change.

@@ -179,6 +179,14 @@ class BlockingNode[Machine]:
             raise raised.pop()
         return result
 
+    def new_request_id(self) -> str:
+        """Return an id with which a command is applied at most once. See `Node.new_request_id`."""
+        self._require_other_thread()
+        driver = self._node.driver
+        if self._node.readiness.is_up_to_date and driver.is_running and not driver.disk.divergence:
+            return driver.issue_request_id()  # a call in the node's thread would cost as much as the command itself
+        return self._call(self._node.new_request_id)
+
     def status(self) -> NodeStatus:
         """Return the node's status. This call does not block, even if the node is busy. See `Node.status`."""
         return self._node.status()

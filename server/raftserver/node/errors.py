@@ -66,6 +66,7 @@ class Reason(enum.Enum):
     # The request had no effect
     INVALID_COMMAND = "invalid command"
     REUSED_REQUEST_ID = "another command was applied with this request id"
+    NO_KEY_LIFETIME = "the request id was not issued by a node, and no lifetime is set for other keys"
     TOO_MANY_REQUESTS = "too many requests are waiting"
     WRONG_LOOP = "the node belongs to another event loop"
     DIVERGED = "the node's copy of the state has diverged"
@@ -78,13 +79,16 @@ class Reason(enum.Enum):
     NOT_A_LEARNER = "the member is not a learner"
     LEARNER_BEHIND = "the learner has not caught up"
     TOO_MANY_LEARNERS = "the cluster has too many learners"
-    TOO_FEW_STARTED = "too few of the remaining voters have started"
-    TOO_FEW_CONNECTED = "too few of the remaining voters are reachable from this node"
+    TOO_FEW_STARTED = "the change would leave too few members running for a quorum"
+    TOO_FEW_CONNECTED = "the change would leave too few reachable members for a quorum"
 
     # The request may have taken effect, or may still do so
     TIMED_OUT = "no quorum has answered in time"
     STOPPED = "the node has stopped"
     TRANSFER_TIMED_OUT = "no other node has become the leader in time"
+
+    # This attempt had no effect, but an earlier one may have had
+    EXPIRED_REQUEST_ID = "the cluster cannot tell whether a command with this request id was applied"
 
     # An earlier attempt has taken effect
     ALREADY_APPLIED = "the command was applied before, and its result was not kept"
@@ -115,7 +119,13 @@ class OutcomeUnknownError(RequestFailedError):
 
     The request takes effect at most once. To learn the outcome of a command, call `Node.read` on the same node. If the
     command has not been applied by the time the read returns, it never will be.
+
+    If the reason is `Reason.EXPIRED_REQUEST_ID`, do not retry: only the state can tell what an earlier attempt did.
     """
+
+
+class ExpiredIdError(OutcomeUnknownError):
+    """The answer to a request id that is too old. Its own class tells it apart from an error that a machine returns."""
 
 
 class AlreadyAppliedError(RequestFailedError):

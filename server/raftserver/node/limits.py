@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 from raftimpl import defaults
+from raftserver.node.errors import ConfigurationError
 
 
 class Timing(NamedTuple):
@@ -35,10 +36,16 @@ class Limits(NamedTuple):
     - `proposed_batches`: how many batches this node may propose before it must wait for one to be applied.
     - `waiting_requests`: how many writes may be queued. The same limit applies separately to reads.
     - `waiting_bytes`: the maximum total size of the queued writes.
-    - `request_ids`: how many of the latest request ids the cluster remembers at any age, to recognize retries.
-    - `extra_request_ids`: how many more ids it may keep, so that each is remembered for five request timeouts. Beyond
-      that, commands with new ids wait, and the status has a `warning`. The default is enough for 60,000 commands per
-      second, and only the ids that are kept take memory. Use the same values for both limits on all nodes.
+
+    Request ids (use the same values on all nodes):
+
+    - `request_ids`: how many of the latest request ids the cluster remembers at any age, to answer their retries.
+    - `extra_request_ids`: how many more ids it may keep, so that each is remembered for five request timeouts, plus any
+      `request_key_lifetime`. Beyond that, commands with new ids wait, and the status has a `warning`. Without such a
+      lifetime, the default is enough for 60,000 commands per second. Only the ids that are kept take memory.
+    - `request_key_lifetime`: for how many seconds after its first attempt a command may be retried with a key of your
+      own, such as a UUID. A later retry may be applied again. With the default, None, such keys are refused, and only
+      ids from `Node.new_request_id` are accepted.
 
     Replication:
 
@@ -78,3 +85,21 @@ class Limits(NamedTuple):
     request_ids: int = 100_000
     unapplied_bytes: int = 128 << 20
     extra_request_ids: int = 2_000_000
+    request_key_lifetime: float | None = None
+
+
+def valid[Numbers: (Timing, Limits)](numbers: Numbers, kind: type[Numbers]) -> Numbers:
+    """Validate and return a `Timing` or a `Limits`. Raises ConfigurationError if a node cannot use the values."""
+    if not isinstance(numbers, kind):
+        raise ConfigurationError(f"invalid {kind.__name__.lower()} {numbers!r}: expected {kind.__name__}(...)")
+    for name, number in numbers._asdict().items():
+        if name == "request_key_lifetime":
+            if not (number is None or (isinstance(number, float | int) and number is not True and number > 0)):
+                raise ConfigurationError(f"invalid {name} {number!r}: expected a number of seconds above 0, or None")
+        elif not (isinstance(number, float | int if isinstance(numbers, Timing) else int) and number > 0):
+            raise ConfigurationError(f"invalid {name} {number!r}: expected a number above 0")
+    if isinstance(numbers, Timing) and numbers.election_timeout < 2 * numbers.heartbeat_interval:
+        raise ConfigurationError(f"invalid election_timeout {numbers.election_timeout}: expected 2 heartbeats or more")
+    if isinstance(numbers, Limits) and numbers.batch_bytes > Limits().batch_bytes:
+        raise ConfigurationError(f"invalid batch_bytes {numbers.batch_bytes}: expected at most {Limits().batch_bytes}")
+    return numbers

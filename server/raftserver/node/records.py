@@ -71,9 +71,23 @@ class BatchWithIds[Command](Batch[Command], frozen=True, tag="Batch"):
 
 
 class ClusterId(NodeRecord, frozen=True):
-    """The content of a log entry that gives a new cluster its random id."""
+    """The content of a log entry that gives a new cluster its random id.
+
+    `keeps_horizon` says that the replicas skip commands whose request ids are too old, from the cluster's beginning.
+    """
 
     id: Annotated[int, msgspec.Meta(gt=0)]
+    keeps_horizon: bool = False
+
+
+class FirstHorizon(NodeRecord, frozen=True):
+    """The content of a log entry from which the replicas of an upgraded cluster skip commands with too old ids.
+
+    The entries between the index `position` and this entry contain `later_ids` request ids.
+    """
+
+    position: Annotated[int, msgspec.Meta(ge=0)]
+    later_ids: Annotated[int, msgspec.Meta(ge=0)]
 
 
 class MemberChange(NodeRecord, frozen=True):
@@ -116,6 +130,15 @@ class SessionsWithDigests(Sessions, frozen=True, tag="Sessions"):
 
     def as_stored(self) -> Sessions:
         return self if any(self.digests) else Sessions(*msgspec.structs.astuple(self)[:-1])
+
+
+class SessionsWithHorizon(SessionsWithDigests, frozen=True, tag="Sessions"):
+    """A header with the `horizon` of the request ids, if the cluster keeps one. Any `Sessions` decodes as this type."""
+
+    horizon: str | None = None
+
+    def as_stored(self) -> Sessions:
+        return self if self.horizon else SessionsWithDigests(*msgspec.structs.astuple(self)[:-1]).as_stored()
 
 
 # The comparison of replicas: see `raftserver.node.driver.replica_comparison`
@@ -192,7 +215,9 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
         seen_peers: The servers that have ever connected to the sender, and may therefore have a state.
         learner_rate: If the sender leads and a future voter lags, the bytes and the entries that this learner receives
             per second. The receiver throttles its writes accordingly.
-        request_timeout: The sender's `Timing.request_timeout`, from which follows how long request ids must be kept.
+        request_timeout: A fifth of the time for which the sender needs request ids to be kept. This is its
+            `Timing.request_timeout`, unless it accepts keys of its callers.
+        keeps_horizon: Whether the sender's version can skip commands whose request ids are too old.
         is_disputed: Unused. Version 0.4.0 refuses a report that lacks this field, so it can go in the next release.
     """
 
@@ -208,6 +233,7 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
     seen_peers: frozenset[int] = frozenset()
     learner_rate: tuple[float, float] | None = None
     request_timeout: float = 0.0
+    keeps_horizon: bool = False
     is_disputed: bool = False
 
 
@@ -215,6 +241,7 @@ decode_comparison_point = decoder(ComparisonPoint, "invalid comparison point")
 decode_envelope = decoder(Batch[msgspec.Raw], "invalid batch")
 decode_envelope_with_ids = decoder(BatchWithIds[msgspec.Raw], "invalid batch")
 decode_cluster_id = decoder(ClusterId, "invalid cluster id")
+decode_first_horizon = decoder(FirstHorizon, "invalid first horizon")
 decode_member_change = decoder(MemberChange, "invalid membership change")
 decode_voters_change = decoder(VotersChange, "invalid change of the voters")
-decode_sessions = decoder(SessionsWithDigests, "invalid snapshot: expected a Sessions record first")
+decode_sessions = decoder(SessionsWithHorizon, "invalid snapshot: expected a Sessions record first")

@@ -39,11 +39,12 @@ from raftserver.node.records import (
     ChecksumKind,
     Member,
     Sessions,
-    SessionsWithDigests,
+    SessionsWithHorizon,
     decode_cluster_id,
     decode_comparison_point,
     decode_envelope,
     decode_envelope_with_ids,
+    decode_first_horizon,
     decode_member_change,
     decode_sessions,
 )
@@ -172,7 +173,11 @@ class Replica:
         """Apply an entry that a leader has appended by itself. Entries of later versions are skipped."""
         with suppress(MalformedInputError):
             if self.awaits_cluster_id:
-                self.cluster_id = decode_cluster_id(content).id
+                record = decode_cluster_id(content)
+                self.cluster_id = record.id
+                self.requests.begin_cluster(record.id, record.keeps_horizon)
+        with suppress(MalformedInputError):
+            self.requests.begin_horizon(index, decode_first_horizon(content))
         with suppress(MalformedInputError):
             if decode_comparison_point(content).hashes_state:
                 self.hash_index = index
@@ -232,11 +237,16 @@ class Replica:
 
     def _apply_commands(self, batch: BatchWithIds[Any], is_awaited: bool) -> Steps[tuple[Any, ...]]:
         results = []
+        if batch.request_ids:
+            self.requests.begin_entry(self.applied_index + 1)
         for position, command in enumerate(batch.commands):
             request_id = batch.request_ids.get(position)
             if request_id is not None:
                 if record := self.requests.records.get(request_id):
                     results.append(self.requests.answer(request_id, record, command))
+                    continue
+                if expired := self.requests.answer_unknown(request_id):
+                    results.append(expired)
                     continue
                 digest = self.requests.digest(command)  # before the machine can change the command
             try:
@@ -273,7 +283,7 @@ class Replica:
         """Return the encoded state in pieces, which stay valid if the replica changes. Requires `may_snapshot`."""
         sessions = tuple((origin, *number) for origin, number in self.sessions.items())
         members = tuple(self.members.values())
-        header = SessionsWithDigests(self.applied_index, sessions, members, self.last_change, self.cluster_id)
+        header = SessionsWithHorizon(self.applied_index, sessions, members, self.last_change, self.cluster_id)
         with snapshot_errors(self.machine):
             return joined(self.machine, self.requests.saving(header), self.stepped.snapshot_in_pieces())
 
@@ -304,7 +314,7 @@ def encoded_header(header: Sessions) -> bytes:
     return len(record).to_bytes(LENGTH_BYTES) + record
 
 
-def split_snapshot(pieces: Iterable[bytes]) -> tuple[SessionsWithDigests, Iterator[bytes]]:
+def split_snapshot(pieces: Iterable[bytes]) -> tuple[SessionsWithHorizon, Iterator[bytes]]:
     """Return the header of a snapshot, and the pieces of its state machine. Raises MalformedInputError."""
     length, rest = split(pieces, LENGTH_BYTES)
     record, rest = split(rest, int.from_bytes(length))

@@ -2,14 +2,30 @@
 
 Whether a command is applied depends only on the log: the table keeps as many ids as each batch says, and a command with
 a known id is skipped. `raftserver.node.driver.request_window` chooses that number, so that no young id is forgotten.
+
+No table can remember all ids, so an id that a node issues also tells its age:
+
+    rq1-<cluster id>-<position>-<random digits>
+
+The position is the last log index that the issuing node had applied. All parts have a fixed width, so the ids of one
+cluster sort by position. The table remembers the greatest issued id that it has forgotten, its *horizon*. An unknown id
+above the horizon was never applied. One at or below the horizon may have been, so its command is skipped.
+
+A command is also skipped if its id is unknown and cannot come from this log, because it names another cluster or a
+position that the log has not reached. A restored cluster has a new cluster id, so its positions may begin again.
+
+Any other string is a *key* of the caller's own. Once the table has forgotten a key, it takes the key for a new one.
 """
 
 import dataclasses
+import math
+import re
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from hashlib import blake2b
 from operator import itemgetter
+from random import Random
 from typing import Any
 
 import msgspec
@@ -19,11 +35,22 @@ from msgspec.structs import astuple, replace
 from raftimpl.core.types import MalformedInputError
 from raftserver.common.codec import ENCODER, MAX_DEPTH, require_shallow
 from raftserver.node.checksums import SORTING_ENCODER
-from raftserver.node.errors import AlreadyAppliedError, Reason, RequestRefusedError, ReusedIdError
+from raftserver.node.errors import AlreadyAppliedError, ExpiredIdError, Reason, RequestRefusedError, ReusedIdError
 from raftserver.node.machine import schema_of
-from raftserver.node.records import Sessions, SessionsWithDigests
+from raftserver.node.records import FirstHorizon, Sessions, SessionsWithHorizon
 
 MAX_REQUEST_ID_BYTES = 128
+
+ISSUED_PREFIX = "rq1-"
+ISSUED_ID = re.compile(ISSUED_PREFIX + "[0-9a-f]{16}-[0-9a-f]{12}-[0-9a-f]{20}")
+
+RANDOM_BYTES = 10
+"""Enough to tell apart the ids of one position: among a billion of them, a collision has a probability of 4e-7."""
+
+KEY_ADVICE = (
+    "get the id from `node.new_request_id()`, or start all nodes with `limits=Limits(request_key_lifetime=SECONDS)`,"
+    " the longest time for which your clients retry"
+)
 
 MAX_RESULT_BYTES = 1 << 10
 """The largest encoded result that is stored for retries. Every node keeps these results in memory and in snapshots."""
@@ -35,17 +62,35 @@ NO_DIGEST = bytes(DIGEST_BYTES)
 
 IDS_PER_STEP = 500
 
+MAX_AGE_MARKS = 1_000
+"""How many times a table notes within one retention period. A long lifetime of keys would otherwise fill the memory."""
+
 digest_in = itemgetter(slice(DIGEST_BYTES))
 result_in = itemgetter(slice(DIGEST_BYTES, None))
 
 
-def valid_request_id(request_id: object) -> str:
-    """Return a request id as a plain string. Raises RequestRefusedError unless it can be stored."""
-    try:
+def id_prefix(cluster_id: int | None) -> str:
+    return f"{ISSUED_PREFIX}{cluster_id or 0:016x}-"
+
+
+def valid_request_id(request_id: object, accepts_keys: bool) -> str:
+    """Return an issued id or a key as a plain string. Raises RequestRefusedError if a command cannot have it."""
+    if type(request_id) is str and ISSUED_ID.fullmatch(request_id):
+        return request_id
+    text = storable_text(request_id)
+    if text.startswith(ISSUED_PREFIX):
+        if not ISSUED_ID.fullmatch(text):
+            detail = f"request_id {text!r} begins like an id of `new_request_id`: expected such an id, unchanged"
+            raise RequestRefusedError(Reason.INVALID_COMMAND, detail)
+    elif not accepts_keys:
+        raise RequestRefusedError(Reason.NO_KEY_LIFETIME, f"request_id {text!r}; {KEY_ADVICE}")
+    return text
+
+
+def storable_text(request_id: object) -> str:
+    with suppress(UnicodeError):
         if isinstance(request_id, str) and 0 < len(encoded := request_id.encode()) <= MAX_REQUEST_ID_BYTES:
             return encoded.decode()  # msgspec does not encode subclasses
-    except UnicodeError:
-        pass
     raise RequestRefusedError(
         Reason.INVALID_COMMAND, f"request_id {request_id!r:.60}: expected a string of 1 to {MAX_REQUEST_ID_BYTES} bytes"
     )
@@ -59,10 +104,16 @@ class AppliedRequests:
 
     Attributes:
         records: By request id, oldest first, the digest followed by the result. One object for both saves memory.
+        horizon: A string that no forgotten id of this cluster exceeds.
+        keeps_horizon: Whether the horizon is the same on all replicas, and decides which commands are skipped. Until
+            then, it is this node's own estimate, which only keeps the node from proposing a late retry.
     """
 
     def __init__(self, command_type: Any, result_type: Any) -> None:
         self.records: dict[str, bytes] = {}
+        self.keeps_horizon = False
+        self.horizon = self._prefix = id_prefix(None)
+        self._ceiling = ""  # no id that was issued before the current entry reaches this string
         self._order: deque[str] = deque()  # an OrderedDict would need a third more memory
         self._decode = msgspec.msgpack.Decoder(result_type).decode
         # msgspec orders the members of a set with `<`, which for two sets only means "is a subset".
@@ -73,6 +124,31 @@ class AppliedRequests:
         self._added = 0
         self._added_by: deque[tuple[float, int]] = deque()  # recent times, each with the value of `_added` then
         self._aged = 0  # how many of the added ids are no longer young
+
+    def begin_cluster(self, cluster_id: int | None, keeps_horizon: bool) -> None:
+        """Adopt the id of a cluster that has not applied any command. The ids of a restored backup remain known."""
+        self.horizon = self._prefix = id_prefix(cluster_id)
+        self.keeps_horizon = keeps_horizon
+
+    def begin_horizon(self, index: int, first: FirstHorizon) -> None:
+        """Apply the record with which an upgraded cluster begins to keep a horizon. Only the first record counts."""
+        if not self.keeps_horizon:
+            # The oldest ids are forgotten first. So a table that is as large as the later ids has all of them.
+            position = first.position if first.later_ids <= len(self.records) else index
+            self.horizon = self._bound_at(min(position, index) if self.records else 0)
+            self.keeps_horizon = True
+
+    def begin_entry(self, index: int) -> None:
+        """Prepare for `add` and `answer_unknown` to be called with the ids in the log entry at an index."""
+        self._ceiling = self._bound_at(index)
+
+    def _bound_at(self, position: int) -> str:
+        """Return a string that sorts just before this cluster's ids of a position."""
+        return f"{self._prefix}{position:012x}"
+
+    def issue(self, applied_index: int, random: Random) -> str:
+        """Return a new id. Any thread may call this."""
+        return f"{self._bound_at(applied_index)}-{random.randbytes(RANDOM_BYTES).hex()}"
 
     def digest(self, command: object) -> bytes:
         """Return a hash of a decoded command. Another process may retry it with its sets and dicts in another order."""
@@ -100,7 +176,10 @@ class AppliedRequests:
         self._order.append(request_id)
         self._added += 1
         while len(self._order) > window:
-            del self.records[self._order.popleft()]
+            oldest = self._order.popleft()
+            if self.horizon < oldest < self._ceiling:  # keys and foreign ids are outside these bounds
+                self.horizon = oldest  # before the deletion, because another thread may look for the id meanwhile
+            del self.records[oldest]
 
     def answer(self, request_id: str, record: bytes, command: object) -> Any:
         """Return the answer to a command whose id has a record: the first result, or the error to raise instead."""
@@ -110,22 +189,41 @@ class AppliedRequests:
             return self._decode(result_in(record))
         return AlreadyAppliedError(Reason.ALREADY_APPLIED, f"request_id {request_id!r}")
 
+    def answer_too_old(self, request_id: str) -> ExpiredIdError | None:
+        """Return the answer to a command whose id has no record, if the id may have been forgotten."""
+        if self._prefix < request_id <= self.horizon:
+            return ExpiredIdError(Reason.EXPIRED_REQUEST_ID, f"request_id {request_id!r} is too old")
+        return None
+
+    def answer_unknown(self, request_id: str) -> ExpiredIdError | None:
+        """Return the answer to a committed command whose id has no record, or None if the command must be applied."""
+        if self.horizon < request_id < self._ceiling or not (
+            self.keeps_horizon and request_id.startswith(ISSUED_PREFIX)
+        ):
+            return None
+        return self.answer_too_old(request_id) or ExpiredIdError(
+            Reason.EXPIRED_REQUEST_ID,
+            f"request_id {request_id!r} comes from another cluster, or from before a recovery",
+        )
+
     @property
     def young(self) -> int:
         """How many of the latest ids must not be forgotten yet."""
         return min(len(self.records), self._added - self._aged)
 
     def age(self, now: float, retention_s: float) -> None:
-        """Let time pass: an id is young until `retention_s` after the first call that has seen it."""
-        if self._added > (self._added_by[-1][1] if self._added_by else self._aged):
+        """Let time pass: an id is young for at least `retention_s` after the first call that has seen it."""
+        marked_at, marked = self._added_by[-1] if self._added_by else (-math.inf, self._aged)
+        if self._added > marked and now - marked_at >= retention_s / MAX_AGE_MARKS:
             self._added_by.append((now, self._added))
         while self._added_by and self._added_by[0][0] <= now - retention_s:
             _, self._aged = self._added_by.popleft()
 
-    def saving(self, header: SessionsWithDigests) -> Callable[[], Sessions]:
+    def saving(self, header: SessionsWithHorizon) -> Callable[[], Sessions]:
         """Return a slow function, for any thread to call, that adds the current ids to a snapshot's header."""
         ids = list(self.records)
         records = list(self.records.values())
+        header = replace(header, horizon=self.horizon if self.keeps_horizon else None)
 
         def complete() -> Sessions:
             # Encoding millions of ids in one call would hold the GIL for a second, and double their memory.
@@ -140,7 +238,7 @@ class AppliedRequests:
 
         return complete
 
-    def load(self, header: SessionsWithDigests) -> None:
+    def load(self, header: SessionsWithHorizon) -> None:
         """Fill an empty table from a snapshot's header. Raises MalformedInputError."""
         digests = header.digests or NO_DIGEST * len(header.requests)
         if len(digests) != DIGEST_BYTES * len(header.requests):
@@ -151,6 +249,8 @@ class AppliedRequests:
             self.records[request_id] = digests[start : start + DIGEST_BYTES] + (result or b"")
         self._order.extend(self.records)
         self._added = len(self.records)
+        self.begin_cluster(header.cluster_id, keeps_horizon=header.horizon is not None)
+        self.horizon = header.horizon or self._bound_at(header.applied_index if self.records else 0)
 
 
 def array_header(length: int) -> bytes:

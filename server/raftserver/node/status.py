@@ -99,6 +99,7 @@ class Readiness:
         self._driver = driver
         self._now = running_clock(asyncio.get_running_loop())
         self._served_at = -math.inf
+        self._current_at = -math.inf  # the replica has all entries that were committed before this time
         self.is_unresponsive = False  # a health check has failed, and no request has succeeded since then
 
     @property
@@ -107,6 +108,17 @@ class Readiness:
         is_hindered = driver.live_leader is None or driver.applier.is_log_full or driver.disk.divergence
         is_recent = self._now() - self._served_at < READY_ELECTION_TIMEOUTS * driver.timing.election_timeout
         return is_recent and not is_hindered
+
+    @property
+    def is_up_to_date(self) -> bool:
+        """Whether the replica lags the cluster by less than a request timeout. Any thread may ask."""
+        return self._now() - self._current_at < self._driver.timing.request_timeout
+
+    async def catch_up(self, is_health_check: bool = False) -> None:
+        """Wait until the replica has all entries that are committed now. Raises RequestFailedError."""
+        began = self._now()
+        await self._driver.confirm_read(is_health_check)
+        self._current_at = max(self._current_at, began)
 
     def on_served(self) -> None:
         self._served_at = self._now()
@@ -117,7 +129,7 @@ class Readiness:
         driver = self._driver
         while True:
             try:
-                await driver.confirm_read(is_health_check=True)
+                await self.catch_up(is_health_check=True)
             except RequestFailedError:
                 self.is_unresponsive = True
                 await asyncio.sleep(driver.timing.heartbeat_interval)  # so that the end of the fault is noticed at once

@@ -45,7 +45,8 @@ Simulated runs add these:
 - disks: every data directory opens after a final power failure.
 - steps: the run ends within a million callbacks per server; otherwise it is inconclusive.
 - progress: the library's majority serves requests during permanent faults.
-- ledger: the library's responses are linearizable, and no command is applied twice or after a refusal.
+- ledger: the library's responses are linearizable, and no command is applied twice or after a refusal, even if it is
+  retried after the nodes have forgotten its request id.
 - repairs: each interrupted operation can be completed, and no node starts from an unfinished one.
 - damage: a node with damaged files either refuses to start or has its whole log, term and vote.
 - disputes: no healthy node is outvoted; every party to a dispute reports it, keeps serving and refuses backups;

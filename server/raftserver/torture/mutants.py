@@ -10,7 +10,7 @@ from unittest.mock import patch
 from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import Apply, Input, Output, ReadReady, Restore, Role, Send, Snapshot
+from raftimpl.core.types import Apply, Entry, Input, Output, ReadReady, Restore, Role, Send, Snapshot
 from raftproof.server_support.checker import core_mutants, find_variant
 from raftserver.common.time_slicing import Steps
 from raftserver.etcd.server.node_backend import NodeBackend
@@ -292,6 +292,15 @@ class ReadsBeforeOutcome(Applier):
         yield
 
 
+class AppliesLateRetries(Applier):
+    """A retry is applied again if the nodes have forgotten its request id."""
+
+    def _apply(self, index: int, entry: Entry, is_awaited: bool) -> Steps[None]:
+        self.replica.requests.begin_cluster(self.replica.cluster_id, keeps_horizon=True)
+        yield from super()._apply(index, entry, is_awaited)
+        self.replica.requests.begin_cluster(self.replica.cluster_id, keeps_horizon=True)
+
+
 class MixesClusters(TcpTransport):
     """Clusters with equal names have equal ids, and a server stops if any answer says that it was removed."""
 
@@ -364,6 +373,7 @@ DRIVER_MUTANTS: Mapping[str, type[Any]] = {
     "limits-restore-time": LimitsRestoreTime,
     "resends-abandoned-writes": ResendsAbandonedWrites,
     "reads-before-outcome": ReadsBeforeOutcome,
+    "applies-late-retries": AppliesLateRetries,
     "mixes-clusters": MixesClusters,
     "resends-damaged-snapshot": ResendsDamagedSnapshot,
     "forgets-interrupted-force": ForgetsInterruptedForce,

@@ -57,6 +57,15 @@ def snapshot_digests() -> bytes:
     return b"".join(replica.to_snapshot())
 
 
+def snapshot_horizon() -> bytes:
+    """Return a snapshot of a cluster that has forgotten an issued id. Clients may keep such ids across an upgrade."""
+    replica = Replica(Items)
+    replica.apply(1, ENCODER.encode(records.ClusterId(7, keeps_horizon=True)))
+    request_ids = {position: replica.requests.issue(1, Random(position)) for position in range(2)}
+    replica.apply(2, ENCODER.encode(BatchWithIds(0, 1, 1, ("x", "y"), request_ids, window=1)))
+    return b"".join(replica.to_snapshot())
+
+
 def make_store() -> StoreMachine:
     replica = Replica(StoreMachine)
     apply_batches(replica, STORE_WRITES)
@@ -87,6 +96,7 @@ def record_log_contents() -> dict[str, str]:
         "store commands": describe_type(type_info(Write)),
         "user commands": show(encode_user_commands()),
         "snapshot with digests": show(snapshot_digests()),
+        "snapshot with a horizon": show(snapshot_horizon()),
         "snapshot of a disk machine": show(snapshot_disk_machine()),
     }
 
@@ -144,7 +154,7 @@ async def fill_data_directory(directory: Path) -> None:
 
 def record_library_backup(directory: Path) -> dict[str, str]:
     write_backup(Files(SYSTEM_CALLS), directory / "backup", make_replica().to_snapshot())
-    return encode_records(records.Sessions, records.SessionsWithDigests) | {
+    return encode_records(records.Sessions, records.SessionsWithDigests, records.SessionsWithHorizon) | {
         "file backup": show((directory / "backup").read_bytes())
     }
 

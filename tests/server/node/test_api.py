@@ -259,23 +259,24 @@ class Cashier(Counter):
 async def test_a_retry_gets_the_first_result_at_any_node_also_after_a_snapshot(cluster: Cluster) -> None:
     for name in "ab":
         await cluster.start(name, Cashier, limits=LIMITS._replace(retained_entries=1))
-    attempts = [node.propose(Add(2), request_id="small") for node in cluster.values() for _ in range(2)]
+    small, large = [await cluster[name].new_request_id() for name in "ab"]
+    attempts = [node.propose(Add(2), request_id=small) for node in cluster.values() for _ in range(2)]
     assert await asyncio.gather(*attempts) == [Receipt(2, "xx")] * 4
-    await cluster["a"].propose(Add(2_000), request_id="large")
+    await cluster["a"].propose(Add(2_000), request_id=large)
     for _ in range(30):
         await cluster["a"].propose(Add(1))
     late = await cluster.start("c", Cashier)
     await late.read()
     assert late.driver.state.log.first_index > 10
-    assert await late.propose(Add(2), request_id="small") == Receipt(2, "xx")
-    with pytest.raises(AlreadyAppliedError, match="'large'"):
-        await late.propose(Add(2_000), request_id="large")
+    assert await late.propose(Add(2), request_id=small) == Receipt(2, "xx")
+    with pytest.raises(AlreadyAppliedError, match=large):
+        await late.propose(Add(2_000), request_id=large)
     assert (await late.read()).value == 2_032
 
 
 @with_cluster("a")
-async def test_a_request_id_is_any_short_string(cluster: Cluster) -> None:
-    node = await cluster.start("a")
+async def test_a_key_is_any_short_string(cluster: Cluster) -> None:
+    node = await cluster.start("a", limits=LIMITS._replace(request_key_lifetime=60))
     assert [await node.propose(Add(1), request_id=id) for id in ("a", type("Id", (str,), {})("a"))] == [1, 1]
     for invalid in ("", 7, b"bytes", "x" * 129, "\ud800"):
         with pytest.raises(RequestRefusedError, match="expected a string of 1 to 128 bytes"):

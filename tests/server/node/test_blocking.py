@@ -37,6 +37,21 @@ def queue(tmp_path: Path) -> Iterator[BlockingNode[JobQueue]]:
         yield node
 
 
+def test_threads_get_distinct_request_ids_from_the_start_until_the_stop(queue: BlockingNode[JobQueue]) -> None:
+    def put_twice(job: str) -> str:
+        request_id = queue.new_request_id()
+        assert [queue.propose(job, request_id=request_id) for _ in range(2)] == [job, job]
+        return request_id
+
+    jobs = list("abcdefgh")
+    with ThreadPoolExecutor(4) as threads:
+        assert len(set(threads.map(put_twice, jobs))) == len(jobs)
+    assert queue.read(lambda machine: sorted(machine.jobs)) == jobs
+    queue.stop()
+    with pytest.raises(RequestRefusedError, match="has stopped"):
+        queue.new_request_id()
+
+
 def test_many_threads_write_and_read(queue: BlockingNode[JobQueue]) -> None:
     def put_and_read(job: str) -> list[str]:
         queue.propose(job)

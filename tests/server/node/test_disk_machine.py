@@ -134,11 +134,12 @@ async def test_a_machine_may_be_ahead_of_the_commit_index_but_not_of_the_log(clu
 async def test_a_retry_after_a_restart_is_not_applied_again(cluster: Cluster) -> None:
     node = await cluster.start("a", Database)
     await fill(node, range(0))
-    await node.propose("insert into t values (7)", request_id="seven")
+    seven = await node.new_request_id()
+    await node.propose("insert into t values (7)", request_id=seven)
     await node.stop()
     node = await cluster.start("a", Database)
     with pytest.raises(AlreadyAppliedError):
-        await node.propose("insert into t values (7)", request_id="seven")
+        await node.propose("insert into t values (7)", request_id=seven)
     assert await rows(node) == [7]
 
 

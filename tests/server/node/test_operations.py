@@ -74,14 +74,15 @@ def restore_as(cluster: Cluster, names: str, file: Path) -> None:
 @with_cluster("ab")
 async def test_a_backup_begins_a_new_cluster_that_knows_the_request_ids(cluster: Cluster) -> None:
     a, b = [await cluster.start(name) for name in "ab"]
-    assert await a.propose(Add(5), request_id="five") == 5
+    five = await a.new_request_id()
+    assert await a.propose(Add(5), request_id=five) == 5
     await b.backup(cluster.directory / "backup")
     await a.propose(Add(100))
     restore_as(cluster, "cde", cluster.directory / "backup")
     c, d = [await cluster.start(name) for name in "cd"]
-    assert await c.propose(Add(5), request_id="five") == 5
+    assert await c.propose(Add(5), request_id=five) == 5
     with pytest.raises(RequestRefusedError, match="another command was applied with this request id"):
-        await c.propose(Add(6), request_id="five")
+        await c.propose(Add(6), request_id=five)
     assert await d.propose(Add(1)) == 6
     assert c.cluster_id != a.cluster_id
 

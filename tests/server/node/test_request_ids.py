@@ -1,8 +1,10 @@
-"""A request id means one command, once."""
+"""A request id means one command, once. These tests use keys; `test_late_retries` adds what only issued ids have."""
 
 import asyncio
+import math
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import timedelta
 from itertools import count
 from random import Random
 from typing import Any
@@ -12,18 +14,28 @@ import pytest
 
 from raftimpl.core.types import MalformedInputError
 from raftserver.common.codec import ENCODER
-from raftserver.node import Limits, OutcomeUnknownError, Reason, RequestFailedError, RequestRefusedError, Timing
+from raftserver.node import (
+    ConfigurationError,
+    Limits,
+    OutcomeUnknownError,
+    Reason,
+    RequestFailedError,
+    RequestRefusedError,
+    Timing,
+)
 from raftserver.node.driver import request_window
-from raftserver.node.records import BatchWithIds, SessionsWithDigests
+from raftserver.node.limits import valid
+from raftserver.node.records import KEEP_ALL, BatchWithIds, SessionsWithDigests
 from raftserver.node.replica import Replica, encoded_header, from_snapshot
-from raftserver.node.request_ids import NO_DIGEST, AppliedRequests
+from raftserver.node.request_ids import MAX_AGE_MARKS, NO_DIGEST, AppliedRequests
 from tests.server.node.simulated import SMALL, Host, Hosts, Items, on_hosts
 from tests.support.sizes import sized
 
 TIMING = Timing(request_timeout=3.0)
-RETENTION_S = 5 * TIMING.request_timeout
+KEYS = SMALL._replace(request_key_lifetime=2)
+RETENTION_S = 5 * TIMING.request_timeout + KEYS.request_key_lifetime
 
-FEW = SMALL._replace(request_ids=2, retained_entries=1)
+FEW = KEYS._replace(request_ids=2, retained_entries=1)
 """Limits under which only its youth protects an id."""
 
 FOUR_AT_MOST = FEW._replace(extra_request_ids=2)
@@ -64,7 +76,7 @@ async def test_every_node_refuses_a_reused_id_also_after_a_restart_and_a_snapsho
     await b.restart()
     await assert_reuse_is_refused(b)
     await a.write(*range(60))
-    await c.restart(Positions)
+    await c.restart(Positions, limits=FEW)
     await b.restart()
     for host in hosts:
         await assert_reuse_is_refused(host)
@@ -73,7 +85,7 @@ async def test_every_node_refuses_a_reused_id_also_after_a_restart_and_a_snapsho
 
 @on_hosts
 async def test_of_concurrent_commands_with_one_id_only_the_applied_one_is_acknowledged(hosts: Hosts) -> None:
-    await hosts.begin(*[Positions] * 3)
+    await hosts.begin(*[Positions] * 3, limits=KEYS)
     calls = [(host, f"{host.name}{number}") for host in hosts for number in range(2)]
     answers = await asyncio.gather(*(send(host, command, "id") for host, command in calls), return_exceptions=True)
     assert await hosts[0].items() == [calls[answers.index(1)][1]]
@@ -86,7 +98,7 @@ async def test_a_refusal_that_the_machine_returns_is_a_result(hosts: Hosts) -> N
         def apply(self, item: Any) -> Any:
             return RequestRefusedError(Reason.INVALID_COMMAND)
 
-    [a] = await hosts.begin(Refusing)
+    [a] = await hosts.begin(Refusing, limits=KEYS)
     assert isinstance(await send(a, "x"), RequestRefusedError)
 
 
@@ -96,7 +108,7 @@ async def test_a_retry_is_recognized_although_the_machine_has_changed_the_comman
         def apply(self, numbers: list[int]) -> int:
             return numbers.pop()
 
-    [a] = await hosts.begin(Consuming)
+    [a] = await hosts.begin(Consuming, limits=KEYS)
     assert [await send(a, [1, 2], "id") for _ in range(2)] == [2, 2]
 
 
@@ -145,6 +157,46 @@ def test_equal_commands_have_equal_digests(kind: Any, command: Any, reordered: A
     assert NO_DIGEST not in (digest(command), digest(different))
 
 
+# The lifetime of keys
+
+
+@on_hosts
+async def test_without_a_lifetime_a_key_is_refused_with_the_step_to_take(hosts: Hosts) -> None:
+    [a] = await hosts.begin(Positions)
+    with pytest.raises(RequestRefusedError, match=r"new_request_id\(\).*Limits\(request_key_lifetime=") as refusal:
+        await send(a, "payment")
+    assert (refusal.value.reason, await a.items()) == (Reason.NO_KEY_LIFETIME, [])
+
+
+@pytest.mark.slow
+@on_hosts
+async def test_a_key_lasts_for_its_lifetime_although_only_its_own_node_has_set_one(hosts: Hosts) -> None:
+    a, b = await hosts.begin(Positions, Positions, limits=FEW, timing=TIMING)
+    await b.restart(limits=FEW._replace(request_key_lifetime=40))
+    await hosts.lead(a)
+    await send(b, "payment")
+    await asyncio.sleep(40)
+    for command in "abc":
+        await send(a, command)
+    assert await send(b, "payment") == 1
+
+
+@pytest.mark.parametrize("lifetime", [0, -1, math.nan, True, "60", timedelta(hours=1)])
+def test_an_invalid_lifetime_is_refused(lifetime: Any) -> None:
+    with pytest.raises(ConfigurationError, match=r"invalid request_key_lifetime .*: expected a number of seconds"):
+        valid(Limits(request_key_lifetime=lifetime), Limits)
+
+
+def test_a_long_lifetime_needs_few_marks_and_lets_no_id_age_early() -> None:
+    requests = AppliedRequests(str, None)
+    lifetime_s = 5 * MAX_AGE_MARKS
+    for second in range(2 * lifetime_s):
+        requests.add(str(second), NO_DIGEST, None, window=KEEP_ALL)
+        requests.age(second, lifetime_s)
+    assert lifetime_s <= requests.young <= lifetime_s + 5
+    assert len(requests._added_by) <= MAX_AGE_MARKS
+
+
 # Once
 
 
@@ -165,7 +217,7 @@ async def test_an_old_id_is_forgotten_only_beyond_the_latest_ones(hosts: Hosts) 
     await asyncio.sleep(10 * RETENTION_S)
     await send(a, "e")
     assert known_ids(a) == ["d", "e"]
-    await a.restart(limits=Limits())  # the log, not the options, tells which ones were forgotten
+    await a.restart(limits=Limits(request_key_lifetime=1))  # the log, not the options, tells which ones were forgotten
     assert [await send(a, command) for command in "dc"] == [4, 6]
 
 
@@ -215,7 +267,7 @@ async def test_the_longest_request_timeout_in_the_cluster_counts(hosts: Hosts) -
     a, b, _ = await hosts.begin(*[Positions] * 3, limits=FEW, timing=TIMING)
     await b.restart(timing=TIMING._replace(request_timeout=7.0))
     await send(b, "payment")
-    await asyncio.sleep(34)
+    await asyncio.sleep(36)
     for command in "abc":
         await send(a, command)
     assert await send(b, "payment") == 1
@@ -268,7 +320,7 @@ def test_a_snapshot_contains_all_records_in_order(size: int) -> None:
     assert list(restored.requests.records.items()) == list(replica.requests.records.items())
 
 
-# Entries and snapshots of version 0.3.0
+# Stored entries and snapshots of version 0.3.0
 
 
 def test_a_stored_batch_forgets_ids_by_its_own_window() -> None:

@@ -27,19 +27,15 @@ from raftserver.torture.violations import FailedCheckError
     ],
 )
 def test_a_wrong_read_is_a_violation(ledger: str, problem: str) -> None:
-    observed = Observations(remembered_ids=2, excluded=frozenset({"c9"}))
+    observed = Observations(excluded=frozenset({"c9"}))
     observed.on_written("a", "c1", 1, length_before=0)
     with pytest.raises(FailedCheckError, match=problem):
         observed.on_read("b", ledger.split(), observed.length)
 
 
-def test_a_request_may_be_repeated_once_its_id_is_forgotten() -> None:
-    Observations(remembered_ids=2).on_read("a", ["r1", "r2", "r3", "r1"], 0)
-
-
 def test_a_write_before_an_acknowledged_one_is_a_violation() -> None:
     with pytest.raises(FailedCheckError, match="gets position 1"):
-        Observations(remembered_ids=2).on_written("a", "c1", 1, length_before=2)
+        Observations().on_written("a", "c1", 1, length_before=2)
 
 
 def failed_checks(scenario: Callable[[LedgerCluster], Awaitable[None]]) -> list[str]:

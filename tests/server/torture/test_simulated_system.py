@@ -8,8 +8,8 @@ from random import Random
 import pytest
 
 from raftserver.node import Limits
-from raftserver.node.bootstrap import valid
 from raftserver.node.errors import DamageError, DiskError
+from raftserver.node.limits import valid
 from raftserver.node.storage.files import Files
 from raftserver.torture.simulated.host import VirtualHost
 from raftserver.torture.simulated.limits import draw_limits
@@ -138,4 +138,4 @@ def test_a_process_that_spins_reaches_the_step_limit() -> None:
 def test_every_limit_is_drawn_from_one_to_its_default() -> None:
     drawn = [valid(draw_limits(Random(seed)), Limits) for seed in range(500)]
     for name, default in Limits()._asdict().items():
-        assert {1, default} <= {getattr(limits, name) for limits in drawn}, name
+        assert default is None or {1, default} <= {getattr(limits, name) for limits in drawn}, name

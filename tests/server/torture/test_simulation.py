@@ -48,6 +48,7 @@ CAUGHT = {
     "limits-restore-time": (3, "catch-up"),
     "resends-abandoned-writes": (3, "abandoned writes"),
     "reads-before-outcome": (3, "abandoned writes"),
+    "applies-late-retries": (3, "ledger"),
     "mixes-clusters": (3, "servers"),
     "learner-never-campaigns": (3, "lost leaders"),
     "never-persist-vote": (3, "trace"),
@@ -63,7 +64,7 @@ CAUGHT = {
 }
 """By mutant: the number of servers, and the check that finds it."""
 
-LIBRARY_CHECKS = {"progress", "replicas", "disputes"}
+LIBRARY_CHECKS = {"progress", "replicas", "disputes", "ledger"}
 """To save time, a mutant runs only in the part of a run that has its check."""
 
 RUNS = 60
@@ -151,7 +152,8 @@ def test_a_core_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "name", sized(["confirms-reads-at-once"], [name for name in CAUGHT if name not in CORE_MUTANTS])
+    "name",
+    sized(["confirms-reads-at-once", "applies-late-retries"], [name for name in CAUGHT if name not in CORE_MUTANTS]),
 )
 def test_a_server_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     assert_caught(name, tmp_path, monkeypatch)

@@ -29,6 +29,7 @@ from raftimpl.core.raft import Raft
 from raftserver.common.codec import ENCODER
 from raftserver.common.json_logging import logger
 from raftserver.node.driver.applier import Applier, ClientRequests, MachineOutput
+from raftserver.node.driver.horizon_start import are_upgraded, first_horizon
 from raftserver.node.driver.inbox import Inbox
 from raftserver.node.driver.interfaces import Disk, Transport
 from raftserver.node.driver.learner_throttle import CatchUpThrottle
@@ -136,7 +137,8 @@ class Driver:
         self._snapshotter = Snapshotter(disk, timing, limits, replica)
         self.applier = self._new_applier(replica)
         self._window = RequestWindow(self.applier, timing, limits)
-        self.comparison = ReplicaComparison(server, self.applier, disk, transport, timing)
+        self._horizon_term = 0  # the last term in which this server has appended a `FirstHorizon`
+        self.comparison = ReplicaComparison(server, self.applier, disk, transport, timing, limits)
         self._proposer = self._new_proposer()
         self.membership_view = self._view_of(self.state.log.configuration_at(self.state.commit_index))
 
@@ -165,6 +167,7 @@ class Driver:
             self.comparison,
             self.throttle,
             self.timing,
+            self.limits,
             state=lambda: self.state,
             step=self._step,
             wake=self._wakeup.set,
@@ -180,6 +183,11 @@ class Driver:
         """Replicate a command; the future gets its result when this server has applied it: see `Node.propose`."""
         self.require_serving()
         return self._proposer.add_write(command, request_id)
+
+    def issue_request_id(self) -> str:
+        """Return a new request id, whose position is that of this server's replica. Any thread may call this."""
+        replica = self.replica
+        return replica.requests.issue(replica.applied_index, self.random)
 
     async def confirm_read(self, is_health_check: bool = False) -> None:
         """Wait until this server has applied all writes acknowledged before the call (ReadIndex, thesis 6.4).
@@ -313,7 +321,6 @@ class Driver:
     def receive_report(self, sender: int, report: ReplicaReport) -> None:
         require_no_lost_entries(self.state, sender, report)
         self.comparison.on_report(sender, report)
-        self._window.peer_timeouts[sender] = report.request_timeout
         if sender == self.state.leader_id:
             self.throttle.on_leader_report(report.learner_rate, self.state.log)
 
@@ -391,6 +398,7 @@ class Driver:
         has_new_leader = (before.leader_id, before.current_term) != (self.state.leader_id, self.state.current_term)
         if has_new_leader:
             self._on_new_leader()
+        self._start_horizon()
         self._proposer.propose_pending()
         self.throttle.on_iteration(self.state.log)
         must_write = self.disk.records != records
@@ -429,7 +437,20 @@ class Driver:
         self._proposer.on_new_leader()
         self.throttle.on_leader_report(None, self.state.log)  # the rate was the previous leader's measurement
         if self.is_leader and self.replica.awaits_cluster_id:  # before any follower can forward a batch
-            self._step(core.ClientRequest(ENCODER.encode(ClusterId(self.random.randrange(1, 2**64)))))
+            keeps_horizon = all(report.keeps_horizon for report in self.comparison.reports.values())
+            self._step(core.ClientRequest(ENCODER.encode(ClusterId(self.random.randrange(1, 2**64), keeps_horizon))))
+
+    def _start_horizon(self) -> None:
+        """As the leader of an upgraded cluster, tell the replicas to skip commands whose request ids are too old."""
+        requests = self.replica.requests
+        if requests.keeps_horizon or not self.is_leader or self._horizon_term == self.state.current_term:
+            return
+        if self.replica.awaits_cluster_id or self._proposer.holds_writes:
+            return
+        members = self.raft.configuration(self.state).members | self.membership_view.configuration.members
+        if are_upgraded(members - {self.state.id}, self.comparison.reports, self.disk.seen_peers):
+            self._horizon_term = self.state.current_term
+            self._step(core.ClientRequest(ENCODER.encode(first_horizon(self.state.log, len(requests.records)))))
 
     def _is_needed_by_follower(self, index: int) -> bool:
         """Return whether this server leads and a live follower, even a silent one, still lacks the entry at `index`."""
@@ -563,7 +584,7 @@ class Driver:
 
     def tick(self) -> None:
         """Handle timeouts; called about once a heartbeat interval."""
-        self._window.on_tick(self._loop.time(), self.membership_view.members)
+        self._window.on_tick(self._loop.time(), self.comparison.reports.values())
         self._proposer.on_tick()
         self.disk.sync_commit()
         self.throttle.on_tick(self.membership_view, self.state)

@@ -12,7 +12,14 @@ import msgspec
 
 from raftimpl.message_filter import ReadIds
 from raftserver.common.codec import ENCODER
-from raftserver.node.errors import AlreadyAppliedError, OutcomeUnknownError, Reason, RequestRefusedError, ReusedIdError
+from raftserver.node.errors import (
+    AlreadyAppliedError,
+    ExpiredIdError,
+    OutcomeUnknownError,
+    Reason,
+    RequestRefusedError,
+    ReusedIdError,
+)
 from raftserver.node.limits import Limits, Timing
 from raftserver.node.records import KEEP_ALL, LEADER_SETS_WINDOW, BatchWithIds
 from raftserver.node.replica import MAX_INCARNATION_INCREASE, Applied, BatchNumber
@@ -358,7 +365,7 @@ class PendingReads(ReadIds):
 
 
 def answer(future: Future[Any], result: object) -> None:
-    if isinstance(result, (AlreadyAppliedError, ReusedIdError)):
+    if isinstance(result, (AlreadyAppliedError, ExpiredIdError, ReusedIdError)):
         future.set_exception(result)
     else:
         future.set_result(result)

@@ -10,7 +10,7 @@ from raftserver.node.driver.batch_timers import BatchRetry, BatchTimer
 from raftserver.node.driver.learner_throttle import CatchUpThrottle
 from raftserver.node.driver.pending_requests import answer
 from raftserver.node.driver.replica_comparison import ReplicaComparison
-from raftserver.node.limits import Timing
+from raftserver.node.limits import Limits, Timing
 from raftserver.node.machine import CommandEncoder
 from raftserver.node.request_ids import valid_request_id
 
@@ -35,6 +35,7 @@ class Proposer:
         comparison: ReplicaComparison,
         throttle: CatchUpThrottle,
         timing: Timing,
+        limits: Limits,
         state: Callable[[], core.ServerState],
         step: Callable[[core.Input], None],
         wake: Callable[[], None],
@@ -50,6 +51,7 @@ class Proposer:
         self._step = step
         self._wake = wake
         self._commands = CommandEncoder(applier.replica.stepped.command_type)
+        self._accepts_keys = limits.request_key_lifetime is not None
         self._batch_timer = BatchTimer(loop, wake)
         self._retry = BatchRetry(loop, timing)
 
@@ -62,14 +64,19 @@ class Proposer:
         """Queue a command for a batch, and return the future of its result. Raises RequestRefusedError."""
         encoded = self._commands.encode(command)  # an invalid command must not reach the log
         if request_id is not None:
-            request_id = valid_request_id(request_id)
+            request_id = valid_request_id(request_id, self._accepts_keys)
             requests = self._applier.replica.requests
             if record := requests.records.get(request_id):  # a full queue must not refuse a command that is applied
-                future: asyncio.Future[Any] = self._loop.create_future()
-                answer(future, requests.answer(request_id, record, self._commands.decode(encoded)))
-                return future
+                return self._answered(requests.answer(request_id, record, self._commands.decode(encoded)))
+            if expired := requests.answer_too_old(request_id):
+                return self._answered(expired)
         self._wake()
         return self._writes.add(encoded, request_id)
+
+    def _answered(self, result: object) -> asyncio.Future[Any]:
+        future: asyncio.Future[Any] = self._loop.create_future()
+        answer(future, result)
+        return future
 
     def add_read(self, is_health_check: bool) -> asyncio.Future[None]:
         """Queue a read for a ReadIndex request, and return the future of its confirmation."""

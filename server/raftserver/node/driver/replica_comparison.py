@@ -29,8 +29,9 @@ from raftserver.node.checksums import CHECKSUM_FORMAT
 from raftserver.node.driver.applier import Applier
 from raftserver.node.driver.checksum_tally import Servers, Tally
 from raftserver.node.driver.interfaces import Disk, Transport
+from raftserver.node.driver.request_window import reported_timeout
 from raftserver.node.errors import Reason
-from raftserver.node.limits import Timing
+from raftserver.node.limits import Limits, Timing
 from raftserver.node.membership import MembershipView
 from raftserver.node.records import (
     Checksum,
@@ -70,9 +71,12 @@ class ReplicaComparison:
         suspects: The servers that are known to have diverged, and the parties to the disputes. May include this server.
         differing: The peers whose copies are known to differ from this server's.
         problem: Why this server's copy is wrong or in doubt; empty if it is neither.
+        reports: The latest report of each peer. Only the event loop may read them.
     """
 
-    def __init__(self, me: int, applier: Applier, disk: Disk, transport: Transport, timing: Timing) -> None:
+    def __init__(
+        self, me: int, applier: Applier, disk: Disk, transport: Transport, timing: Timing, limits: Limits
+    ) -> None:
         self.diverged = asyncio.Event()
         self.is_disputed = False
         self.suspects: Servers = frozenset()
@@ -84,12 +88,13 @@ class ReplicaComparison:
         self._disk = disk
         self._transport = transport
         self._timing = timing
+        self._limits = limits
         self._tally = Tally()
         self._replica = applier.replica  # the one whose checksums are in the tally
         self._restores = 0
         self._copied_from: int | None = None  # the sender of the last snapshot since this server started
         self._configuration = Configuration(frozenset())
-        self._reports: dict[int, ReplicaReport] = {}  # the latest one of each peer
+        self.reports: dict[int, ReplicaReport] = {}
         self._informed: set[int] = set()  # the peers that have received all earlier checksums of this server
         self._has_news = True  # since the last verdict
         self._has_new_replica = True  # anywhere in the cluster, since this server last proposed a comparison point
@@ -122,7 +127,7 @@ class ReplicaComparison:
     def next_point(self) -> bytes | None:
         """Return the comparison point that the leader should append now, if any. A single-node cluster needs none."""
         waited = (self._now() - self._proposed_at) / self._timing.election_timeout
-        if waited < 1 or not self._reports:
+        if waited < 1 or not self.reports:
             return None
         replica = self._applier.replica
         hashes_state = replica.offers_hash and (self._has_new_replica or self._applier.can_afford_hash(HASH_SHARE))
@@ -138,10 +143,10 @@ class ReplicaComparison:
         self._informed.discard(peer)
 
     def on_report(self, peer: int, report: ReplicaReport) -> None:
-        if peer not in self._reports or self._reports[peer].replica != report.replica:
+        if peer not in self.reports or self.reports[peer].replica != report.replica:
             self._tally.forget(peer)
             self._has_new_replica = True
-        self._reports[peer] = report
+        self.reports[peer] = report
         if report.version == self._report_version:
             for checksum in report.checksums:
                 self._tally.add(peer, checksum)
@@ -207,7 +212,8 @@ class ReplicaComparison:
             disputes=self._disk.disputes,
             seen_peers=self._disk.seen_peers,
             learner_rate=self._learner_rate,
-            request_timeout=self._timing.request_timeout,
+            request_timeout=reported_timeout(self._timing, self._limits),
+            keeps_horizon=True,
         )
         self._transport.send_report(peer, report)
         self._informed.add(peer)
@@ -217,8 +223,8 @@ class ReplicaComparison:
     def _judge(self, view: MembershipView) -> None:
         self._has_news = False
         self._configuration = view.configuration
-        for peer in self._reports.keys() & view.configuration.removed:
-            del self._reports[peer]
+        for peer in self.reports.keys() & view.configuration.removed:
+            del self.reports[peer]
             self._tally.forget(peer)
         if self._disk.is_copy and self._is_copy_confirmed(view):
             self._disk.record_copy(False)
@@ -262,7 +268,7 @@ class ReplicaComparison:
 
         Reporting them is not enough, because the dispute must outlast that peer's removal and this server's restarts.
         """
-        for peer, report in self._reports.items():
+        for peer, report in self.reports.items():
             for dispute in report.disputes:
                 index = dispute.checksum.log_index
                 agreeing = self._tally.agreeing_at(self._me, index, dispute.checksum.kind)
@@ -280,7 +286,7 @@ class ReplicaComparison:
         it may be a party that has restarted before it received the other side's checksum.
         """
         descriptions = {}
-        for peer, report in self._reports.items():
+        for peer, report in self.reports.items():
             for dispute in report.disputes:
                 if dispute.version == self._replica.comparison_version and self._is_open(dispute):
                     parties = (dispute.opponents - self._configuration.removed) | {peer}
@@ -330,21 +336,21 @@ class ReplicaComparison:
 
     @property
     def diverged_peers(self) -> Servers:
-        return frozenset(peer for peer, report in self._reports.items() if report.is_diverged)
+        return frozenset(peer for peer, report in self.reports.items() if report.is_diverged)
 
     @property
     def _disputed_peers(self) -> Servers:
-        return frozenset(peer for peer, report in self._reports.items() if report.disputes)
+        return frozenset(peer for peer, report in self.reports.items() if report.disputes)
 
     @property
     def unfit_peers(self) -> Servers:
         """The peers that should not lead."""
-        return self.diverged_peers | {peer for peer, report in self._reports.items() if report.is_overloaded}
+        return self.diverged_peers | {peer for peer, report in self.reports.items() if report.is_overloaded}
 
     @property
     def _trusted(self) -> Servers:
         """The servers whose checksums can outvote others. Diverged servers and unconfirmed copies do not count."""
-        peers = frozenset(peer for peer, report in self._reports.items() if not (report.is_diverged or report.is_copy))
+        peers = frozenset(peer for peer, report in self.reports.items() if not (report.is_diverged or report.is_copy))
         return peers if self._disk.divergence or self._disk.is_copy else peers | {self._me}
 
     def _is_majority(self, servers: Collection[int]) -> bool:
@@ -362,7 +368,7 @@ class ReplicaComparison:
         """
         unnamed = {number for number, member in view.members.items() if not member.name}
         # A new member has a state before it publishes its name, and this server may never have met it.
-        seen = self._disk.seen_peers.union(self._reports, *(report.seen_peers for report in self._reports.values()))
+        seen = self._disk.seen_peers.union(self.reports, *(report.seen_peers for report in self.reports.values()))
         started = self._configuration.members - (unnamed - seen)
         is_undisputed = not (self._disputed_peers or self._disk.disputes)
         return any(

@@ -5,14 +5,13 @@ many ids precede a batch in the log, so it sets the window when it appends the b
 each node holds back its own new ids while there is no room for them. Other nodes' batches may be on their way, so the
 table can exceed its limit by those batches.
 
-The window is large enough for the ids that the leader has applied within the last five request timeouts, and for those
-that it has yet to apply. After a restart or a snapshot, a node does not know the ages of its ids, so they all count as
-young again.
+The window is large enough for the ids that the leader has applied within the last five request timeouts plus the
+lifetime of keys, and for those that it has yet to apply. After a restart or a snapshot, a node does not know the ages
+of its ids, so they all count as young again.
 """
 
 from collections import deque
-from collections.abc import Collection
-from contextlib import suppress
+from collections.abc import Iterable
 
 from msgspec.structs import replace
 
@@ -20,7 +19,7 @@ from raftimpl.core import types as core
 from raftserver.common.codec import ENCODER
 from raftserver.node.driver.applier import Applier
 from raftserver.node.limits import Limits, Timing
-from raftserver.node.records import KEEP_ALL, decode_envelope_with_ids
+from raftserver.node.records import KEEP_ALL, ReplicaReport, decode_envelope_with_ids
 
 RETENTION_REQUEST_TIMEOUTS = 5
 """For how many request timeouts an id is young. A client learns of an unknown outcome only after the first one."""
@@ -29,25 +28,36 @@ MAX_FORGOTTEN_IDS = 10_000
 """About how many ids one batch may forget. Forgetting millions at the end of a burst would block every node."""
 
 
-class RequestWindow:
-    """One server's part in choosing the window.
+def reported_timeout(timing: Timing, limits: Limits) -> float:
+    """Return the time for which a node needs ids to be kept, as the request timeout that would have this effect.
 
-    Attributes:
-        peer_timeouts: The request timeout that each peer has reported. The longest timeout in the cluster counts.
+    In this form, a leader of version 0.4.0 honours the lifetime of keys, too.
     """
+    return timing.request_timeout + (limits.request_key_lifetime or 0) / RETENTION_REQUEST_TIMEOUTS
+
+
+def ids_in(entry: core.Entry) -> int:
+    try:
+        return decode_envelope_with_ids(entry.command or b"").id_count
+    except core.MalformedInputError:  # another kind of record
+        return 0
+
+
+class RequestWindow:
+    """One server's part in choosing the window."""
 
     def __init__(self, applier: Applier, timing: Timing, limits: Limits) -> None:
-        self.peer_timeouts: dict[int, float] = {}
         self._applier = applier
-        self._timing = timing
+        self._timeout = reported_timeout(timing, limits)
         self._limits = limits
         self._term = 0  # the following counts describe the log of this term's leader, which only grows
         self._counted_index = 0
         self._unapplied: deque[tuple[int, int]] = deque()  # the index of each entry with ids, and their number
         self._unapplied_ids = 0
 
-    def on_tick(self, now: float, members: Collection[int]) -> None:
-        timeouts = [self._timing.request_timeout, *(self.peer_timeouts.get(member, 0.0) for member in members)]
+    def on_tick(self, now: float, reports: Iterable[ReplicaReport]) -> None:
+        """Let the ids age. The longest time that this server or any member's report asks for counts."""
+        timeouts = [self._timeout, *(report.request_timeout for report in reports)]
         self._applier.replica.requests.age(now, RETENTION_REQUEST_TIMEOUTS * max(timeouts))
 
     def adjusted(self, input: core.Input, state: core.ServerState) -> core.Input:
@@ -82,8 +92,7 @@ class RequestWindow:
             self._unapplied.clear()
             self._unapplied_ids = 0
         for index in range(max(self._counted_index, applied_index) + 1, state.log.last_index + 1):
-            with suppress(core.MalformedInputError):
-                count = decode_envelope_with_ids(state.log.entry_at(index).command or b"").id_count
+            if count := ids_in(state.log.entry_at(index)):
                 self._unapplied.append((index, count))
                 self._unapplied_ids += count
         self._counted_index = state.log.last_index

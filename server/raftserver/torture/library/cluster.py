@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
-from raftserver.node import AlreadyAppliedError, RequestRefusedError
+from raftserver.node import AlreadyAppliedError, OutcomeUnknownError, Reason, RequestRefusedError
 from raftserver.torture.library.ledger import DiskLedger, InjectedError, MemoryLedger, Observations
 from raftserver.torture.simulated.host import TIMING
 from raftserver.torture.simulated.library_cluster import REQUEST_FAILURES, NodeCluster, NodeHost, NodeSetup, Request
@@ -37,7 +37,7 @@ class LedgerCluster(NodeCluster):
     def __init__(self, seed: str, servers: int, setup: NodeSetup, is_on_disk: bool) -> None:
         super().__init__(seed, servers, setup)
         self.is_on_disk = is_on_disk
-        self.observed = Observations(setup.limits.request_ids)
+        self.observed = Observations()
         self.backups: list[LedgerBackup] = []
         self.failing = defaultdict[NodeHost, set[str]](set)
         self._abandoned = defaultdict[NodeHost, set[str]](set)  # commands without a request id that got no answer
@@ -79,12 +79,17 @@ class LedgerCluster(NodeCluster):
 
     async def write_with_id(self, host: NodeHost) -> bool:
         """Send a command, and repeat it at random nodes if it fails, or if the client loses the answer."""
+        try:
+            request_id = await host.call(lambda node: node.new_request_id())
+        except REQUEST_FAILURES:
+            return False
         command = self.observed.new_command(has_id=True)
+        self.observed.request_ids[command] = request_id
         length = self.observed.length
         for attempt in range(MAX_ATTEMPTS):
             self.counts["retries with a request id"] += attempt > 0
             try:
-                position = await host.call(lambda node: node.propose(command, request_id=command))
+                position = await host.call(lambda node: node.propose(command, request_id=request_id))
             except AlreadyAppliedError:
                 # Only a disk machine loses results: those of the commands that it already had when its node started.
                 if not (attempt and self.is_on_disk):
@@ -98,6 +103,20 @@ class LedgerCluster(NodeCluster):
             await asyncio.sleep(self.random.random())
             host = self.random.choice(self.active)
         return False
+
+    async def retry_late(self, host: NodeHost) -> None:
+        """Repeat any earlier command that has a request id. The next read shows whether it was applied twice."""
+        if not self.observed.request_ids:
+            return
+        command, request_id = self.random.choice(list(self.observed.request_ids.items()))
+        try:
+            position = await host.call(lambda node: node.propose(command, request_id=request_id))
+        except OutcomeUnknownError as error:
+            self.counts["retries with an expired request id"] += error.reason is Reason.EXPIRED_REQUEST_ID
+        except REQUEST_FAILURES:
+            pass
+        else:
+            self.observed.on_written(host.name, command, position, length_before=0)
 
     async def read(self, host: NodeHost) -> bool:
         length = self.observed.length

@@ -12,6 +12,7 @@ from raftserver.common.json_logging import logger
 from raftserver.node.api import Parts
 from raftserver.torture.library.cluster import LEDGER_TIMING, LedgerCluster
 from raftserver.torture.library.faults import FAULT_KINDS, MINORITY_FAULTS, TOLERATED_FAULTS
+from raftserver.torture.library.late_retries import retry_after_retention
 from raftserver.torture.library.repairs import LedgerImage, check_repairs, take_images
 from raftserver.torture.library.replica_divergence import check_disputes
 from raftserver.torture.nemesis import Fault, schedule
@@ -55,6 +56,7 @@ async def run_library(seed: str, servers: int, parts: Parts, faults: Sequence[Fa
         await run_phases(cluster, faults)
         imaging.cancel()
         await cluster.require_liveness()
+        await retry_after_retention(cluster)
     if images and not cluster.violations:
         await check_repairs(cluster, images)
     if servers > 1 and not cluster.violations:

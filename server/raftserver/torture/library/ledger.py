@@ -4,6 +4,7 @@ Applying a command returns its position in the list, and a read returns the whol
 exactly-once execution therefore needs no search.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -15,7 +16,7 @@ from raftserver.torture.violations import FailedCheckError
 
 WITH_ID = "r"
 WITHOUT_ID = "c"
-"""The prefixes of commands that are sent with and without a request id. The command serves as its own id."""
+"""The prefixes of commands that are sent with and without a request id."""
 
 DAMAGED = "garbage"
 """The prefix of the text with which `corrupt` replaces a command in the ledger."""
@@ -125,8 +126,6 @@ class DiskLedger(BaseLedger):
 class Observations:
     """What the clients know about the ledger. The methods raise FailedCheckError for a response that contradicts it."""
 
-    remembered_ids: int
-    """How many request ids the nodes remember (`Limits.request_ids`)."""
     issued: int = 0
     """The number of commands that the clients have generated."""
     commands: dict[int, str] = field(default_factory=dict)
@@ -135,13 +134,15 @@ class Observations:
     """The greatest length that a response has shown. Every later request must see at least this length."""
     excluded: frozenset[str] = frozenset()
     """The commands that must never be applied, because they were refused, or a read has decided that they are lost."""
+    request_ids: dict[str, str] = field(default_factory=dict)
+    """The request id of each command that has one."""
 
     def new_command(self, has_id: bool) -> str:
         self.issued += 1
         return f"{WITH_ID if has_id else WITHOUT_ID}{self.issued}"
 
     def copy(self) -> Observations:
-        return replace(self, commands=dict(self.commands))
+        return replace(self, commands=dict(self.commands), request_ids=dict(self.request_ids))
 
     def truncate(self, length: int) -> None:
         """Forget all observations beyond the first `length` commands, which a repaired cluster must still have."""
@@ -162,7 +163,9 @@ class Observations:
         if len(ledger) < length_before:
             text = f"a read at {node} returns {len(ledger)} commands, after {length_before} were acknowledged"
             raise FailedCheckError("ledger", text)
-        self._require_no_repetition(ledger)
+        for command, count in Counter(ledger).items():
+            if count > 1:
+                raise FailedCheckError("ledger", f"{command} was applied twice")
         self.length = max(self.length, len(ledger))
 
     def _on_seen(self, node: str, command: str, position: int) -> None:
@@ -173,14 +176,3 @@ class Observations:
             )
         if command in self.excluded:
             raise FailedCheckError("ledger", f"{node} has applied {command}, which was refused or reported as lost")
-
-    def _require_no_repetition(self, ledger: Sequence[str]) -> None:
-        """Fail the check if a command was applied twice, unless the nodes could have forgotten its request id."""
-        ids = 0
-        ids_until: dict[str, int] = {}
-        for command in ledger:
-            has_id = command.startswith(WITH_ID)
-            if command in ids_until and not (has_id and ids - ids_until[command] >= self.remembered_ids):
-                raise FailedCheckError("ledger", f"{command} was applied twice")
-            ids += has_id
-            ids_until[command] = ids

@@ -20,6 +20,7 @@ from raftserver.node.storage.inspection import inspected
 from raftserver.torture.library.cluster import LedgerCluster
 from raftserver.torture.library.disk_damage import DirectoryDamager, entries_of
 from raftserver.torture.library.faults import delete
+from raftserver.torture.library.late_retries import retry_earlier_commands
 from raftserver.torture.library.ledger import Observations
 from raftserver.torture.simulated.faults import interrupt_write
 from raftserver.torture.simulated.library_cluster import NodeHost
@@ -108,6 +109,7 @@ class RepairScenario:
             self._check_damaged_copies()
             await operation.perform(self)
             await self.cluster.require_liveness()
+            await retry_earlier_commands(self.cluster)
         return self.cluster.violations
 
     def _damager(self) -> DirectoryDamager:

@@ -5,14 +5,14 @@ otherwise take only under heavy load.
 """
 
 from random import Random
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from raftserver.node.limits import Limits
 from raftserver.node.storage.files import CHUNK_BYTES
 from raftserver.node.storage.wal import WriteAheadLog
 
-LIMITS = Limits(batch_requests=8, append_entries=4, inputs=16, snapshot_entries=12, catch_up_entries=4)
-"""The usual limits of simulated nodes. They are small, so that logs are compacted and snapshots sent all the time."""
+LIMITS = Limits(batch_requests=8, append_entries=4, inputs=16, snapshot_entries=12, catch_up_entries=4, request_ids=4)
+"""The usual limits of simulated nodes. They are small, so that logs are compacted, snapshots sent and ids forgotten."""
 
 TINY_COUNTS = (1, 1, 2, 3)
 TINY_BYTES = (1, 100, 1_000)
@@ -29,11 +29,12 @@ class FileSizes(NamedTuple):
 
 
 def draw_limits(random: Random) -> Limits:
-    drawn = []
+    drawn: dict[str, Any] = {}
     for name, usual, default in zip(Limits._fields, LIMITS, Limits(), strict=True):
-        tiny = random.choice(TINY_BYTES if name.endswith("_bytes") else TINY_COUNTS)
-        drawn += random.choices((tiny, usual, default), TINY_USUAL_DEFAULT_WEIGHTS)
-    return Limits._make(drawn)
+        if default is not None:  # the lifetime of keys is a program's choice, not a size
+            tiny = random.choice(TINY_BYTES if name.endswith("_bytes") else TINY_COUNTS)
+            [drawn[name]] = random.choices((tiny, usual, default), TINY_USUAL_DEFAULT_WEIGHTS)
+    return Limits(**drawn)
 
 
 def draw_file_sizes(random: Random) -> FileSizes:

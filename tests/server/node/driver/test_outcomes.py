@@ -147,16 +147,23 @@ async def test_reads_are_answered_while_clients_keep_cancelling() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_retries_with_a_request_id_are_applied_once_under_faults(seed: int) -> None:
+    async def new_request_id(world: Nodes) -> str:
+        while await (node := world.random.choice(list(world.up.values()))).measure_read() is None:
+            pass
+        return node.issue_request_id()
+
     async def client(world: Nodes, name: int) -> int:
         """Write some keys, each until it is known to be applied; return the number of attempts."""
         attempts = 0
         for key in (f"{name}/{number}" for number in range(10)):
+            request_id = await new_request_id(world)
             with suppress(AlreadyAppliedError):
                 while True:
                     attempts += 1
                     node = world.random.choice(list(world.up.values()))
                     with suppress(OutcomeUnknownError, TimeoutError):
-                        await asyncio.wait_for(node.propose(Put(key.encode()), key), world.random.choice((0.01, 0.5)))
+                        outcome = node.propose(Put(key.encode()), request_id)
+                        await asyncio.wait_for(outcome, world.random.choice((0.01, 0.5)))
                         break
         return attempts
 
@@ -171,7 +178,7 @@ def test_retries_with_a_request_id_are_applied_once_under_faults(seed: int) -> N
                 await asyncio.sleep(1)
                 world.start(server)
                 await asyncio.sleep(2)
-            assert sum(await clients) > 50
+            assert sum(await clients) > 40  # for 30 keys
             world.network.conditions = MessageConditions()
             for node in world.up.values():
                 while await node.measure_read() is None:

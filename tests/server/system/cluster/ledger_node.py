@@ -1,6 +1,6 @@
 """A node of the library for the upgrade test, which also runs it with the code of the previous release.
 
-It answers each line of its input: "propose ID COMMAND", "lead NAME" or "state".
+It answers each line of its input: "issue", "propose ID COMMAND", "lead NAME", "horizon" or "state".
 """
 
 import json
@@ -13,6 +13,9 @@ PEERS = {"a": "http://127.0.0.1:7101", "b": "http://127.0.0.1:7102", "c": "http:
 
 LIMITS = Limits(snapshot_entries=10, catch_up_entries=2, retained_entries=1, request_ids=8)
 """Ids are soon forgotten, and a node that was down needs a snapshot."""
+
+if hasattr(LIMITS, "request_key_lifetime"):  # the step that the changelog asks of a program with its own keys
+    LIMITS = LIMITS._replace(request_key_lifetime=0.1)
 
 
 class Ledger:
@@ -39,6 +42,10 @@ def known_ids(node: BlockingNode[Ledger]) -> list[str]:
 
 def answer(node: BlockingNode[Ledger], words: list[str]) -> object:
     match words:
+        case ["issue"]:
+            return node.new_request_id()
+        case ["horizon"]:
+            return node.read(lambda _: node._node.driver.replica.requests.keeps_horizon)
         case ["propose", request_id, command]:
             return node.propose(command, request_id=request_id)
         case ["lead", name]:
@@ -51,7 +58,7 @@ def answer(node: BlockingNode[Ledger], words: list[str]) -> object:
 
 if __name__ == "__main__":
     name = sys.argv[1]
-    with BlockingNode.start(Ledger, name, PEERS, name, limits=LIMITS, timing=Timing(request_timeout=2)) as node:
+    with BlockingNode.start(Ledger, name, PEERS, name, limits=LIMITS, timing=Timing(request_timeout=1)) as node:
         for line in sys.stdin:
             try:
                 print(json.dumps(answer(node, line.split())), flush=True)

@@ -232,7 +232,8 @@ class LedgerNodes:
         self._directory = directory
         self._old_path = extract_commit(PREVIOUS_RELEASE, directory)
         self._nodes: dict[str, Process] = {}
-        self._numbers = count()
+        self._request_ids: list[str] = []  # by the number of the command
+        self._upgraded: list[str] = []
         for name in "abc":
             self.start(name, is_old=True)
 
@@ -241,6 +242,7 @@ class LedgerNodes:
             if is_old:
                 patch.setenv("PYTHONPATH", self._old_path)
             self._nodes[name] = self._start(name)
+        self._upgraded += [] if is_old else [name]
 
     def is_old(self, name: str) -> bool:
         return runs_old_code(self._nodes[name].pid, self._directory)
@@ -259,16 +261,33 @@ class LedgerNodes:
     def write(self) -> None:
         """Write at all nodes at once, and retry each command at the next node. Reuse ids of many ages, too."""
 
-        def write_at(name: str, command: str) -> int:
-            return self.ask(name, f"propose {command} {command}")
+        def write_at(name: str, number: int) -> int:
+            return self.ask(name, f"propose {self._request_ids[number]} c{number}")
 
         names = sorted(self._nodes)
         with ThreadPoolExecutor(len(names)) as threads:
             for age in range(0, 120, 8):
-                commands = [f"c{next(self._numbers)}" for _ in names]
-                positions = list(threads.map(write_at, names, commands))
-                assert list(threads.map(write_at, names[1:] + names[:1], commands)) == positions
-                self.ask(names[age // 8 % len(names)], f"propose c{int(commands[0][1:]) - age} reused")
+                numbers = [self._new_command() for _ in names]
+                positions = list(threads.map(write_at, names, numbers))
+                assert all(isinstance(position, int) for position in positions), positions
+                assert list(threads.map(write_at, names[1:] + names[:1], numbers)) == positions
+                self.ask(names[age // 8 % len(names)], f"propose {self._request_ids[max(0, numbers[0] - age)]} reused")
+
+    def _new_command(self) -> int:
+        """Return the number of a new command. Once a node is upgraded, every other command has an issued id."""
+        number = len(self._request_ids)
+        self._request_ids.append(
+            self.ask(self._upgraded[-1], "issue") if self._upgraded and number % 2 else f"k{number}"
+        )
+        return number
+
+    def write_until_forgotten(self, request_id: str) -> None:
+        deadline = time.monotonic() + MAX_WAIT_S
+        while request_id in self.ask("a", "state")[1]:
+            assert time.monotonic() < deadline
+            time.sleep(0.2)
+            number = self._new_command()
+            self.ask("a", f"propose {self._request_ids[number]} c{number}")
 
     def restart(self, name: str, is_old: bool) -> None:
         """Stop a node until it needs a snapshot."""
@@ -279,8 +298,8 @@ class LedgerNodes:
     def assert_equal(self) -> None:
         first, *others = (self.ask(name, "state") for name in self._nodes)
         assert others == [first, first]
-        written = [command for command in first[0] if command != "reused"]
-        assert sorted(written) == sorted(f"c{number}" for number in range(len(written)))
+        written = [command for command in first[0] if command.startswith("c")]
+        assert sorted(written) == sorted(f"c{number}" for number in range(len(self._request_ids)))
         assert not alarms_in(self._directory)
 
 
@@ -290,16 +309,28 @@ def test_old_and_new_nodes_apply_and_forget_the_same_request_ids(tmp_path: Path)
     with starting(Path(__file__).with_name("ledger_node.py").read_text(), tmp_path, prelude="") as start:
         nodes = LedgerNodes(start, tmp_path)
         nodes.write()
-        for leader, restarted, is_old in (("c", "a", False), ("a", "c", True), ("c", "b", False), ("b", "c", False)):
+
+        def replace(leader: str, restarted: str, is_old: bool) -> None:
             nodes.lead(leader)
             nodes.restart(restarted, is_old)
             nodes.assert_equal()
             assert nodes.is_old(restarted) == is_old
             nodes.write()
             nodes.assert_equal()
-        position = nodes.ask("a", "propose id first")
-        for number in range(20):  # more than the old version kept
-            nodes.ask("b", f"propose later{number} later")
+
+        replace(leader="c", restarted="a", is_old=False)
+        replace(leader="a", restarted="c", is_old=True)
+        deposit, repeated = (nodes.ask("a", "issue") for _ in range(2))
+        nodes.ask("a", f"propose {deposit} deposit")
+        position = nodes.ask("a", f"propose {repeated} repeated")
+        replace(leader="c", restarted="b", is_old=False)
+        nodes.write_until_forgotten(repeated)
+        assert [nodes.ask(name, f"propose {deposit} deposit") for name in "ab"] == ["EXPIRED_REQUEST_ID"] * 2
+        assert nodes.ask("c", f"propose {repeated} repeated") > position  # the new replicas must apply it, too
+        assert [nodes.ask(name, "horizon") for name in "ab"] == [False, False]
+
+        replace(leader="b", restarted="c", is_old=False)
         for name in "abc":
-            assert nodes.ask(name, "propose id first") == position
-            assert nodes.ask(name, "propose id second") == "REUSED_REQUEST_ID"
+            assert nodes.ask(name, "horizon") is True
+            assert nodes.ask(name, f"propose {deposit} deposit") == "EXPIRED_REQUEST_ID"
+            assert nodes.ask(name, "state")[0].count("deposit") == 1

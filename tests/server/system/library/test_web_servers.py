@@ -78,8 +78,10 @@ def test_a_cluster_of_both_is_ready_with_a_majority_and_stops_cleanly(tmp_path: 
         assert request(a, "/ready")[0] == 503
         with serving(SERVERS["gunicorn"], "b", peers, tmp_path) as b:
             wait_for(b, "/ready")
-            assert request(a, "/jobs/wash", "POST") == (200, '"wash"')
-            assert request(b, "/jobs/cook", "POST") == (200, '"cook"')
+            for job, issuer in (("wash", a), ("cook", b)):
+                headers = {"Idempotency-Key": request(issuer, "/request-ids", "POST")[1]}
+                assert [request(port, f"/jobs/{job}", "POST", headers) for port in (a, b)] == [(200, f'"{job}"')] * 2
+                assert request(issuer, "/jobs/other", "POST", headers)[0] == 422
             assert [json.loads(request(port, "/jobs")[1]) for port in (a, b)] == [["wash", "cook"]] * 2
             assert "raft_is_ready 1.0" in request(a, "/metrics")[1]
         wait_for(a, "/ready", 503)
@@ -106,8 +108,10 @@ def test_django_starts_its_node_without_a_request_and_management_commands_start_
         for command in ("check", "migrate"):
             arguments = [sys.executable, "-m", "django", command, DJANGO_SETTINGS]
             subprocess.run(arguments, cwd=tmp_path, env=environment_of("a", peers, tmp_path), check=True)
+        headers = {"Idempotency-Key": request(b, "/request-ids", "POST")[1]}
         for port in (a, b):
-            assert request(port, "/accounts/ann/deposit/5", "POST", {"Idempotency-Key": "x"}) == (200, '{"ann": 5}')
+            assert request(port, "/accounts/ann/deposit/5", "POST", headers) == (200, '{"ann": 5}')
+        assert request(a, "/accounts/ann/deposit/5", "POST", {"Idempotency-Key": "made up"})[0] == 400
         for cents in (2**63 - 1, 2**63, 2**64):
             assert request(a, f"/accounts/ann/deposit/{cents}", "POST")[0] == 400
         assert [request(port, "/accounts") for port in (a, b)] == [(200, '{"ann": 5}')] * 2
