@@ -19,7 +19,6 @@ from raftserver.node.configuration import NodeConfiguration, Url, at_new_urls, i
 from raftserver.node.disk_machine import MachineThread, OnDisk
 from raftserver.node.driver.snapshotter import replica_from_disk
 from raftserver.node.errors import ConfigurationError, DiskError, MachineAheadError
-from raftserver.node.limits import Limits, Timing
 from raftserver.node.machine import UnknownMachine, takes
 from raftserver.node.membership import membership_view_of
 from raftserver.node.replica import NewMachine, Replica
@@ -86,19 +85,6 @@ def peer_urls(name: str, peers: Mapping[str, str]) -> dict[str, list[Url]]:
 def require_type(name: str, value: object, kind: type | UnionType, expected: str) -> None:
     if not isinstance(value, kind):
         raise ConfigurationError(f"invalid {name} {value!r}: expected {expected}")
-
-
-def valid[Numbers: (Timing, Limits)](numbers: Numbers, kind: type[Numbers]) -> Numbers:
-    """Validate and return a `Timing` or a `Limits`. Raises ConfigurationError if a node cannot use the values."""
-    require_type(kind.__name__.lower(), numbers, kind, f"{kind.__name__}(...)")
-    for name, number in numbers._asdict().items():
-        if not (isinstance(number, float | int if isinstance(numbers, Timing) else int) and number > 0):
-            raise ConfigurationError(f"invalid {name} {number!r}: expected a number above 0")
-    if isinstance(numbers, Timing) and numbers.election_timeout < 2 * numbers.heartbeat_interval:
-        raise ConfigurationError(f"invalid election_timeout {numbers.election_timeout}: expected 2 heartbeats or more")
-    if isinstance(numbers, Limits) and numbers.batch_bytes > Limits().batch_bytes:
-        raise ConfigurationError(f"invalid batch_bytes {numbers.batch_bytes}: expected at most {Limits().batch_bytes}")
-    return numbers
 
 
 def is_disk_machine(machine: Callable[..., Any]) -> bool:
