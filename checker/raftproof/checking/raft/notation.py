@@ -17,7 +17,15 @@ from raftimpl.design import own_on_disk, with_own
 from raftimpl.timed_design import TimePassed, Timer, TimerExpired
 from raftproof.checking.raft.own_timers import LateExpiry
 from raftproof.checking.raft.own_values import defaults_of, own_names, renamed_field
-from raftproof.checking.raft.process import Crash, CrashWithin, ExtraRequest, HearsLeader, ModelNode, Resume
+from raftproof.checking.raft.process import (
+    BEFORE_LAST_WRITE,
+    Crash,
+    CrashWithin,
+    ExtraRequest,
+    HearsLeader,
+    ModelNode,
+    Resume,
+)
 from raftproof.checking.raft.state_machine import entries_in, whole
 from raftproof.common.wording import counted
 from raftproof.model import Deliver
@@ -157,7 +165,7 @@ class RaftLabels:
         """Return the text of each field that a variant has added to a state or a message."""
         return {name: self._with_names(type(record), name, getattr(record, name)) for name in own_names(type(record))}
 
-    def input(self, input: Any) -> str:
+    def input(self, input: Any) -> str:  # noqa: C901 - one case for each type
         """Describe an input as a phrase that follows the server's name, such as "is asked by a client to write x"."""
         if isinstance(input, ExtraRequest):
             return self.input(input.request)
@@ -181,6 +189,8 @@ class RaftLabels:
             lost = f", without {counted(input.lost_entries, 'entry', 'entries')} that it has not written yet"
             saved = f", with the saved commit index {input.commit_index}"
             return INPUT_TEXTS[Crash] + (lost if input.lost_entries else "") + (saved if input.commit_index else "")
+        if input == CrashWithin(BEFORE_LAST_WRITE):
+            return "will crash in its next step, just before it writes to disk"
         text = next((text for kind, text in INPUT_TEXTS.items() if isinstance(input, kind)), None)
         return text.format(input) if text else f"gets the input {self.value(input)}"
 
@@ -195,7 +205,8 @@ class RaftLabels:
         texts = [self.value(server.role)]
         texts += [f"{name} {self.field(name, now, type(server))}" for name, _, now in changed]
         if state.crash_after is not None:
-            texts.append(f"will crash after {counted(state.crash_after, 'output')}")
+            is_counted = state.crash_after != BEFORE_LAST_WRITE
+            texts.append(f"will crash after {counted(state.crash_after, 'output')}" if is_counted else "will crash")
         if state.hears_leader:
             texts.append("hears a leader")
         if state.held is not None:

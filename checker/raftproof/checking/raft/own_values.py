@@ -5,9 +5,11 @@ other addition is a limit of the model, which must end in a ModelError and never
 """
 
 from collections.abc import Callable, Iterator
+from functools import lru_cache
 from types import NoneType, UnionType
 from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints
 
+import msgspec
 from msgspec import NODEFAULT, Struct
 from msgspec.structs import astuple, replace
 
@@ -68,6 +70,39 @@ def refuse_unsupported(result: Any) -> None:
             )
     if isinstance(message, Struct) and own_names(type(message)) and not is_hashable(message):
         raise ModelError(f"the message {type(message).__name__} is mutable: derive it from raftimpl.core.types.Value")
+
+
+def require_types(value: Any, expected: Any) -> None:
+    """Raise TypeError unless a result of the core and all its fields have their declared types.
+
+    A rule that returns None by mistake is then reported with a counterexample, instead of crashing a property later.
+    Raises ModelError instead if the fault is an addition of the rules that the model does not support.
+    """
+    try:
+        _require_core_types(value, expected)
+    except TypeError:
+        refuse_unsupported(value)
+        raise
+
+
+@lru_cache(20_000)
+def _require_core_types(value: Any, expected: Any) -> None:
+    if not isinstance(value, expected):
+        raise TypeError(f"the core returns {value!r}: expected {getattr(expected, '__name__', 'an output')}")
+    # Own fields may have any type.
+    plain = without_custom_fields(value)
+    if isinstance(plain, core.Send):
+        message = without_custom_fields(plain.message)
+        is_own = isinstance(message, msgspec.Struct) and core_class(type(message)) is None
+        plain = core.Send(plain.to, core.TimeoutNow(0) if is_own else message)
+    try:
+        decoded = msgspec.msgpack.decode(msgspec.msgpack.encode(plain), type=type(plain))
+    except msgspec.ValidationError as error:
+        raise TypeError(f"the core returns an invalid {type(value).__name__}: {error}") from None
+    except TypeError:
+        return  # msgspec cannot encode a subclass of int or bytes, which behaves like one
+    if decoded != plain or not (type(value) is type(plain) or isinstance(value, EXTENSIBLE)):
+        refuse_unsupported(value)
 
 
 # Server ids

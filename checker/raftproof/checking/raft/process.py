@@ -11,16 +11,13 @@ the step has no effect, or is Raft's own step for a feature that the bounds leav
 
 import dis
 from collections.abc import Iterable, Iterator
-from functools import lru_cache
 from itertools import islice, product
 from operator import attrgetter
 from types import FunctionType, UnionType
 from typing import Any, Literal, get_args
 
-import msgspec
 from msgspec.structs import replace
 
-from raftimpl.additions import core_class
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.design import DesignDisk, disk_after_write, named_values, own_on_disk, with_own
@@ -29,7 +26,7 @@ from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.forgotten_reads import NO_READS, OpenReads, unlisted_reads_after
 from raftproof.checking.raft.membership import KINDS_OF_CHANGE, changed, joint_changes_within, members_in
 from raftproof.checking.raft.own_timers import LateExpiry, TimerStarted, has_new_timer, possible_expiries, without_ages
-from raftproof.checking.raft.own_values import EXTENSIBLE, own_names, refuse_unsupported, without_custom_fields
+from raftproof.checking.raft.own_values import own_names, require_types
 from raftproof.checking.raft.requests import Request, answer_faults, extra_requests, has_other_leader
 from raftproof.checking.raft.state_machine import applied_after, command, saved, whole
 from raftproof.common.errors import ModelError
@@ -82,9 +79,13 @@ class HearsLeader(core.Value, frozen=True, tag=True):
 
 
 class CrashWithin(core.Value, frozen=True, tag=True):
-    """The server will crash in its next step, after the first `outputs` outputs."""
+    """The server will crash in its next step, after the first `outputs` outputs, or at `BEFORE_LAST_WRITE`."""
 
     outputs: int
+
+
+BEFORE_LAST_WRITE = -1
+"""The crash point just before a step's last disk write, for rules that may put any number of outputs before it."""
 
 
 class Resume(core.Value, frozen=True, tag=True):
@@ -310,6 +311,8 @@ class RaftProcess:
             yield from (Crash(commit_index, lost) for commit_index in (0, *saved_commits))
         if self.bounds.crash_points and node.crash_after is None:
             yield from map(CrashWithin, range(1, 2 * self.bounds.servers))
+            if changes_any(self.raft, "step", "order_outputs"):
+                yield CrashWithin(BEFORE_LAST_WRITE)
 
     def _possible_losses(self, node: ModelNode) -> Iterator[int]:
         """Yield each number of entries at the end of the log that a crash may lose because they are still unwritten."""
@@ -414,8 +417,11 @@ class RaftProcess:
         unchanged and nothing was sent or answered. A crash after the step is equivalent if all disk writes are done,
         and the network could have lost the unsent messages.
         """
-        done = outputs[: node.crash_after]
-        rest = outputs[node.crash_after :]
+        count = node.crash_after
+        if count == BEFORE_LAST_WRITE:
+            count = max((place for place, output in enumerate(outputs) if isinstance(output, core.Persist)), default=0)
+        done = outputs[:count]
+        rest = outputs[count:]
         disk = self._disk_after(node.disk, done)
         has_answered = any(isinstance(output, core.Apply | core.ReadReady) for output in done)
         is_as_before = disk == node.disk and not sends_of(done) and not has_answered
@@ -440,39 +446,6 @@ class ProcessWithRefusals(RaftProcess):
 
     declared_types = RAFT_TYPES
     _idle_outputs = ((),)
-
-
-def require_types(value: Any, expected: Any) -> None:
-    """Raise TypeError unless a result of the core and all its fields have their declared types.
-
-    A rule that returns None by mistake is then reported with a counterexample, instead of crashing a property later.
-    Raises ModelError instead if the fault is an addition of the rules that the model does not support.
-    """
-    try:
-        _require_core_types(value, expected)
-    except TypeError:
-        refuse_unsupported(value)
-        raise
-
-
-@lru_cache(20_000)
-def _require_core_types(value: Any, expected: Any) -> None:
-    if not isinstance(value, expected):
-        raise TypeError(f"the core returns {value!r}: expected {getattr(expected, '__name__', 'an output')}")
-    # Own fields may have any type.
-    plain = without_custom_fields(value)
-    if isinstance(plain, core.Send):
-        message = without_custom_fields(plain.message)
-        is_own = isinstance(message, msgspec.Struct) and core_class(type(message)) is None
-        plain = core.Send(plain.to, core.TimeoutNow(0) if is_own else message)
-    try:
-        decoded = msgspec.msgpack.decode(msgspec.msgpack.encode(plain), type=type(plain))
-    except msgspec.ValidationError as error:
-        raise TypeError(f"the core returns an invalid {type(value).__name__}: {error}") from None
-    except TypeError:
-        return  # msgspec cannot encode a subclass of int or bytes, which behaves like one
-    if decoded != plain or not (type(value) is type(plain) or isinstance(value, EXTENSIBLE)):
-        refuse_unsupported(value)
 
 
 def has_fixed_members(variant: type[Raft]) -> bool:

@@ -270,7 +270,7 @@ class BoundsConstraint(LabelledConstraint):
             read=read,
             writes=int(led and (command is not None or self._relays_write(was, input, server))),
             forwards=int(command is not None and not (led or is_repeatable)),
-            read_rounds=int(led and (read is not None or relays_read(was, input, server))),
+            read_rounds=int(led and (read is not None or self._relays_read(was, input, server))),
             heartbeats=int(isinstance(input, core.HeartbeatTimeout) and not self._ends_joint(was, step)),
             crashes=int(isinstance(input, Crash | CrashWithin)),
             compactions=int(isinstance(input, core.Compact)),
@@ -289,6 +289,14 @@ class BoundsConstraint(LabelledConstraint):
         if not is_own_delivery(input):
             return is_delivery(input, core.ForwardedRequest)
         return any(entry.command in self._commands for entry in whole(after.log)[leader.log.last_index :])
+
+    def _relays_read(self, leader: core.ServerState, input: ModelInput | Deliver, after: core.ServerState) -> bool:
+        """Return whether a message brings a client's read to a leader. A design may use its own message for that."""
+        if not is_own_delivery(input):
+            return is_delivery(input, core.ReadIndexRequest)
+        return any(
+            1 <= read.request_id <= self.bounds.reads for read in after.pending_reads[len(leader.pending_reads) :]
+        )
 
     def _ends_joint(self, before: core.ServerState, step: Step) -> bool:
         """Return whether a heartbeat timeout has ended joint consensus, which it does by appending an entry.
@@ -360,13 +368,6 @@ class BoundsConstraint(LabelledConstraint):
 
 def is_own_delivery(input: ModelInput | Deliver) -> bool:
     return isinstance(input, Deliver) and is_own_message(input.message)
-
-
-def relays_read(leader: core.ServerState, input: ModelInput | Deliver, after: core.ServerState) -> bool:
-    """Return whether a message brings a client's read to a leader. A design may use its own message for that."""
-    if is_own_delivery(input):
-        return len(after.pending_reads) > len(leader.pending_reads)
-    return is_delivery(input, core.ReadIndexRequest)
 
 
 def applied_in(before: ModelNode, input: ModelInput | Deliver, step: Step) -> tuple[AppliedAt, ...]:

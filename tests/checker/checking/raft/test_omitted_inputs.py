@@ -201,6 +201,18 @@ def test_writes_at_followers_are_followed_term_by_term(rules: type[Raft], verdic
     assert (result.verdict, result.by_epochs) == (verdict, True)
 
 
+class VotesLoudlyAndWritesLast(Raft):
+    def order_outputs(self, writes, others):
+        is_vote = any(isinstance(getattr(output, "message", None), core.RequestVoteResponse) for output in others)
+        return (*[core.ResetElectionTimer()] * 9, *others, *writes) if is_vote else (*writes, *others)
+
+
+@pytest.mark.slow
+def test_a_crash_may_come_just_before_the_write_of_a_long_step() -> None:
+    result = search(VotesLoudlyAndWritesLast, "Election Safety", servers=3, crashes=1, crash_points=True)
+    assert result.verdict == "violated"
+
+
 class Dispatches(Raft):
     def handle(self, state, input):
         return super().handle(state, input)

@@ -22,7 +22,7 @@ from raftproof.checking.engine.semantics import Semantics, Successor, describe, 
 from raftproof.checking.engine.symmetry import Symmetry
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.membership import has_majorities, members_in
-from raftproof.checking.raft.process import HearsLeader, ModelInput, ModelNode, RaftProcess
+from raftproof.checking.raft.process import DISPATCH, HearsLeader, ModelInput, ModelNode, RaftProcess, changes_any
 from raftproof.checking.raft.property_views import log_of
 from raftproof.checking.raft.rule_effects import differ
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Step, System, Value
@@ -66,8 +66,9 @@ class NonRaisingServer(RaftProcess):
     """A server that skips steps in which the core raises. Only broken variants have such steps."""
 
     def inputs(self, node: ModelNode) -> Iterable[ModelInput]:
-        # Ignoring a candidate is like losing its message, so it leads to no other situation.
-        return (input for input in super().inputs(node) if input != HearsLeader())
+        # Raft's rules only ignore a candidate, which is like losing its message, and leads to no other situation.
+        is_needed = changes_any(self.raft, *DISPATCH)
+        return (input for input in super().inputs(node) if is_needed or input != HearsLeader())
 
     def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
         try:
