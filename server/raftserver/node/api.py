@@ -401,7 +401,7 @@ class Node[Machine]:
             only until your next `await`, because the node may then modify or replace it.
 
         Raises:
-            RequestFailedError: No quorum responded in time, or the node has stopped.
+            RequestFailedError: The request has timed out, or the node has stopped.
             TypeError: The result of `function` cannot be copied, or you omitted `function` when reading a
                 `DiskMachine`.
         """
@@ -442,7 +442,7 @@ class Node[Machine]:
                 `NodeStatus.is_disputed`). The file does not record the dispute, so keep it apart from other backups.
 
         Raises:
-            RequestFailedError: No quorum responded in time, the node has stopped, or its state is disputed.
+            RequestFailedError: The request has timed out, the node has stopped, or its state is disputed.
             DiskError: The file cannot be written. The node keeps running, and any existing file is left intact.
             StateMachineError: The state machine failed to take a snapshot.
         """
@@ -548,7 +548,7 @@ class Node[Machine]:
                         return answer
                     await asyncio.sleep(self.driver.timing.heartbeat_interval)
         except TimeoutError:
-            raise OutcomeUnknownError(Reason.TIMED_OUT) from None
+            raise OutcomeUnknownError(Reason.TIMED_OUT, "no leader has answered the question") from None
 
     def set_hooks(self, answer: Callable[[int], float | None], on_sync: Callable[[float], None]) -> None:
         """Install two callbacks: one handles `ask_leader` requests, and one monitors disk latency.

@@ -83,7 +83,7 @@ class Reason(enum.Enum):
     TOO_FEW_CONNECTED = "the change would leave too few reachable members for a quorum"
 
     # The request may have taken effect, or may still do so
-    TIMED_OUT = "no quorum has answered in time"
+    TIMED_OUT = "the request has timed out"  # the error's detail says what it was waiting for
     STOPPED = "the node has stopped"
     TRANSFER_TIMED_OUT = "no other node has become the leader in time"
 

@@ -167,7 +167,7 @@ async def test_the_status_tolerates_changes_by_the_loop_at_any_line(hosts: Hosts
     timers = driver._timers._latest
 
     def propose_a_batch(*_: object) -> Any:
-        driver._clients.writes.proposed.append(ProposedBatch(0, (), b"", b"", 0, []))
+        driver._clients.writes.proposed.append(ProposedBatch(0, (), b"", b"", 0, [], 0.0, ""))
         return propose_a_batch
 
     tracer = sys.gettrace()

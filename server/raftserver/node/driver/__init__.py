@@ -3,7 +3,7 @@
 Read `driver` first. Its helpers are:
 
     inputs               inbox, message_checks, timers
-    client requests      proposer, pending_requests, pending_changes, batch_timers, learner_throttle
+    client requests      proposer, pending_requests, pending_changes, batch_timers, learner_throttle, timeout_causes
     request ids          request_window, horizon_start
     the state machine    applier, work_queue, snapshotter
     corruption checks    replica_comparison, checksum_tally

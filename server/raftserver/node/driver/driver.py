@@ -35,12 +35,13 @@ from raftserver.node.driver.interfaces import Disk, Transport
 from raftserver.node.driver.learner_throttle import CatchUpThrottle
 from raftserver.node.driver.message_checks import MessageFilter, adds_writes, is_stale_transfer, require_no_lost_entries
 from raftserver.node.driver.pending_changes import PendingChanges, change_in
-from raftserver.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
+from raftserver.node.driver.pending_requests import PendingReads, PendingWrites, Stage, first_read_id
 from raftserver.node.driver.proposer import Proposer
 from raftserver.node.driver.replica_comparison import ReplicaComparison
 from raftserver.node.driver.request_window import RequestWindow
 from raftserver.node.driver.shared_entries import with_plain_entries, with_shared_entries
 from raftserver.node.driver.snapshotter import Snapshotter, replica_from_disk, state_from_disk
+from raftserver.node.driver.timeout_causes import TimeoutCauses
 from raftserver.node.driver.timers import LoopTimers
 from raftserver.node.driver.trace_recorder import StepRecorder
 from raftserver.node.driver.work_queue import WorkQueue
@@ -140,6 +141,8 @@ class Driver:
         self._horizon_term = 0  # the last term in which this server has appended a `FirstHorizon`
         self.comparison = ReplicaComparison(server, self.applier, disk, transport, timing, limits)
         self._proposer = self._new_proposer()
+        self._timeout_causes = self._new_timeout_causes()
+        writes.explain = self._timeout_causes.explain
         self.membership_view = self._view_of(self.state.log.configuration_at(self.state.commit_index))
 
         # Observers
@@ -173,6 +176,18 @@ class Driver:
             wake=self._wakeup.set,
         )
 
+    def _new_timeout_causes(self) -> TimeoutCauses:
+        return TimeoutCauses(
+            self.raft,
+            self.applier,
+            self.comparison,
+            self.transport,
+            self.timing,
+            state=lambda: self.state,
+            live_leader=lambda: self.live_leader,
+            is_transferring=lambda: self._proposer.is_transferring,
+        )
+
     @property
     def replica(self) -> Replica:
         return self.applier.replica
@@ -196,6 +211,10 @@ class Driver:
         """
         self.require_serving()
         await self._proposer.add_read(is_health_check)
+
+    def timeout_cause(self) -> str:
+        """Return what a request that needs a commit, such as a membership change, is waiting for."""
+        return self._timeout_causes.explain(Stage.APPLY if self.applier.queued_reads else Stage.COMMIT)
 
     def require_own_loop(self) -> None:
         if os.getpid() != self._process:
@@ -424,7 +443,9 @@ class Driver:
 
     async def _sync(self) -> None:
         began = self._loop.time()
+        self._timeout_causes.on_sync_begin()
         await self.disk.sync()
+        self._timeout_causes.on_sync_end()
         self.on_sync(self._loop.time() - began)
 
     async def _record_commit(self) -> None:
@@ -584,6 +605,7 @@ class Driver:
 
     def tick(self) -> None:
         """Handle timeouts; called about once a heartbeat interval."""
+        self._timeout_causes.on_tick()
         self._window.on_tick(self._loop.time(), self.comparison.reports.values())
         self._proposer.on_tick()
         self.disk.sync_commit()

@@ -1,5 +1,6 @@
 """Track this server's client requests: writes until they are applied, and reads until they are confirmed."""
 
+import enum
 import math
 import secrets
 from asyncio import AbstractEventLoop, Future
@@ -26,6 +27,24 @@ from raftserver.node.replica import MAX_INCARNATION_INCREASE, Applied, BatchNumb
 from raftserver.node.request_ids import AppliedRequests
 
 
+class Stage(enum.Enum):
+    """How far a pending request has come."""
+
+    QUEUE = enum.auto()  # a write waits for a batch behind others
+    ID_ROOM = enum.auto()  # a write's request id does not fit in the table yet
+    THROTTLE = enum.auto()  # a write is held for a learner that lags
+    COMMIT = enum.auto()  # a write's batch has been proposed
+    READ = enum.auto()  # a read waits for its confirmation
+    APPLY = enum.auto()  # a request waits for committed entries to be applied
+
+
+Explain = Callable[[Stage], str]
+"""Says what a request is waiting for, or "" if it only waits its turn: see `raftserver.node.driver.timeout_causes`."""
+
+IN_QUEUE = "the command waited behind the earlier commands of this node"
+IN_SNAPSHOT = "this node has caught up through a snapshot, which does not contain the command's result"
+
+
 class ClientWrite(NamedTuple):
     """A client's write; `future` is set to the result, or to an error after `deadline` (by the loop's clock)."""
 
@@ -44,6 +63,7 @@ class ProposedBatch(NamedTuple):
 
     The leader may change the window of request ids at the end of the content, but not the `fixed_start` before it.
     The `on_decided` callbacks run when the batch is applied, or when it can no longer be applied.
+    `held_by` is what the writes have waited for before the batch was made at `made_at`.
     """
 
     sequence: int
@@ -52,6 +72,8 @@ class ProposedBatch(NamedTuple):
     fixed_start: bytes
     id_count: int
     on_decided: list[Callable[[], None]]
+    made_at: float
+    held_by: str
 
     @property
     def is_abandoned(self) -> bool:
@@ -70,6 +92,9 @@ class PendingWrites:
     settles its outcome: once the empty batch is applied, all earlier batches are either applied or overtaken. Each
     run of the server begins with an empty batch to settle the batches of earlier runs. `latest` is the last applied
     batch from those runs.
+
+    Attributes:
+        explain: Gives the detail of a timeout's error.
     """
 
     def __init__(
@@ -85,11 +110,15 @@ class PendingWrites:
         self._limits = limits
         self._timing = timing
         self.origin = origin
+        self.explain: Explain = lambda _: ""
         self._incarnation = incarnation  # with the sequence number, it orders all batches of this server
         self._sequence = 0  # of the last batch that was made
         self._queued: deque[ClientWrite] = deque()  # the writes that wait for a batch, the oldest first
         self._queued_bytes = 0  # the size of all commands in `_queued`
         self._is_held = False  # the throttle has admitted no queued write; ask again after a new write or a tick
+        self._lacks_room = False  # in the last attempt to make a batch, a request id did not fit in the table
+        self._is_throttled = False  # in that attempt, the throttle held a write
+        self._last_obstacle = (-math.inf, "")  # when the oldest queued write was last seen held up, and by what
         self._last_batch_at = -math.inf
         self.proposed: deque[ProposedBatch] = deque()  # by ascending sequence number
         self._proposed_count = 0  # of writes; other threads read it, and must not iterate over `proposed`
@@ -144,11 +173,16 @@ class PendingWrites:
         def take(write: ClientWrite) -> bool:
             nonlocal room
             needs_room = write.request_id is not None and (room > 0 or write.request_id not in applied.records)
-            if (needs_room and room <= 0) or not admit(write.size, latest_deadline - write.deadline):
+            if needs_room and room <= 0:
+                self._lacks_room = True
+                return False
+            if not admit(write.size, latest_deadline - write.deadline):
+                self._is_throttled = True
                 return False
             room -= needs_room
             return True
 
+        self._lacks_room = self._is_throttled = False
         held = self._fill_batch(writes, take, start=0)
         if held == self._limits.batch_requests:
             # Trying every write each time would be too slow, but a new small one, such as a lease renewal, must pass.
@@ -188,7 +222,10 @@ class PendingWrites:
         batch = BatchWithIds(self.origin, self._incarnation, self._sequence, commands, ids, KEEP_ALL)
         content = ENCODER.encode(batch.as_sent())
         fixed_start = content.removesuffix(ENCODER.encode(KEEP_ALL)) if ids else content
-        self.proposed.append(ProposedBatch(self._sequence, tuple(writes), content, fixed_start, batch.id_count, []))
+        now = self._loop.time()
+        self.proposed.append(
+            ProposedBatch(self._sequence, tuple(writes), content, fixed_start, batch.id_count, [], now, self._held_by())
+        )
         self._proposed_count += len(writes)
         return content
 
@@ -208,6 +245,11 @@ class PendingWrites:
                 batch.on_decided.append(callback)
                 return
         callback()
+
+    @property
+    def has_open_outcomes(self) -> bool:
+        """Whether a confirmed read waits in `when_outcomes_are_final`."""
+        return any(batch.on_decided for batch in self.proposed)
 
     def on_committed(self, content: bytes | None) -> bool:
         """Note that a log entry is committed; return whether clients of this server wait for its results."""
@@ -234,7 +276,7 @@ class PendingWrites:
     def on_restored(self, latest: BatchNumber) -> None:
         """Handle a snapshot that may contain this server's batches up to `latest`. Their results are unknown."""
         for batch in self._take_up_to(latest):
-            refuse((write.future for write in batch.writes), Reason.TIMED_OUT)
+            refuse((write.future for write in batch.writes), Reason.TIMED_OUT, IN_SNAPSHOT)
 
     def _take_up_to(self, latest: BatchNumber) -> list[ProposedBatch]:
         """Remove and return the proposed batches up to number `latest`, which can no longer be applied after it.
@@ -262,11 +304,38 @@ class PendingWrites:
         self._is_held = False
         self._expire_queued()
         now = self._loop.time()
-        refuse((write.future for write in self._proposed_writes() if write.deadline <= now), Reason.TIMED_OUT)
+        if self._queued and (obstacle := self.explain(self._stage_of(self._queued[0]))):
+            self._last_obstacle = now, obstacle
+        for batch in self.proposed:
+            if expired := [write for write in batch.writes if write.deadline <= now and not write.future.done()]:
+                was_mostly_queued = expired[0].deadline - batch.made_at < self._timing.request_timeout / 2
+                cause = batch.held_by if was_mostly_queued else self.explain(self._progress_of(batch))
+                refuse((write.future for write in expired), Reason.TIMED_OUT, cause)
 
     def _expire_queued(self) -> None:
+        causes: dict[Stage, str] = {}
         while self._queued and self._queued[0].deadline <= self._loop.time():
-            refuse([self._pop().future], Reason.TIMED_OUT)
+            stage = self._stage_of(write := self._pop())
+            if stage not in causes:
+                causes[stage] = self.explain(stage) or self._held_by()
+            refuse([write.future], Reason.TIMED_OUT, causes[stage])
+
+    def _held_by(self) -> str:
+        """Return why an old write is still queued although nothing holds it now. An obstacle may just have ended."""
+        seen_at, obstacle = self._last_obstacle
+        return obstacle if self._loop.time() - seen_at < self._timing.request_timeout / 2 else IN_QUEUE
+
+    def _stage_of(self, queued: ClientWrite) -> Stage:
+        if len(self.proposed) >= self._limits.proposed_batches:
+            oldest = self.proposed[0]
+            is_stuck = self._loop.time() - oldest.made_at >= self._timing.request_timeout / 2
+            return self._progress_of(oldest) if is_stuck else Stage.QUEUE
+        if self._lacks_room and queued.request_id is not None:
+            return Stage.ID_ROOM
+        return Stage.THROTTLE if self._is_throttled else Stage.QUEUE
+
+    def _progress_of(self, batch: ProposedBatch) -> Stage:
+        return Stage.APPLY if batch.sequence <= self._committed_sequence else Stage.COMMIT
 
     def refuse_all(self, reason: Reason, detail: str) -> None:
         refuse((write.future for write in (*self._queued, *self._proposed_writes())), reason, detail)
@@ -354,9 +423,10 @@ class PendingReads(ReadIds):
         """Send the next request at once: the last one may not have reached a leader."""
         self._requested_at = -math.inf
 
-    def expire(self) -> None:
+    def expire(self, explain: Callable[[], str]) -> None:
         now = self._loop.time()
-        refuse((read.future for read in self._waiting if read.deadline <= now), Reason.TIMED_OUT)
+        if expired := [read.future for read in self._waiting if read.deadline <= now]:
+            refuse(expired, Reason.TIMED_OUT, explain())
         self._waiting = [read for read in self._waiting if not read.future.done()]
 
     def refuse_all(self, reason: Reason, detail: str) -> None:

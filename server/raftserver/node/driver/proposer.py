@@ -8,7 +8,7 @@ from raftimpl.core import types as core
 from raftserver.node.driver.applier import Applier, ClientRequests
 from raftserver.node.driver.batch_timers import BatchRetry, BatchTimer
 from raftserver.node.driver.learner_throttle import CatchUpThrottle
-from raftserver.node.driver.pending_requests import answer
+from raftserver.node.driver.pending_requests import Stage, answer
 from raftserver.node.driver.replica_comparison import ReplicaComparison
 from raftserver.node.limits import Limits, Timing
 from raftserver.node.machine import CommandEncoder
@@ -93,8 +93,14 @@ class Proposer:
 
     def on_tick(self) -> None:
         self._writes.expire()
-        self._reads.expire()
+        self._reads.expire(self.explain_read)
         self._retry.on_tick(self._state().role is core.Role.LEADER)
+
+    def explain_read(self) -> str:
+        """Return what the oldest pending read is waiting for."""
+        if self._applier.queued_reads:
+            return self._writes.explain(Stage.APPLY)
+        return self._writes.explain(Stage.COMMIT if self._writes.has_open_outcomes else Stage.READ)
 
     def propose_pending(self) -> None:
         """Propose the next batch of writes and send the next ReadIndex request, if the leader is known."""

@@ -202,6 +202,6 @@ async def test_an_own_write_within_a_received_snapshot_is_not_proposed_again() -
         world.heal()
         await follower.confirm_read()
         await follower.write(Put(b"next"))
-        with pytest.raises(OutcomeUnknownError):
+        with pytest.raises(OutcomeUnknownError, match="caught up through a snapshot"):
             await own
         assert versions(follower)[b"own"] == 1
