@@ -13,7 +13,8 @@ TRIED, LOCKED = requirements()
 
 def test_the_bounds_that_no_release_tries_are_the_locked_versions() -> None:
     locked = dict(re.findall(r"(?m)^(\S+)==(\S+)", (ROOT / "constraints.txt").read_text(encoding="utf-8")))
-    expected = {requirement: locked[canonicalize_name(requirement.name)] for requirement in LOCKED}
+    bounded = [requirement for requirement in LOCKED if requirement.specifier]  # type stubs have no bound
+    expected = {requirement: locked[canonicalize_name(requirement.name)] for requirement in bounded}
     to_raise = {wanted.name: new for wanted, new in expected.items() if Version(lower_bound(wanted)) != Version(new)}
     assert not to_raise
 
