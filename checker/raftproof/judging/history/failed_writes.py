@@ -4,13 +4,14 @@ Recording a timeout as a failure is a common mistake in a tester's client, and o
 no part of the counterexample, because the checker drops failed operations.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from msgspec import UNSET
 
 from raftproof.judging.history.events import UNKNOWN, ClientCall, process_text
 from raftproof.judging.history.models.base import Model
+from raftproof.judging.history.models.etcd.leases import leases_in
 from raftproof.judging.history.models.etcd.model import Etcd, records_in
 from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.models.transactions.stores import MultiRegister, actions
@@ -34,8 +35,10 @@ class KeyedValue(NamedTuple):
 
 
 def describe_failed_write(judgement: HistoryData) -> str:
-    """Name a failed operation that is the only source of a value which the violation reads, or return ""."""
+    """Name a failed operation that is the only source of a value or a lease which the violation needs, or return ""."""
     model, history = judgement.model, judgement.history
+    if grant := failed_grant(judgement):
+        return failure_advice(f"the grant of lease {grant.operation.value}", grant)
     reads = judgement.anomaly.calls if judgement.anomaly else filter(None, [judgement.impossible])
     for read in reads:
         is_answered = read.completed is not None and read.operation.function in model.functions  # not a watch event
@@ -43,12 +46,32 @@ def describe_failed_write(judgement: HistoryData) -> str:
         for write in (call for call in reversed(history.failed) if seen and call.invoked < read.end):
             for written in values_written(write, model):
                 if any(map(written.occurs_in, seen)) and not has_other_source(written, read, judgement):
-                    return (
-                        f"the write of {written.value if isinstance(model, Etcd) else short_text(written.value)} by "
-                        f"process {process_text(write.process)} ({write.lines}) is recorded as failed; if it may have "
-                        "taken effect, as after a timeout, record it as info"
-                    )
+                    value = written.value if isinstance(model, Etcd) else short_text(written.value)
+                    return failure_advice(f"the write of {value}", write)
     return ""
+
+
+def failure_advice(subject: str, failed: ClientCall) -> str:
+    return (
+        f"{subject} by process {process_text(failed.process)} ({failed.lines}) is recorded as failed; if it may have "
+        "taken effect, as after a timeout, record it as info"
+    )
+
+
+def failed_grant(judgement: HistoryData) -> ClientCall | None:
+    """Return a failed grant of a lease that the impossible operation uses, if no other grant of it began earlier."""
+    model, history = judgement.model, judgement.history
+    user = judgement.impossible
+    if not isinstance(model, Etcd) or user is None or user.completed is None or user.operation.function == "grant":
+        return None
+
+    def grants_among(calls: Iterable[ClientCall]) -> dict[Any, ClientCall]:
+        grants = (call for call in calls if call.operation.function == "grant" and call.invoked < user.end)
+        return {call.operation.value: call for call in grants}
+
+    failed, others = grants_among(history.failed), grants_among(history.calls)
+    used = (lease for lease, _ in leases_in(user, model.messages))
+    return next((failed[lease] for lease in used if lease in failed and lease not in others), None)
 
 
 def has_other_source(written: KeyedValue, read: ClientCall, judgement: HistoryData) -> bool:

@@ -17,10 +17,17 @@ KeySet = dict[Hashable, Hashable]
 
 
 @dataclass(frozen=True)
+class InternalKey:
+    """Shared state that is no key of the store, such as a lease. It joins operations, but reports do not name it."""
+
+    name: Hashable
+
+
+@dataclass(frozen=True)
 class HistoryPart:
     """The operations on one group of keys, which can be checked independently of the rest of the history.
 
-    If `keys` is empty, the part covers the whole store.
+    If `keys` is empty, the part covers the whole store, or has no key at all.
     """
 
     keys: tuple[Hashable, ...]
@@ -46,10 +53,11 @@ def parts_of(model: Model, calls: Sequence[ClientCall]) -> list[HistoryPart]:
         part = representative[next(iter(key_set))] if key_set else call
         part_keys[part] |= key_set
         part_calls[part].append(call)
-    return [
-        HistoryPart(tuple(sorted(part_keys[part].values(), key=repr)), tuple(members))
-        for part, members in part_calls.items()
-    ]
+    return [HistoryPart(named_keys(part_keys[part]), tuple(members)) for part, members in part_calls.items()]
+
+
+def named_keys(keys: KeySet) -> tuple[Hashable, ...]:
+    return tuple(sorted((key for key in keys.values() if not isinstance(key, InternalKey)), key=repr))
 
 
 def representatives(key_sets: Sequence[KeySet]) -> dict[Hashable, Hashable]:

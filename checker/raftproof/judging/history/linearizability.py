@@ -20,6 +20,7 @@ These reductions speed up the search without changing its answer:
 - Parts without common keys are searched separately (see `key_groups`).
 - An open read that is possible now takes effect at once: a linearization with the read at a later place remains valid
   if the read is moved here. (This is not true for a write of the current value, which may change something later.)
+  `Model.can_go_first` may name further such operations.
 - Open operations with the same request and result are interchangeable, so only the first to complete is tried.
 - A configuration is skipped if an otherwise equal one has used only a subset of its operations of unknown outcome,
   because it can do nothing new. The fewest-first order reaches the smaller set first.
@@ -171,13 +172,14 @@ class Effect(dict[int, int]):
     first use and then cached.
     """
 
-    __slots__ = ("_call", "_steps", "is_read", "number")
+    __slots__ = ("_call", "_steps", "can_go_first", "is_read", "number")
 
     def __init__(self, steps: ModelSteps, call: ClientCall, number: int) -> None:
         self._steps = steps
         self._call = call
         self.number = number
         self.is_read = steps.model.is_read(call.operation, call.result)
+        self.can_go_first = steps.model.can_go_first(call.operation, call.result)
 
     def __missing__(self, before: int) -> int:
         steps = self._steps
@@ -484,9 +486,9 @@ class LinearizationSearch:
             bit = (rest & -rest).bit_length() - 1  # the lowest set bit
             rest &= rest - 1
             effect = self._effects[before.position + bit]
-            if not effect.is_read:
+            if not effect.can_go_first:
                 choices.setdefault(effect.number, bit)
-            elif effect[state] == state:
+            elif effect[state] != IMPOSSIBLE:
                 choices = {effect.number: bit}  # a possible read is the only choice, so no unknown operation is tried
                 break
         else:

@@ -117,7 +117,7 @@ class SequentialSearch:
             effect = self._effects[call.number]
             after = effect[now.states[part]]
             is_known = call.completed is not None
-            if after != IMPOSSIBLE and effect.is_read:
+            if after != IMPOSSIBLE and effect.can_go_first:
                 choices = [(queue, part, after, is_known)]  # as for linearizability, a possible read need not wait
                 break
             if after != IMPOSSIBLE and (is_known or after != now.states[part]):

@@ -90,8 +90,10 @@ class HistoryShrinker:
         self._only_overwrites = type(model) in (Register, KeyValue, UnknownRegister, UnknownKeyValue) and all(
             call.operation.function != "append" for call in self._calls
         )
-        # Without repeated requests, the ordinary search has better shortcuts than a `RepeatingSearch`.
-        self._tries_repetition = any(len(writes) > 1 for writes in self._forgotten_writes.values())
+        # Without repeated requests, the ordinary search has better shortcuts than a `RepeatingSearch`. That search
+        # would also use up the budget of a model that counts revisions, in which each repetition makes a new state.
+        has_repeated_requests = any(len(writes) > 1 for writes in self._forgotten_writes.values())
+        self._tries_repetition = has_repeated_requests and model.search_cost == 1
         self.is_stale_read = model.is_plainly_stale(self._impossible, self._calls)
         self.has_reached_limit = False
 

@@ -181,6 +181,8 @@ class SimulatedEtcd:
 
     def maintain(self, state: dict[str, Any], function: str, number: int) -> Any:
         if function == "revoke":
+            if number in state["revoked"]:
+                return REFUSED
             state["revoked"].add(number)
             for key in [key for key, record in state["records"].items() if record["lease"] == number]:
                 self.execute(state, "delete", key, None)

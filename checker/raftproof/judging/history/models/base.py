@@ -147,6 +147,17 @@ class Model:
         """
         return False
 
+    def can_go_first(self, operation: Operation, result: Any) -> bool:
+        """Return True if `operation` may take effect as soon as `result` is possible, without ruling out anything.
+
+        That is true of a read. The search then tries no other order.
+        """
+        return self.is_read(operation, result)
+
+    def may_write(self, operation: Operation) -> bool:
+        """Return whether a request asks to change the data that reads return."""
+        return not self.is_read(operation, UNKNOWN)
+
     def observable(self, state: State) -> Hashable:
         """Return the part of `state` that clients can observe, so that the search can merge equivalent states.
 
@@ -242,11 +253,11 @@ class Model:
             return "no operation succeeded"
         calls = (*history.calls, *history.failed)
         last_observation = max(ends)
-        first_write = min((call.invoked for call in calls if not self.is_read(call.operation, UNKNOWN)), default=0)
+        first_write = min((call.invoked for call in calls if self.may_write(call.operation)), default=0)
         is_lost_later = any(call.invoked > last_observation and call.completed is None for call in calls)
         if last_observation < first_write and is_lost_later:
             return "operations began to fail or time out before any client saw the effect of a write"
-        lost_writes = sum(call.completed is None and not self.is_read(call.operation, UNKNOWN) for call in calls)
+        lost_writes = sum(call.completed is None and self.may_write(call.operation) for call in calls)
         if lost_writes >= MIN_LOST_WRITES and all(map(self.shows_no_write, answered)):
             return "no write was acknowledged or seen"
         return ""
@@ -270,7 +281,7 @@ class Model:
 
     def shows_no_write(self, call: ClientCall) -> bool:
         """Return whether `call` is a read that saw only the initial state, and so is no proof that any write worked."""
-        is_read = self.is_read(call.operation, call.result)
+        is_read = self.is_read(call.operation, call.result) or not self.may_write(call.operation)
         return is_read and self.step(self.initial(), call.operation, call.result) is not None
 
     def observes(self, call: ClientCall) -> bool:

@@ -7,15 +7,16 @@ appear in reports.
 """
 
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
+from itertools import count
 from typing import Any
 
 from raftproof.common.wording import counted
 from raftproof.judging.history.events import ClientCall, ClientHistory, Operation
 from raftproof.judging.history.models.etcd import Etcd
 from raftproof.judging.history.models.etcd.facts import does_write
-from raftproof.judging.history.models.etcd.leases import ExpiryCall
+from raftproof.judging.history.models.etcd.leases import ExpiryCall, Leases
 from raftproof.judging.history.models.etcd.messages import EXPIRE, FIRST_REVISION, LeasedPut
 from raftproof.judging.history.models.etcd.record_spans import RecordSpans
 from raftproof.judging.history.models.etcd.store import EtcdExecution
@@ -85,18 +86,18 @@ class WatchEvidence:
         for event, delivery in self._unacknowledged.items():
             if event.value is None and event.revision in self.recorded:
                 deletions[event.key].append(delivery)
-        # A lease that a client revoked successfully had not expired.
-        leases = {call.operation.value for call, _ in self._answered if call.operation.function == "revoke"}
-        number = len(self._history.calls)
+        # A lease that a client revoked successfully had not expired, but its id may have had other leases.
+        unrevoked = Leases(self._history, self._model.messages).lives if deletions else Counter()
+        unrevoked.subtract(call.operation.value for call, _ in self._answered if call.operation.function == "revoke")
+        numbers = count(len(self._history.calls))
         for call in self._history.calls if deletions else ():
             request = self._model.messages.request(call.operation)
             for put in (*request.success, *request.failure):
-                if not isinstance(put, LeasedPut) or put.lease in leases:
+                if not isinstance(put, LeasedPut) or unrevoked[put.lease] <= 0:
                     continue
                 if any(deletion.batch.position > call.invoked for deletion in deletions[put.key]):
-                    leases.add(put.lease)
-                    yield ExpiryCall.after(call, put.lease, number)
-                    number += 1
+                    unrevoked[put.lease] -= 1
+                    yield ExpiryCall.after(call, put.lease, next(numbers))
 
     def _create_implied_reads(self) -> dict[ClientCall, WatchDelivery]:
         facts: dict[tuple[str, str | None, int], WatchDelivery] = {}
@@ -227,14 +228,14 @@ class WatchEvidence:
         compactions: list[Any] = [
             call for call in self._history.calls if call.operation.function == "compact" and call.result != "future"
         ]
-        count = 0
+        missing = 0
         for watch in self._history.watches:
             for batch in watch.batches if watch.wants_previous else ():
                 if lacking := [event for event in batch.events if event.existed and not event.previous]:
                     requested = (call.operation.value for call in compactions if call.invoked < batch.position)
                     compacted = max(requested, default=0)
-                    count += sum(event.revision > compacted for event in lacking)
-        return count
+                    missing += sum(event.revision > compacted for event in lacking)
+        return missing
 
 
 def changes_of(execution: EtcdExecution, call: ClientCall | None) -> Iterator[StoreChange]:

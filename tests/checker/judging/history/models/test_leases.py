@@ -1,4 +1,4 @@
-"""A lease may expire at any time, but only once, and with all its keys."""
+"""A lease lives from its grant to its end. It may expire at any time, but only once, and with all its keys."""
 
 import json
 from collections import Counter
@@ -13,7 +13,8 @@ import pytest
 
 from raftproof import judge_history
 from raftproof.cli.main import main
-from raftproof.judging.history import ClientCall, ClientEvent
+from raftproof.judging.history import ClientCall, ClientEvent, ClientHistory
+from raftproof.judging.history.models.etcd import Etcd
 from raftproof.judging.history.report.picture import picture
 from raftproof.judging.history.values import ResultAtRevision, from_hashable, to_hashable
 from tests.checker.judging.history.simulated import calls_of
@@ -26,7 +27,10 @@ def leased_put(key: str, value: Any, lease: int) -> dict[str, Any]:
 
 
 def records_of(script: str, has_revisions: bool) -> Iterator[dict[str, Any]]:
-    """Yield the history of one client. "put a 7 @2" attaches a to lease 7 at revision 2, and "gone a @3" reads nil."""
+    """Yield the history of one client. "put a 7 @2" attaches a to lease 7 at revision 2, and "gone a @3" reads nil.
+
+    A request that ends with "@info" or "@fail" has that outcome.
+    """
     for step in script.split("; "):
         request, revision = step.split(" @")
         match request.split():
@@ -37,6 +41,9 @@ def records_of(script: str, has_revisions: bool) -> Iterator[dict[str, Any]]:
             case [function, lease]:
                 asked, result = {"f": function, "value": int(lease)}, None
         yield {"type": "invoke", "process": 0, **asked}
+        if not revision.isdigit():
+            yield {"type": revision, "process": 0, "f": asked["f"]}
+            continue
         answer = {"type": "ok", "process": 0, "f": asked["f"], "result": result}
         yield answer | {"revision": int(revision)} if has_revisions else answer
 
@@ -54,6 +61,27 @@ SCRIPTS = {
         "grant 7 @1; put a 7 @2; gone a @3; grant 7 @3; put b 7 @4; gone b @5",
         [(7, ("a",)), (7, ("b",))],
     ),
+    "an expiry before a new grant that nobody saw": ("grant 7 @1; put a 7 @2; grant 7 @3; gone a @3", [(7, ("a",))]),
+    "an expiry without keys": ("grant 7 @1; grant 7 @1; put a 7 @2; see a @2", [(7, ())]),
+    "an expiry after the key has left": ("grant 7 @1; put a 7 @2; put a 0 @3; grant 7 @3; see a @3", [(7, ())]),
+    "ids that etcd chooses": ("grant 0 @1; grant 0 @1; put a 7 @2; see a @2", []),
+    "a grant that timed out": ("grant 7 @info; put a 7 @2; see a @2; revoke 7 @3", []),
+    "a repeated grant that timed out": ("grant 7 @info; grant 7 @1; put a 7 @2; see a @2", []),
+    "a late grant that timed out": ("grant 7 @info; grant 7 @1; revoke 7 @1; put a 7 @2; see a @2", []),
+    "a refused second grant": (f"{BOTH}; grant 7 @fail; grant 7 @info; see a @3", []),
+    "a repeated revocation that timed out": (f"{BOTH}; revoke 7 @info; revoke 7 @4; gone a @4", []),
+    "a revocation that failed": (f"{BOTH}; revoke 7 @fail; put c 7 @4; revoke 7 @5; gone a @5", []),
+    "a second revocation": (f"{BOTH}; revoke 7 @4; gone a @4; revoke 7 @4", None),
+    "a second revocation without keys": ("grant 7 @1; revoke 7 @1; revoke 7 @1; gone a @1", None),
+    "a second revocation of an older lease": ("revoke 7 @1; revoke 7 @1; gone a @1", None),
+    "two revocations of one grant that timed out": ("grant 7 @info; revoke 7 @1; revoke 7 @1; gone a @1", None),
+    "a revocation before the grant": ("revoke 7 @1; grant 7 @1; gone a @1", None),
+    "a revocation of no lease": ("revoke 0 @1; gone a @1", None),
+    "a grant of a live lease": ("grant 7 @1; put a 7 @2; grant 7 @2; see a @2", None),
+    "a put before the grant": ("put a 7 @2; see a @2; grant 7 @2", None),
+    "a put before a grant that timed out": ("put a 7 @2; see a @2; grant 7 @info", None),
+    "a put after a grant that failed": ("grant 7 @fail; put a 7 @2; see a @2", None),
+    "a put after a new grant that failed": ("grant 7 @1; revoke 7 @1; grant 7 @fail; put a 7 @2; see a @2", None),
     "only some keys": (f"{BOTH}; gone a @4; see b @4", None),
     "only the keys before the grant": ("put a 7 @2; grant 7 @2; put b 7 @3; gone a @4; see b @4", None),
     "a key that comes back": (f"{BOTH}; gone a @4; see a @4", None),
@@ -84,11 +112,62 @@ def test_an_expiry_takes_exactly_one_revision(script: str) -> None:
     assert judge_history(records_of(script, has_revisions=True)).verdict == "reject"
 
 
-def test_a_lease_whose_grant_has_failed_excuses_no_lost_key() -> None:
-    failed = [{"type": kind, "process": 1, "f": "grant", "value": 7} for kind in ("invoke", "fail")]
-    lost = list(records_of("put a 7 @2; gone a @3", has_revisions=False))
-    assert judge_history(failed + lost).verdict == "reject"
-    assert any("granted before the history began" in text for text in judge_history(lost).assumptions)
+def test_a_lease_without_a_recorded_grant_is_an_assumption_and_a_caveat() -> None:
+    judgement = judge_history(records_of("put a 7 @2; see a @2", has_revisions=False))
+    assert any("granted before the history began" in text for text in judgement.assumptions)
+    assert judgement.caveats == ("1 lease was used without a recorded grant",)
+    assert not judge_history(records_of("grant 7 @1; put a 7 @2; see a @2", has_revisions=False)).caveats
+
+
+def test_a_store_that_did_not_begin_empty_may_have_had_the_lease() -> None:
+    records = list(records_of("put a 7 @2; gone a @3; grant 7 @3", has_revisions=True))
+    assert judge_history(records).verdict == "reject"
+    assert [expiry.lease for expiry in judge_history(records, initial={"revision": 1}).expiries] == [7]
+
+
+@pytest.mark.parametrize(("granted_at", "verdict"), [(1, "accept"), (2, "reject")])
+def test_revisions_order_a_put_and_a_concurrent_grant(granted_at: int, verdict: str) -> None:
+    request, response = (record | {"process": 1} for record in records_of(f"grant 7 @{granted_at}", has_revisions=True))
+    assert judge_history([request, *records_of("put a 7 @2", has_revisions=True), response]).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("script", "explanation"),
+    [
+        ("grant 7 @1; revoke 7 @1; revoke 7 @1", "lease 7 has been revoked as often as it was granted"),
+        ("grant 8 @1; put a 7 @2; grant 7 @2", "lease 7 has not been granted"),
+        ("grant 7 @1; put a 7 @2; grant 7 @2", 'lease 7 is granted at revision 2, but still has "a"'),
+        ("grant 7 @1; put a 7 @2; gone a @3; revoke 7 @3", "must have been revision 3: empty (no live lease)."),
+        ("grant 7 @1; grant 8 @1; put a 7 @2; gone a @3; put a 7 @4", "empty (possibly live leases: 8)."),
+    ],
+)
+def test_the_report_shows_what_is_wrong_with_the_lease(script: str, explanation: str) -> None:
+    assert explanation in " ".join(str(judge_history(records_of(script, has_revisions=True))).split())
+
+
+@pytest.mark.parametrize(
+    "script", ["grant 7 @1; revoke 7 @1; revoke 7 @1", "put a 7 @2; grant 7 @2", "grant 7 @1; put a 7 @2; grant 7 @2"]
+)
+def test_a_plain_misuse_needs_no_search(script: str) -> None:
+    assert judge_history(records_of(script, has_revisions=True), max_configurations=1).verdict == "reject"
+
+
+def test_a_put_may_precede_a_concurrent_revocation() -> None:
+    request, response = (record | {"process": 1} for record in records_of("put a 7 @2", has_revisions=True))
+    grant, granted, *rest = records_of("grant 7 @1; revoke 7 @3; gone a @3", has_revisions=True)
+    assert judge_history([grant, granted, request, *rest, response]).is_accepted
+
+
+def test_a_key_that_its_own_transaction_detaches_does_not_keep_the_lease_alive() -> None:
+    records = list(records_of("grant 7 @1; put a 7 @2; grant 7 @2; see a @2", has_revisions=True))
+    records[2]["value"]["success"].append({"f": "put", "key": "a", "value": 1})
+    assert judge_history(records).is_accepted
+
+
+def test_the_report_names_a_needed_grant_that_is_recorded_as_failed() -> None:
+    judgement = judge_history(records_of("grant 7 @fail; put a 7 @2", has_revisions=False))
+    assert judgement.violation
+    assert "the grant of lease 7 by process 0 (lines 1-2) is recorded as failed" in judgement.violation.reason
 
 
 def test_the_first_impossible_event_is_not_the_expiry() -> None:
@@ -134,21 +213,40 @@ def test_in_a_robustness_report_only_a_watch_shows_an_expiry(is_watched: bool, t
     assert ('lease 7, which deleted "a" at revision 3' in str(judgement)) == is_watched
 
 
+@pytest.mark.parametrize("is_revoked", [False, True])
+def test_in_a_robustness_report_a_lease_without_keys_does_not_expire(is_revoked: bool, tmp_path: Path) -> None:
+    grant = ({"Type": "leaseGrant", "LeaseGrant": {"LeaseID": 7}}, {"Revision": 1})
+    revoke = ({"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": 7}}, {"Error": "timeout"})
+    operations = [grant, revoke, grant] if is_revoked else [grant, grant]
+    judgement = judge_history(write_report(tmp_path, [in_sequence(operations)], []))
+    assert judgement.verdict == ("accept" if is_revoked else "reject")
+
+
+def test_a_watch_may_show_the_expiry_of_an_id_that_is_revoked_later(tmp_path: Path) -> None:
+    store = ReferenceStore()
+    grant = {"Type": "leaseGrant", "LeaseGrant": {"LeaseID": 7}}
+    operations = [(grant, {"Error": "timeout"}), (transaction({"a": "1"}, lease=7), store.apply({"a": "1"}))]
+    store.apply({"a": None})
+    operations += [(grant, {"Revision": 3}), ({"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": 7}}, {"Revision": 3})]
+    judgement = judge_history(write_report(tmp_path, [in_sequence(operations)], [watch(2, store.batch(2, 3))]))
+    assert [expiry.keys for expiry in judgement.expiries] == [("a",)]
+
+
 @dataclass(frozen=True)
 class LeaseStore:
-    """etcd's leases, written a second time. A record is (value, version, lease), and `ended` says how a lease ended."""
+    """etcd's leases, written a second time. A record is (value, version, lease)."""
 
     numbers: str
     revision: int = 1
     records: dict[str, tuple[int, int, int]] = field(default_factory=dict)
-    ended: dict[int, str] = field(default_factory=dict)
+    live: frozenset[int] = frozenset()
 
     def with_records(self, records: dict[str, tuple[int, int, int]]) -> LeaseStore:
         return replace(self, records=records, revision=self.revision + (records != self.records))
 
-    def end(self, lease: int, how: str) -> LeaseStore:
+    def end(self, lease: int) -> LeaseStore:
         rest = {key: record for key, record in self.records.items() if record[2] != lease}
-        return replace(self.with_records(rest), ended=self.ended | {lease: how})
+        return replace(self.with_records(rest), live=self.live - {lease})
 
     def put(self, key: str, value: int, lease: int = 0) -> LeaseStore:
         return self.with_records(self.records | {key: (value, self.records.get(key, (0, 0))[1] + 1, lease)})
@@ -170,12 +268,12 @@ class LeaseStore:
             case "cas":
                 result = (self.shown(key) or {}).get("value") == value[0]
                 after = self.put(key, value[1]) if result else self
-            case "txn" if (put := value["success"][0])["lease"] not in self.ended:
+            case "txn" if (put := value["success"][0])["lease"] in {0, *self.live}:
                 after, result = self.put(put["key"], put["value"], put["lease"]), {"succeeded": True}
-            case "grant":
-                after = replace(self, ended={lease: how for lease, how in self.ended.items() if lease != value})
-            case "revoke" if self.ended.get(value) != "expired":
-                after = self.end(value, "revoked")
+            case "grant" if value not in self.live:
+                after = replace(self, live=self.live | {value})
+            case "revoke" if value in self.live:
+                after = self.end(value)
             case _:
                 return None
         result = to_hashable(result)
@@ -192,8 +290,8 @@ def random_request(random: Random, keys: int, leases: Sequence[int], value: int)
         ("list", key[:-1], None): 1,
         ("delete", key, None): 1,
         ("cas", key, (None, value)): 1,
-        ("revoke", None, lease): 0.5,
-        ("grant", None, lease): 1 if len(leases) == 2 else 0,
+        ("revoke", None, lease): 3 if len(leases) == 2 else 0.5,
+        ("grant", None, lease): 4 if len(leases) == 2 else 0,
     }
     return random.choices(list(requests), list(requests.values()))[0]
 
@@ -201,12 +299,12 @@ def random_request(random: Random, keys: int, leases: Sequence[int], value: int)
 def lease_history(
     random: Random, numbers: str, size: int, keys: int, live: int, timeouts: float, faults: float
 ) -> Iterator[ClientEvent]:
-    """Yield a history of three clients that use `live` leases at a time. A faulty store loses or restores keys.
+    """Yield a history of three clients that use `live` leases at a time. A faulty store loses or restores some state.
 
     With two leases, the clients grant the same ids again. Otherwise they replace a lease that has ended by a new one.
     """
-    store = previous = LeaseStore(numbers)
     leases = list(range(1, live + 1))
+    store = previous = LeaseStore(numbers, live=frozenset(leases))
     fresh = count(live + 1)
     pending: dict[int, Any] = {}
     for lease in leases:
@@ -214,11 +312,11 @@ def lease_history(
         yield ClientEvent("ok", 0, "grant", result=ResultAtRevision(None, 1) if numbers == "revisions" else None)
     while size or pending:
         client = random.randrange(3)
-        if random.random() < 0.08 and (lease := random.choice(leases)) not in store.ended:
-            previous, store = store, store.end(lease, "expired")
+        if random.random() < 0.08:
+            previous, store = store, store.end(random.choice(leases))
         if random.random() < faults:
-            store = random.choice([previous, store.with_records(dict(list(store.records.items())[1:]))])
-        leases = [next(fresh) if lease in store.ended and live > 2 else lease for lease in leases]
+            without_key = store.with_records(dict(list(store.records.items())[1:]))
+            store = random.choice([previous, without_key, replace(store, live=store.live ^ {random.choice(leases)})])
         if isinstance(pending.get(client), ClientEvent):
             yield pending.pop(client)
         elif client in pending:
@@ -232,34 +330,56 @@ def lease_history(
         elif size:
             size -= 1
             pending[client] = random_request(random, keys, leases, value=size)
+            requests = (request for request in pending.values() if isinstance(request, tuple))
+            granting = {lease for function, _, lease in requests if function == "grant"}
+            if live > 2 and (ended := set(leases) - store.live - granting):
+                leases.remove(min(ended))
+                leases.append(next(fresh))
+                pending[client] = ("grant", None, leases[-1])
             yield ClientEvent("invoke", client, *pending[client])
 
 
-def has_execution(store: LeaseStore, left: Sequence[ClientCall]) -> bool:
+def has_execution(start: LeaseStore, calls: Sequence[ClientCall], may_expire: bool) -> bool:
     """Try every order of the operations, with every expiry at every place."""
-    ends = [call.end for call in left if call.completed is not None]
-    if not ends:
-        return True
-    for call in (call for call in left if call.invoked < min(ends)):
-        outcome = store.answer(call.operation.function, call.operation.key, from_hashable(call.operation.value))
-        is_possible = outcome and (call.completed is None or outcome[1] == call.result)
-        if outcome and is_possible and has_execution(outcome[0], [other for other in left if other is not call]):
+    seen = set()
+    todo = [(start, frozenset(range(len(calls))))]
+    while todo:
+        store, left = todo.pop()
+        if (key := (store.revision, frozenset(store.records.items()), store.live, left)) in seen:
+            continue
+        seen.add(key)
+        deadline = min((calls[number].end for number in left if calls[number].completed is not None), default=None)
+        if deadline is None:
             return True
-    leases = {lease for _, _, lease in store.records.values() if lease}
-    return any(has_execution(store.end(lease, "expired"), left) for lease in leases)
+        todo += [(store.end(lease), left) for lease in store.live if may_expire]
+        for call in (calls[number] for number in left if calls[number].invoked < deadline):
+            outcome = store.answer(call.operation.function, call.operation.key, from_hashable(call.operation.value))
+            if outcome and (call.completed is None or outcome[1] == call.result):
+                todo.append((outcome[0], left - {call.number}))
+    return False
+
+
+class LastingLeases(Etcd):
+    """The model for a robustness report without watches, in which no lease expires."""
+
+    def fitted(self, history: ClientHistory) -> Etcd:
+        return super().fitted(replace(history, has_lasting_leases=True))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("numbers", ["none", "versions", "revisions"])
-def test_the_verdict_is_that_of_brute_force(numbers: str) -> None:
+@pytest.mark.parametrize(
+    ("numbers", "may_expire"), [("none", True), ("versions", True), ("revisions", True), ("revisions", False)]
+)
+def test_the_verdict_is_that_of_brute_force(numbers: str, may_expire: bool) -> None:
     outcomes: Counter[tuple[bool, bool]] = Counter()
-    for seed in range(sized(200, 4_000)):
+    for seed in range(sized(120, 4_000)):
         random = Random(seed)
-        events = list(lease_history(random, numbers, 9, 2, live=random.choice([2, 3]), timeouts=0.15, faults=0.06))
-        judgement = judge_history(events, model="etcd")
-        assert (judgement.verdict != "reject") == has_execution(LeaseStore(numbers), calls_of(events)), seed
+        live, timeouts = random.choice([2, 3]), random.choice([0.1, 0.3])
+        events = list(lease_history(random, numbers, 9, 2, live, timeouts, faults=0.08))
+        judgement = judge_history(events, model=Etcd() if may_expire else LastingLeases(), shrink=False)
+        assert (judgement.verdict != "reject") == has_execution(LeaseStore(numbers), calls_of(events), may_expire), seed
         outcomes[judgement.is_accepted, bool(judgement.expiries)] += 1
-    assert min(outcomes[True, True], outcomes[True, False], outcomes[False, False]) >= 10
+    assert min(outcomes[True, may_expire], outcomes[True, False], outcomes[False, False]) >= 10
 
 
 @pytest.mark.slow

@@ -36,13 +36,17 @@ The distance is measured from the last write whose revision is known.
 class RevisionHints:
     """Uses revision numbers to tell the search which writes of unknown outcome are worth trying next.
 
-    A write is excluded only if it would contradict a response.
+    A write is excluded only if it would contradict a response. `lease_changes` selects the grants and revocations that
+    are worth a step although they create no revision. It is None if the history has none.
     """
 
     def __init__(
-        self, record_spans: RecordSpans, execute: Callable[[EtcdStore, Operation], EtcdExecution], has_grants: bool
+        self,
+        record_spans: RecordSpans,
+        execute: Callable[[EtcdStore, Operation], EtcdExecution],
+        lease_changes: Callable[[EtcdStore, Sequence[ClientCall], Sequence[ClientCall]], Iterable[ClientCall]] | None,
     ) -> None:
-        self._has_grants = has_grants  # whether a grant of unknown outcome may revive a lease id
+        self._lease_changes = lease_changes
         self._record_spans = record_spans
         self._execute = execute
         facts = record_spans.facts
@@ -69,11 +73,12 @@ class RevisionHints:
         )
         # A compaction can wait until a response shows it. Only then is it worth a step.
         may_compact = any(call.operation.function in ("compact", "has_revision") for call in pending)
-        if not (is_unclaimed or may_compact or self._has_grants):
+        if not (is_unclaimed or may_compact or self._lease_changes):
             return []
         unused = list(unused)
-        functions = ("compact", "grant") if may_compact else ("grant",)
-        without_revision = [call for call in unused if call.operation.function in functions]
+        without_revision = [call for call in unused if call.operation.function == "compact"] if may_compact else []
+        if self._lease_changes:
+            without_revision += self._lease_changes(state, unused, pending)
         if not is_unclaimed:
             return without_revision
         written = self._record_spans.written_at.get(revision, set())

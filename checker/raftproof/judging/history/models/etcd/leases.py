@@ -1,4 +1,4 @@
-"""The expiry of leases, which no client requests.
+"""The lives of leases, and their expiry, which no client requests.
 
 A history records neither a lease's TTL nor its keep-alives, so a lease may expire at any time. The checker adds an
 operation of unknown outcome for each expiry, and the search decides whether and when it takes effect.
@@ -7,12 +7,13 @@ operation of unknown outcome for each expiry, and the search decides whether and
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from math import inf
 from typing import Any
 
 from raftproof.common.wording import listed_briefly
 from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.judging.history.models.etcd.messages import EXPIRE, EtcdMessages, KeyRange, LeasedPut, Maintenance
-from raftproof.judging.history.models.etcd.store import EtcdStore
+from raftproof.judging.history.models.etcd.store import EtcdExecution, EtcdStore
 from raftproof.judging.history.values import text_of
 
 
@@ -41,8 +42,8 @@ class AssumedExpiry:
 
     Attributes:
         lease: The id of the lease.
-        keys: The keys that the expiry deleted.
-        revision: The revision that it created; None if the history records no revisions.
+        keys: The keys that the expiry deleted. Without any, the expiry shows only in a new grant of the id.
+        revision: The revision that it created; None if it deleted no key, or the history records no revisions.
     """
 
     lease: int
@@ -50,6 +51,8 @@ class AssumedExpiry:
     revision: int | None
 
     def __str__(self) -> str:
+        if not self.keys:
+            return f"lease {self.lease}, which had no keys and was granted again"
         keys = listed_briefly([text_of(key) for key in self.keys])
         return f"lease {self.lease}, which deleted {keys}" + (f" at revision {self.revision}" if self.revision else "")
 
@@ -80,27 +83,31 @@ class Leases:
 
     Attributes:
         keys: The keys that any request attaches to each id.
-        older: The ids of the leases that must have been granted before the history began.
-        regrants: For each id, how many of its grants are not its first use. etcd allows an id to be granted again
-            after its lease has ended.
+        older: The ids of the leases that are assumed to have been granted before the history began.
+        lives: For each id, how many leases may have had it. etcd allows an id to be granted again after its lease has
+            ended.
+        regranted: The ids with more than one life.
     """
 
     def __init__(self, history: ClientHistory, messages: EtcdMessages) -> None:
         self.keys: dict[Any, set[str]] = defaultdict(set)
         self.older: set[Any] = set()
-        self._lives: Counter[Any] = Counter()
-        # In an empty store, an id that the history asks for had no earlier lease. Its expiry could hide a loss.
-        all_calls = (*history.calls, *history.failed) if history.initial is UNKNOWN else ()
-        new = {call.operation.value for call in all_calls if call.operation.function == "grant"}
+        grants = [call for call in history.calls if call.operation.function == "grant"]
+        granted_at: dict[Any, int] = {}  # for each id, the position from which a use needs no older lease
+        if history.initial is UNKNOWN:
+            # In an empty store, an id that the history asks for had no earlier lease. Its expiry could hide a loss.
+            failed = (call for call in history.failed if call.operation.function == "grant")
+            granted_at = {call.operation.value: 0 for call in (*grants, *failed)}
+        for call in grants:
+            if call.completed is not None:
+                granted_at.setdefault(call.operation.value, call.completed)
         for call in history.calls:
-            if call.operation.function == "grant":
-                self._lives[call.operation.value] += 1
-            for used, keys in leases_in(call, messages):
-                self.keys[used].update(keys)
-                if not self._lives[used] and used not in new:
-                    self.older.add(used)
-                    self._lives[used] = 1
-        self.regrants = self._lives - Counter(self._lives.keys())
+            for lease, keys in leases_in(call, messages):
+                self.keys[lease].update(keys)
+                if lease and call.operation.function != "grant" and call.invoked < granted_at.get(lease, inf):
+                    self.older.add(lease)
+        self.lives = Counter([*self.older, *filter(None, (call.operation.value for call in grants))])
+        self.regranted = {lease for lease, lives in self.lives.items() if lives > 1}
 
     def expiries(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> list[ClientCall]:
         """Return one expiry for each lease that may have keys. They are numbered after `calls`."""
@@ -108,7 +115,7 @@ class Leases:
         for call in calls if self.keys else ():
             for put in leased_puts(call, messages):
                 first_puts.setdefault(put.lease, call)
-        lives = [(call, lease) for lease, call in first_puts.items() for _ in range(self._lives[lease])]
+        lives = [(call, lease) for lease, call in first_puts.items() for _ in range(self.lives[lease])]
         return [ExpiryCall.after(call, lease, number) for number, (call, lease) in enumerate(lives, len(calls))]
 
     def with_late_expiries(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> Sequence[ClientCall]:
@@ -128,11 +135,59 @@ class Leases:
         kept = []
         for call in calls:
             lease = call.operation.value
-            if not call.is_assumed or lease in self.regrants:
+            if not call.is_assumed or lease in self.regranted:
                 kept.append(call)
             elif lease not in revoked:
                 kept.append(replace(call, invoked=last_puts.get(lease, call.invoked)))
         return sorted(kept, key=lambda call: call.invoked)
+
+    def with_early_grants(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Return an equivalent history in which the only grant of an id takes effect at once if it has timed out.
+
+        No result can show that such a lease did not exist yet, so the search need not guess when it began.
+        """
+        return [
+            replace(call, completed=call.invoked)
+            if call.completed is None and call.operation.function == "grant" and self.lives[call.operation.value] == 1
+            else call
+            for call in calls
+        ]
+
+
+def awaited_lease_changes(
+    messages: EtcdMessages, store: EtcdStore, unused: Sequence[ClientCall], pending: Sequence[ClientCall]
+) -> Iterator[ClientCall]:
+    """Yield the grants and revocations in `unused` that create no revision, but that another request may need now.
+
+    Only a request for the same lease can notice such a change, so the change can wait for one.
+    """
+    users = (call for call in (*pending, *unused) if call.operation.function != "grant")
+    used = {lease for call in users for lease, _ in leases_in(call, messages)}
+    granted = {call.operation.value for call in pending if call.operation.function == "grant"}
+    for call in unused:
+        function = call.operation.function
+        lease: Any = call.operation.value
+        is_needed = function == "grant" and lease in used
+        if is_needed or (function == "revoke" and lease in granted and not store.has_keys(lease)):
+            yield call
+
+
+def expiries_in(executions: Iterable[tuple[ClientCall, EtcdExecution]]) -> Iterator[AssumedExpiry]:
+    """Yield the expiries that some operations assume, given the operations in order and with their effects."""
+    proven: set[Any] = set()  # the live leases that do not merely rest on a timed-out grant or an assumption
+    for call, execution in executions:
+        function = call.operation.function
+        lease: Any = call.operation.value
+        if call.is_assumed and execution.writes:
+            revision = execution.store.revision
+            yield AssumedExpiry(lease, tuple(execution.writes), revision + 1 if revision else None)
+        if function == "grant" and lease and call.completed is not None:
+            if lease in proven:
+                yield AssumedExpiry(lease, (), None)
+            proven.add(lease)
+        elif function in ("revoke", EXPIRE) and not execution.store.is_live(lease):
+            proven.discard(lease)
+        proven.update(record.lease for record in execution.writes.values() if record)
 
 
 class ExpiryHints:

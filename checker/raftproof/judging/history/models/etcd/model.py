@@ -3,11 +3,13 @@
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import accumulate, islice
 from typing import Any
 
 from msgspec import UNSET
 
+from raftproof.common.wording import counted, listed_briefly
 from raftproof.judging.history.events import (
     UNKNOWN,
     ClientCall,
@@ -17,12 +19,20 @@ from raftproof.judging.history.events import (
     with_unseen_alike,
 )
 from raftproof.judging.history.failure_reasons import Refusal
+from raftproof.judging.history.key_groups import InternalKey
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import LINEARIZABLE, KeyAccess, Model, SearchHints, State, StepCounter
 from raftproof.judging.history.models.etcd.anomalies import first_anomaly
 from raftproof.judging.history.models.etcd.facts import Facts
 from raftproof.judging.history.models.etcd.hints import RevisionHints
-from raftproof.judging.history.models.etcd.leases import AssumedExpiry, ExpiryHints, Leases
+from raftproof.judging.history.models.etcd.lease_anomalies import grants_of_live_leases, uses_of_dead_leases
+from raftproof.judging.history.models.etcd.leases import (
+    AssumedExpiry,
+    ExpiryHints,
+    Leases,
+    awaited_lease_changes,
+    expiries_in,
+)
 from raftproof.judging.history.models.etcd.messages import (
     EXPIRE,
     FIRST_REVISION,
@@ -77,22 +87,23 @@ class Etcd(Model):
         recorded = frozenset(numbers)
         self._numbers = [name for name in NUMBERS if name in recorded]
         self._counts_revisions = bool(recorded - {"version"})
-        self._initial = initial
+        self._is_initial_given = initial is not None
+        self._initial = initial or EtcdStore(FIRST_REVISION if self._counts_revisions else 0)
         self._leases: Leases | None = None  # known only in a fitted model
-        self._may_expire = False
+        self._has_lasting_leases = False
         self.search_cost = 8 if self._counts_revisions else 1
         self.together = "the history records revisions, which all keys share" if self._counts_revisions else ""
 
     def initial(self) -> EtcdStore:
-        return self._initial or EtcdStore(FIRST_REVISION if self._counts_revisions else 0)
+        return self._initial
 
     @property
-    def _regranted(self) -> Collection[int]:
-        return self._leases.regrants if self._leases else ()
+    def _regranted(self) -> Collection[Any]:
+        return self._leases.regranted if self._leases else ()
 
     def is_read(self, operation: Operation, result: Any) -> bool:
         if operation.function == "grant":
-            return operation.value not in self._regranted
+            return not operation.value
         if operation.function != "txn":
             return operation.function in ("get", "list", "range", "has_revision")
         request = self.messages.request(operation)
@@ -100,6 +111,14 @@ class Etcd(Model):
         branches = (request.success, request.failure)
         possible = branches if response is None else [branches[not response.succeeded]]
         return all(isinstance(inner, spec.GetDocument) for branch in possible for inner in branch)
+
+    def can_go_first(self, operation: Operation, result: Any) -> bool:
+        if operation.function == "grant":  # only another grant needs the id to be free
+            return operation.value not in self._regranted
+        return self.is_read(operation, result)
+
+    def may_write(self, operation: Operation) -> bool:
+        return operation.function != "grant" and super().may_write(operation)
 
     def observable(self, state: State) -> Hashable:
         return state
@@ -140,7 +159,7 @@ class Etcd(Model):
         checked, because all keys share one revision counter.
         """
         if self._leases and not self._counts_revisions and operation.function in ("grant", "revoke", EXPIRE):
-            return sorted(self._leases.keys.get(operation.value, ()))
+            return [*sorted(self._leases.keys.get(operation.value, ())), InternalKey(operation.value)]
         request = self.messages.request(operation)
         parts: list[Any] = [*request.success, *request.failure, *request.compare]
         if self._counts_revisions or any(isinstance(part, KeyRange | Maintenance) for part in parts):
@@ -167,24 +186,30 @@ class Etcd(Model):
         if not fitted.together and any(call.operation.function in ("list", "range") for call in history.calls):
             fitted.together = "the history contains range reads, which can involve any key"
         fitted._leases = Leases(history, self.messages)
-        fitted._may_expire = any(fitted._leases.keys.values()) and not history.has_lasting_leases
+        fitted._has_lasting_leases = history.has_lasting_leases
+        for lease in fitted._leases.older:
+            fitted._initial = replace(fitted._initial, granted=fitted._initial.granted.put(lease, True))
         # The converted messages go with the history, so that this model can be used for many.
         fitted.messages, self.messages = self.messages, EtcdMessages()
         return fitted
 
     def assumed_calls(self, history: ClientHistory) -> Sequence[ClientCall]:
         """Return the expiries of leases. If only watches can show an expiry, `WatchEvidence` finds them instead."""
-        return self._leases.expiries(history.calls, self.messages) if self._leases and self._may_expire else ()
+        if self._leases is None or self._has_lasting_leases:
+            return ()
+        return self._leases.expiries(history.calls, self.messages)
 
-    def expiries_in(self, order: Sequence[ClientCall]) -> Iterator[AssumedExpiry]:
-        """Yield the expiries that take effect if the operations run in this order."""
+    def expiries_in(self, order: Sequence[ClientCall]) -> Iterable[AssumedExpiry]:
+        """Return the expiries that take effect if the operations run in this order."""
+        has_expiries = self._regranted or any(call.is_assumed for call in order)
+        return expiries_in(self._executions(order)) if has_expiries else ()
+
+    def _executions(self, order: Sequence[ClientCall]) -> Iterator[tuple[ClientCall, EtcdExecution]]:
         store = self.initial()
-        for call in order if any(call.is_assumed for call in order) else ():
+        for call in order:
             execution = self.execute(store, call.operation)
             store = execution.after(self._counts_revisions)
-            if call.is_assumed and execution.writes:
-                lease: Any = call.operation.value
-                yield AssumedExpiry(lease, tuple(execution.writes), store.revision or None)
+            yield call, execution
 
     def without_assumed_limits(self, state: Any) -> EtcdStore:
         expired = EMPTY
@@ -193,14 +218,26 @@ class Etcd(Model):
         return replace(state, expired=expired)  # type: ignore[no-any-return]
 
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        if self._counts_revisions and consistency == LINEARIZABLE:
-            yield from filter(None, [first_anomaly(self.record_spans(calls))])
+        if consistency != LINEARIZABLE:
+            return
+        found: list[Anomaly] = []
+        if self._leases and self._leases.keys:
+            found += islice(uses_of_dead_leases(calls, self.messages, self._leases.older), 1)
+        if self._counts_revisions:
+            record_spans = self.record_spans(calls)
+            found += filter(None, [first_anomaly(record_spans)])
+            if self._regranted:
+                found += grants_of_live_leases(record_spans, self.messages)
+        yield from sorted(found, key=lambda anomaly: anomaly.last_call.end)
 
     def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
         if all(call.completed is not None for call in calls):
             return None
         if self._counts_revisions:
-            return RevisionHints(self.record_spans(calls), self.execute, has_grants=bool(self._regranted))
+            grants = (call for call in calls if call.operation.function == "grant" and call.operation.value)
+            has_changes = self._regranted or any(call.completed is None for call in grants)
+            lease_changes = partial(awaited_lease_changes, self.messages) if has_changes else None
+            return RevisionHints(self.record_spans(calls), self.execute, lease_changes)
         has_expiries = any(call.is_assumed for call in calls)
         return ExpiryHints(self.messages, self.step, "version" in self._numbers) if has_expiries else None
 
@@ -225,7 +262,8 @@ class Etcd(Model):
         """
         if all(call.completed for call in calls):
             return calls
-        calls = self._leases.with_late_expiries(calls, self.messages) if self._leases else calls
+        if self._leases and self._leases.lives:
+            calls = self._leases.with_early_grants(self._leases.with_late_expiries(calls, self.messages))
         requests = [self.messages.request(call.operation) for call in calls]
         responses = ((self.messages.response(call.operation, call.result), call) for call in calls)
         seen = [
@@ -300,7 +338,7 @@ class Etcd(Model):
         return EtcdStore(0).after(records, store.revision if self._counts_revisions else 0)
 
     def execute(self, store: EtcdStore, operation: Operation) -> EtcdExecution:
-        return EtcdExecution(store, self._numbers, self._regranted).run(self.messages.request(operation))
+        return EtcdExecution(store, self._numbers, self._has_lasting_leases).run(self.messages.request(operation))
 
     def step(self, state: Any, operation: Operation, result: Any) -> EtcdStore | None:
         response = self.messages.response(operation, result)
@@ -325,19 +363,33 @@ class Etcd(Model):
 
     def assumptions(self) -> tuple[str, ...]:
         start = f"the store started empty{', at revision 1' if self._counts_revisions else ''}"
-        leases = ["a lease may expire at any time, which deletes all its keys at once"] if self._may_expire else []
-        if self._may_expire and self._leases and self._leases.older:
-            leases.append("a lease whose grant is not recorded was granted before the history began")
-        return ("the store began as described in the history" if self._initial else start, *leases)
+        assumptions = ["the store began as described in the history" if self._is_initial_given else start]
+        if self._leases and self._leases.lives and not self._has_lasting_leases:
+            assumptions.append("a lease may expire at any time, which deletes all its keys at once")
+        if self._leases and self._leases.older:
+            assumptions.append("a lease whose grant is not recorded was granted before the history began")
+        return tuple(assumptions)
+
+    def caveats(self, history: ClientHistory, consistency: str) -> Iterator[str]:
+        if self._leases and self._leases.older:
+            yield f"{counted(len(self._leases.older), 'lease was', 'leases were')} used without a recorded grant"
 
     def show(self, state: State) -> str:
         assert isinstance(state, EtcdStore)
         records = ", ".join(
-            f"{key} = {record.document}" + "".join(f" {name} {getattr(record, name)}" for name in self._numbers)
+            f"{key} = {record.document}"
+            + "".join(f" {name} {getattr(record, name)}" for name in self._numbers)
+            + (f" lease {record.lease}" if record.lease else "")
             for key, record in islice(state.records.items(), MAX_SHOWN_RECORDS)
         )
         records += ", ..." if len(state.records) > MAX_SHOWN_RECORDS else ""
-        return (f"revision {state.revision}: " if self._counts_revisions else "") + (records or "empty")
+        text = (f"revision {state.revision}: " if self._counts_revisions else "") + (records or "empty")
+        if state.compacted >= 0:
+            text += f" (compacted at {state.compacted})"
+        if self._leases and self._leases.keys:
+            live = [str(lease) for lease, _ in state.granted.items() if state.is_live(lease)]
+            text += f" (possibly live leases: {listed_briefly(live)})" if live else " (no live lease)"
+        return text
 
 
 class EtcdGuide(Model):
@@ -355,6 +407,9 @@ class EtcdGuide(Model):
 
     def is_read(self, operation: Operation, result: Any) -> bool:
         return self._store.is_read(operation, result)
+
+    def can_go_first(self, operation: Operation, result: Any) -> bool:
+        return self._store.can_go_first(operation, result)
 
     def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
         return self._store.hints(calls)

@@ -1,6 +1,6 @@
 """The state of etcd's store, and the effect of a request on it."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice, takewhile
 from typing import Any
@@ -30,24 +30,27 @@ class EtcdStore:
     Attributes:
         revision: The current revision, or 0 if revisions are not counted.
         compacted: The revisions before this one are gone.
-        revoked: The leases that a client has revoked.
-        expired: The leases that have expired.
+        granted: The leases that were granted and that no client has revoked since.
+        expired: The granted leases that have expired.
         records: The record of each key.
         attached: The pairs of a lease and one of its keys, so that the end of a lease need not visit all records.
     """
 
     revision: int
     compacted: int = -1
-    revoked: SortedMap[int, bool] = EMPTY
+    granted: SortedMap[int, bool] = EMPTY
     expired: SortedMap[int, bool] = EMPTY
     records: SortedMap[spec.Key, EtcdRecord] = EMPTY
     attached: SortedMap[tuple[int, spec.Key], bool] = EMPTY
 
     def __hash__(self) -> int:
-        return hash((self.revision, self.compacted, self.records, self.revoked, self.expired))
+        return hash((self.revision, self.compacted, self.records, self.granted, self.expired))
 
-    def has_ended(self, lease: int) -> bool:
-        return bool(self.revoked.get(lease) or self.expired.get(lease))
+    def is_live(self, lease: int) -> bool:
+        return bool(self.granted.get(lease)) and not self.expired.get(lease)
+
+    def has_keys(self, lease: int) -> bool:
+        return next(self.keys_of(lease), None) is not None
 
     def get(self, key: spec.Key) -> EtcdRecord | None:
         return self.records.get(key)
@@ -73,7 +76,7 @@ class EtcdStore:
             if new and new.lease:
                 attached = attached.put((new.lease, key), True)
             records = records.put(key, new)
-        return EtcdStore(revision, self.compacted, self.revoked, self.expired, records, attached)
+        return EtcdStore(revision, self.compacted, self.granted, self.expired, records, attached)
 
 
 @dataclass(slots=True)
@@ -83,17 +86,17 @@ class EtcdExecution:
     Attributes:
         store: The store before `writes` are applied.
         numbers: The names of the counters to maintain, such as "version".
-        regranted: The lease ids that the history grants again. A grant of any other id is its first use.
+        has_lasting_leases: Whether a lease without keys is known not to expire.
         succeeded: Whether all comparisons are true.
         branch: The operations that were executed.
         answers: For each executed operation, whether it succeeded and the key's previous record. A `Maintenance`
             operation has just its result.
-        is_refused: Whether the request has no effect, because its lease has ended.
+        is_refused: Whether the request has no effect, because it grants a live lease or needs one that is not live.
     """
 
     store: EtcdStore
     numbers: Sequence[str]
-    regranted: Collection[int] = ()
+    has_lasting_leases: bool = False
     succeeded: bool = True
     branch: Sequence[EtcdOperation] = ()
     answers: list[Any] = field(default_factory=list)
@@ -104,7 +107,7 @@ class EtcdExecution:
         store = self.store
         self.succeeded = all(compare.is_true(store.get(compare.key)) for compare in request.compare)
         self.branch = request.success if self.succeeded else request.failure
-        self.is_refused = any(isinstance(inner, LeasedPut) and store.has_ended(inner.lease) for inner in self.branch)
+        self.is_refused = any(isinstance(inner, LeasedPut) and not store.is_live(inner.lease) for inner in self.branch)
         for wanted in () if self.is_refused else self.branch:
             if isinstance(wanted, KeyRange):
                 self.answers.append(None)
@@ -142,19 +145,27 @@ class EtcdExecution:
             if not store.compacted < number <= store.revision:
                 return "future" if number > store.revision else "compacted"
             self.store = replace(store, compacted=number)
-        elif function == "grant" and number in self.regranted:
-            revoked, expired = store.revoked.put(number, None), store.expired.put(number, None)
-            self.store = replace(store, revoked=revoked, expired=expired)
-        elif function in ("revoke", EXPIRE) and number:
+        elif function == "grant" and number:  # with the id 0, etcd chooses an id that the history does not record
+            self._grant_lease(number)
+        elif function in ("revoke", EXPIRE):
             self._end_lease(number, is_expiry=function == EXPIRE)
         return None
+
+    def _grant_lease(self, lease: int) -> None:
+        store = self.store
+        if store.is_live(lease):
+            # etcd answers "lease already exists". A lease without keys may have expired, however, because that leaves
+            # no trace. Such an expiry matters only here, so the search need not guess it.
+            self.is_refused = self.has_lasting_leases or store.has_keys(lease)
+        else:
+            self.store = replace(store, granted=store.granted.put(lease, True), expired=store.expired.put(lease, None))
 
     def _end_lease(self, lease: int, is_expiry: bool) -> None:
         store = self.store
         self.writes = dict.fromkeys(store.keys_of(lease))
-        if store.expired.get(lease):  # etcd answers "requested lease not found"
+        if not store.is_live(lease):  # etcd answers "requested lease not found"
             self.is_refused = True
         elif not is_expiry:
-            self.store = replace(store, revoked=store.revoked.put(lease, True))
-        elif self.writes:  # otherwise the expiry explains nothing
+            self.store = replace(store, granted=store.granted.put(lease, None))
+        elif self.writes:  # see `_grant_lease` for a lease without keys
             self.store = replace(store, expired=store.expired.put(lease, True))
