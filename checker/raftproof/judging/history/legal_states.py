@@ -3,16 +3,19 @@
 The search for a linearization skips most of these states, because they cannot change its verdict: for example, those
 after a timed-out write that nobody has read. So the history up to the impossible response is searched once more,
 without such shortcuts, and with a probe in place of the operation. The probe accepts any state, and remembers it.
+
+A model with an unknown start has vague states, such as "any balances". Such a state may allow the operation's result,
+which then contradicts only a concurrent operation. It explains nothing, so the other states are given as examples.
 """
 
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftproof.common.resource_limits import Budget, LimitError
-from raftproof.judging.history.events import UNKNOWN, Operation, cut
+from raftproof.judging.history.events import UNKNOWN, ClientCall, Operation, cut
 from raftproof.judging.history.explanation import HistoryExplanation, LegalStates
 from raftproof.judging.history.linearizability import (
     CONFIGURATIONS_PER_CHECK,
@@ -22,6 +25,7 @@ from raftproof.judging.history.linearizability import (
     TooManyTransitionsError,
 )
 from raftproof.judging.history.models.base import Model, State
+from raftproof.judging.history.models.unknown_start import UnknownStart
 from raftproof.judging.history.single_client import take_turns
 from raftproof.judging.history.values import distinct
 
@@ -39,11 +43,23 @@ PROBE = object()
 """The result that marks the probe."""
 
 
-class ProbedModel(Model):
-    """A model whose state is a pair: the state of `model`, and the text of the state that the probe found, or None."""
+class ProbedState(NamedTuple):
+    """A state before the impossible operation as text, and whether the operation's result is possible in that state."""
 
-    def __init__(self, model: Model) -> None:
+    text: str
+    allows_result: bool
+
+    @staticmethod
+    def of(state: State, impossible: ClientCall, model: Model) -> ProbedState:
+        return ProbedState(model.show(state), model.step(state, impossible.operation, impossible.result) is not None)
+
+
+class ProbedModel(Model):
+    """A model whose state is a pair: the state of `model`, and the `ProbedState` that the probe found, or None."""
+
+    def __init__(self, model: Model, impossible: ClientCall) -> None:
         self._model = model
+        self._impossible = impossible
 
     def initial(self) -> State:
         return (self._model.initial(), None)
@@ -52,7 +68,7 @@ class ProbedModel(Model):
         before, probed = state
         after = self._model.step(before, operation, UNKNOWN if result is PROBE else result)
         if result is PROBE:  # a request that must be refused, such as acquiring a held lock, has no effect
-            return (before if after is None else after, self._model.show(before))
+            return (before if after is None else after, ProbedState.of(before, self._impossible, self._model))
         return None if after is None else (after, probed)
 
     def is_read(self, operation: Operation, result: Any) -> bool:
@@ -67,7 +83,7 @@ class ProbedModel(Model):
 class ProbingSearch(LinearizationSearch):
     """A search that goes on after it has found a linearization."""
 
-    def probed_states(self, max_configurations: int) -> Iterator[str]:
+    def probed_states(self, max_configurations: int) -> Iterator[ProbedState]:
         """Yield the state at the probe in each linearization. Raises LimitError at a limit of time or memory."""
         for found in islice(self._reachable, max_configurations):
             self.configurations += 1
@@ -88,9 +104,11 @@ def find_legal_states(
 ) -> LegalStates | None:
     """Return all states in which the operation could have run, or a few if there are many or the search is too long.
 
-    Return None if no state is found, which can happen only if an earlier event may be impossible too.
+    Return None if no state is found that rules out the operation's result.
     """
     call = impossible.call
+    if isinstance(model, UnknownStart) and model.step(model.initial(), call.operation, call.result) is None:
+        return None  # the transaction contradicts itself, whatever the keys held
     # A serializable read has been moved back only as far as its own result requires.
     earliest = min(other.invoked for other in impossible.part.calls) if call.is_stale else call.invoked
     probe = replace(call, result=PROBE, invoked=earliest)
@@ -99,26 +117,32 @@ def find_legal_states(
         *(other for other in cut(impossible.part.calls, impossible.position) if other.number != call.number),
     ]
     calls.sort(key=lambda other: other.invoked)
-    texts = set(examples_of(impossible, model))
-    if texts and take_turns(calls) and all(other.completed is not None for other in calls):  # there is only one order
-        return LegalStates(in_order(texts), is_complete=True)
-    if len(texts) <= MAX_LISTED_STATES and MIN_STEPS_PER_CALL * len(calls) < max_steps:
-        search = ProbingSearch(calls, ModelSteps(ProbedModel(model), MAX_TRANSITIONS_PER_STEP * max_steps), budget)
+    states = set(examples_of(impossible, model))
+    has_one_order = take_turns(calls) and all(other.completed is not None for other in calls)
+    is_complete = bool(states) and has_one_order
+    if not is_complete and len(states) <= MAX_LISTED_STATES and MIN_STEPS_PER_CALL * len(calls) < max_steps:
+        steps = ModelSteps(ProbedModel(model, call), MAX_TRANSITIONS_PER_STEP * max_steps)
+        search = ProbingSearch(calls, steps, budget)
         with suppress(LimitError, TooManyTransitionsError):
-            for text in search.probed_states(max_steps):
-                texts.add(text)
-                if len(texts) > MAX_LISTED_STATES:
+            for state in search.probed_states(max_steps):
+                states.add(state)
+                if len(states) > MAX_LISTED_STATES:
                     break
-            if 0 < len(texts) <= MAX_LISTED_STATES and search.configurations < max_steps:
-                return LegalStates(in_order(texts), is_complete=True)
-    return LegalStates(in_order(texts)[:MAX_EXAMPLES], is_complete=False) if texts else None
+            is_complete = len(states) <= MAX_LISTED_STATES and search.configurations < max_steps
+    vague = {state.text for state in states if state.allows_result}
+    texts = in_order({state.text for state in states} - vague)
+    if not texts:
+        return None
+    if is_complete and not vague:
+        return LegalStates(texts, is_complete=True)
+    return LegalStates(texts[:MAX_EXAMPLES], is_complete=False)
 
 
-def examples_of(impossible: HistoryExplanation, model: Model) -> Iterator[str]:
+def examples_of(impossible: HistoryExplanation, model: Model) -> Iterator[ProbedState]:
     """Yield the states that the failed search has reached with all earlier operations, if it got that far."""
     found = impossible.found
     if found.blocked and found.blocked.number == impossible.call.number:
-        yield from map(model.show, found.states(model))
+        yield from (ProbedState.of(state, impossible.call, model) for state in found.states(model))
 
 
 def in_order(texts: set[str]) -> tuple[str, ...]:

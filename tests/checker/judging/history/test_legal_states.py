@@ -55,6 +55,32 @@ def test_bounds_on_unknown_balances_are_not_shown_as_balances() -> None:
     assert "must have been any balances of at least {1 5}." in str(judgement)
 
 
+def overlapping_reads(one: Any, other: Any) -> list[ClientEvent]:
+    return [ClientEvent("invoke", 1, "read"), *done("read", result=one), ClientEvent("ok", 1, "read", result=other)]
+
+
+@pytest.mark.parametrize(
+    ("model", "events", "clause"),
+    [
+        ("bank", overlapping_reads({0: 6, 1: 4}, {0: 7, 1: 3}), "could have been {0 6, 1 4}, for example"),
+        ("overdraft-bank", overlapping_reads([6, 4], [7, 3]), "could have been {0 6, 1 4}, for example"),
+        ("register", overlapping_reads(1, 2), "could have been 1, for example"),
+        ("register", [*done("cas", (1, 2), False), *done("read", result=1)], "must have been an unknown value (not 1)"),
+        ("keyvalue", [*done("append", ""), *done("get")], 'must have been an unknown value that ends with ""'),
+        ("multi-register", done("txn", [("r", 0, None)] * 2, [("r", 0, 1), ("r", 0, 2)]), None),
+    ],
+)
+def test_no_vague_state_seems_to_allow_the_result(model: str, events: list[ClientEvent], clause: str | None) -> None:
+    explanation = judge_history(events, model=model, initial=ARBITRARY).explanation
+    assert explanation
+    assert (explanation.legal_states and explanation.legal_states.clause) == (clause and f"the value {clause}")
+
+
+def test_a_compaction_is_part_of_the_state() -> None:
+    events = [*done("put", 1, key="a"), *done("compact", 2), *done("has_revision", 1, result=True)]
+    assert "must have been revision 2: a = 1 (compacted at 2)." in str(judge_history(events, model="etcd"))
+
+
 def test_a_counter_names_its_possible_sums() -> None:
     events = [*done("add", 1), ClientEvent("invoke", 1, "add", value=5), *done("read", result=0)]
     assert "the additions allow only 1 or 6" in str(judge_history(events))
@@ -65,23 +91,23 @@ def test_a_search_that_is_cut_short_gives_examples() -> None:
     assert "could have been 3, for example." in str(judge_history(events, shrink=False))
 
 
-def legal_by_brute_force(judgement: HistoryJudgement) -> set[str]:
-    """Return the state before the impossible operation in every legal order of the history up to its response."""
+def legal_by_brute_force(judgement: HistoryJudgement) -> dict[str, bool]:
+    """Return the state before the impossible operation in every legal order, and whether it allows the result."""
     assert judgement.explanation
     model, impossible = judgement.model, judgement.explanation.call
     calls = list(cut(judgement.explanation.part.calls, judgement.explanation.position))
-    texts = set()
+    texts = {}
     for order in (order for some in workloads.outcomes(calls) for order in orders(some)):
         state = model.initial()
         for call in order:
             if call == impossible:
-                before = model.show(state)
+                before = {model.show(state): model.step(state, call.operation, call.result) is not None}
                 after = model.step(state, call.operation, UNKNOWN)
                 state = state if after is None else after
             elif (state := model.step(state, call.operation, call.result)) is None:
                 break
         else:
-            texts.add(before)
+            texts |= before
     return texts
 
 
@@ -110,9 +136,12 @@ def test_the_legal_values_are_those_of_brute_force(name: str, initial: Any) -> N
     for judgement in generated(name, initial):
         if judgement.explanation:
             found = judgement.explanation.legal_states
-            expected = legal_by_brute_force(judgement)
-            assert found
-            assert set(found.texts) == expected if found.is_complete else set(found.texts) < expected
-            assert found.is_complete == (len(expected) <= 10)
+            states = legal_by_brute_force(judgement)
+            expected = {text for text, allows_result in states.items() if not allows_result}
+            if found is None:
+                assert initial is ARBITRARY or "bank" in name
+                continue
+            assert set(found.texts) == expected if found.is_complete else set(found.texts) <= expected
+            assert found.is_complete == (len(expected) == len(states) <= 10)
             sizes.add(len(expected))
     assert max(sizes) > 1 or name == "mutex"

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
 
+from raftproof.common.wording import listed
 from raftproof.judging.history.events import UNKNOWN, ClientCall, Operation
 from raftproof.judging.history.failure_reasons import Refusal
 from raftproof.judging.history.models.base import Model, State
@@ -32,22 +33,31 @@ class UnseenValue:
     """What is known about the value of a key that no operation has read or overwritten yet.
 
     Attributes:
-        excluded: The values that the key cannot hold, because a compare-and-set that expected them failed.
+        excluded: The values that the key cannot hold, because a compare-and-set that expected them failed. Each is
+            a pair (distinct(value), value).
         suffix: The text that was appended to the initial value, or None if there was no append.
     """
 
-    excluded: frozenset[Hashable] = frozenset()
+    excluded: frozenset[tuple[Hashable, Hashable]] = frozenset()
     suffix: str | None = None
 
     def may_be(self, value: Any) -> bool:
         has_suffix = self.suffix is None or (isinstance(value, str) and value.endswith(self.suffix))
-        return has_suffix and distinct(value) not in self.excluded
+        return has_suffix and (distinct(value), value) not in self.excluded
 
     def after_append(self, text: str) -> UnseenValue:
-        excluded = {value + text for value in self.excluded if isinstance(value, str)}
+        excluded = {value + text for _, value in self.excluded if isinstance(value, str)}
         if self.may_be(None):  # appending to a missing key gives the same result as appending to ""
             excluded.discard(text)
-        return UnseenValue(frozenset(excluded), (self.suffix or "") + text)
+        return UnseenValue(frozenset((value, value) for value in excluded), (self.suffix or "") + text)
+
+    def __str__(self) -> str:
+        others = sorted(text_of(value) for _, value in self.excluded)
+        return (
+            "an unknown value"
+            + (f" (not {listed(others, 'or')})" if others else "")
+            + ("" if self.suffix is None else f" that ends with {text_of(self.suffix)}")
+        )
 
 
 class UnknownStart(SingleValueModel):
@@ -103,19 +113,13 @@ class UnknownSingleValue(UnknownStart):
             case "cas":
                 expected, new = operation.value
                 if result is False:
-                    return (replace(value, excluded=value.excluded | {distinct(expected)}),)
+                    return (replace(value, excluded=value.excluded | {(distinct(expected), expected)}),)
                 # If the outcome is unknown, the search also tries the order in which the operation has no effect.
                 if value.may_be(expected):
                     return (new,)
         if result is UNKNOWN:
             return (value,)
         return (result,) if operation.function == self.reads and value.may_be(result) else None
-
-    def show(self, state: Any) -> str:
-        (value,) = state
-        if not isinstance(value, UnseenValue):
-            return super().show(state)
-        return f"an unknown value that ends with {text_of(value.suffix)}" if value.suffix else "an unknown value"
 
 
 class UnknownRegister(UnknownSingleValue, Register):
