@@ -3,7 +3,7 @@
 These other names are accepted for transactions:
 
 - PL-1, PL-2, PL-2+ and PL-SI mean read-uncommitted, read-committed, consistent-view and snapshot-isolation. The first
-  two may have the prefix "strong-" or "strong-session-".
+  two may have the prefix "strong-", and the first three the prefix "strong-session-".
 - PL-3, conflict-serializable, view-serializable, 1SR, repeatable-read and PL-2.99 are checked as serializable.
 - sequential and session-serializable are checked as strong-session-serializable.
 - PL-SS, strong-serializable and linearizable are checked as strict-serializable.
@@ -24,6 +24,7 @@ SYNONYMS = (
     ("serializable", "conflict-serializable", "view-serializable", "1SR", "PL-3"),
     ("repeatable-read", "PL-2.99"),
     ("snapshot-isolation", "PL-SI"),
+    ("strong-session-consistent-view", "strong-session-PL-2+"),
     ("consistent-view", "PL-2+"),
     ("strong-read-committed", "strong-PL-2"),
     ("strong-session-read-committed", "strong-session-PL-2"),
@@ -36,6 +37,7 @@ SYNONYMS = (
 
 UNSUPPORTED = {
     "consistent-view": ("cursor-stability", "PL-CS", "monotonic-view", "PL-2L"),
+    "strong-session-consistent-view": ("strong-session-monotonic-view",),
     "snapshot-isolation": (
         "forward-consistent-view",
         "PL-FCV",

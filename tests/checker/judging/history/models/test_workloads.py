@@ -119,26 +119,32 @@ def must_follow(level: str, call: ClientCall, other: ClientCall) -> bool:
     return applies and other.completed is not None and other.completed < call.invoked
 
 
+def last_writes(call: Any) -> dict[int, int]:
+    return {key: value for action, key, value in call.operation.value if action != "r"}
+
+
 def written(call: Any) -> set[int]:
-    return {key for action, key, _ in call.operation.value if action != "r"}
+    return set(last_writes(call))
 
 
-def has_consistent_views(left: list[ClientCall], pasts: dict[ClientCall, set[ClientCall]]) -> bool:
+def has_consistent_views(left: list[ClientCall], pasts: dict[ClientCall, set[ClientCall]], level: str = "") -> bool:
     """Try all orders of the commits, and for each transaction all sets of earlier ones that it may see.
 
     It sees all that those have seen, and all earlier writers of the keys that it writes (Adya 1999, section 4.1).
+    With sessions, it also sees the earlier transactions of its process.
     """
     for call in left:
+        if any(must_follow(level, call, other) for other in left):
+            continue
+        needed = {other for other in pasts if written(call) & written(other) or must_follow(level, call, other)}
         for seen in (set(some) for size in range(len(pasts) + 1) for some in combinations(pasts, size)):
-            if not all(
-                pasts[other] <= seen if other in seen else not written(call) & written(other) for other in pasts
-            ):
+            if not (needed <= seen and all(pasts[other] <= seen for other in seen)):
                 continue
             store: dict[int, Any] = {}
             for other in filter(seen.__contains__, pasts):
                 execute("", store, "txn", other.operation.value)
             if agrees("", store, call):
-                if has_consistent_views([other for other in left if other != call], pasts | {call: seen}):
+                if has_consistent_views([other for other in left if other != call], pasts | {call: seen}, level):
                     return True
                 break  # a larger past only restricts the later transactions
     return not left
@@ -166,20 +172,30 @@ def commit_orders(level: str, calls: Sequence[ClientCall]) -> Iterator[Sequence[
     return (order for order in every if not any(must_follow(level, *pair) for pair in combinations(order, 2)))
 
 
+def is_written_in_time(
+    key: int, value: Any, reader: Any, earlier: list[Any], committed: Sequence[Any], dirty: set[Any]
+) -> bool:
+    """Return whether read uncommitted lets a register return a value. The reader's own write must follow it."""
+    others = (call for call in committed if call is not reader and key in written(reader))
+    if any(last_writes(call).get(key, REFUSED) == value for call in others):
+        return value in [store.get(key) for store in earlier]
+    clean = {(key, item) for call in committed for action, key, item in call.operation.value if action != "r"}
+    return value is None or (key, value) in clean | dirty
+
+
 def has_weak_order(level: str, committed: Sequence[Any], others: Sequence[Any]) -> bool:
     """Try all orders of the commits. They are the order of the writes, too."""
     dirty = {(key, value) for call in others for action, key, value in call.operation.value if action != "r"}
 
-    def may_read(key: int, value: Any, own: Any, earlier: list[Any], last: Any) -> bool:
+    def may_read(key: int, value: Any, own: Any, earlier: list[Any], reader: Any, last: Any) -> bool:
         """`earlier` are the stores up to the transaction's turn. `own` is None without a write of the key."""
         if level.endswith("read-committed"):
             return (value or None) in ([own] if own else [store.get(key) for store in earlier])
         if not isinstance(value, tuple):
-            written = {(key, item) for call in committed for action, key, item in call.operation.value if action != "r"}
-            return value == own if own else value is None or (key, value) in written | dirty
-        clean = tuple(item for item in value if (key, item) not in dirty)
+            return value == own if own else is_written_in_time(key, value, reader, earlier, committed, dirty)
+        kept = tuple(item for item in value if (key, item) not in dirty)
         mine = own[len(earlier[-1].get(key, ())) :] if own else ()
-        return value[len(value) - len(mine) :] == mine and clean == last.get(key, ())[: len(clean)]
+        return value[len(value) - len(mine) :] == mine and kept == last.get(key, ())[: len(kept)]
 
     for order in commit_orders(level, committed):
         stores: list[Any] = [{}]
@@ -190,9 +206,8 @@ def has_weak_order(level: str, committed: Sequence[Any], others: Sequence[Any]) 
                 if action != "r":
                     execute("", store, "txn", [(action, key, value)])
                 elif call.result is not UNKNOWN:
-                    reads.append(
-                        (key, value, store[key] if store.get(key) != stores[-1].get(key) else None, list(stores))
-                    )
+                    own = store[key] if store.get(key) != stores[-1].get(key) else None
+                    reads.append((key, value, own, list(stores), call))
             stores.append(store)
         if all(may_read(*read, stores[-1]) for read in reads):
             return True
@@ -218,8 +233,8 @@ def compared(model: str, level: str, seed: int, size: int) -> str:
         is_allowed = any(
             has_weak_order(level, some, [c for c in everything if c not in some]) for some in outcomes(calls)
         )
-    elif level == "consistent-view":
-        is_allowed = any(has_consistent_views(some, {}) for some in outcomes(calls))
+    elif level.endswith("consistent-view"):
+        is_allowed = any(has_consistent_views(some, {}, level) for some in outcomes(calls))
     elif model in TRANSACTIONS:
         is_allowed = any(can_commit(level, some, [], [{}]) for some in outcomes(calls))
     else:
@@ -239,7 +254,7 @@ def test_the_verdict_is_that_of_brute_force(model: str, level: str, seed: int, s
     compared(model, level, seed, size)
 
 
-# Registers show no order of their writes, so only an invented value breaks read uncommitted.
+# This store hardly ever breaks read uncommitted with registers. test_levels.py has histories that do.
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("model", "level"),

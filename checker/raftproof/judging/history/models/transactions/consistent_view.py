@@ -1,9 +1,10 @@
 """The search for cycles with exactly one anti-dependency (G-single), which Adya's consistent view, PL-2+, forbids.
 
 Cycles with more anti-dependencies are allowed, so a topological order cannot show that there is no forbidden one. The
-graph therefore contains only the ww and wr edges. Its topological order suggests an order of each key's writes, and one
-pass over the graph finds the transactions that then miss a write on which they depend. Each such cycle rules out a
-combination of choices, and the backtracking of the base class finds an order that avoids all known combinations.
+graph therefore contains only the ww and wr edges, and each process's order at the level with sessions. Its topological
+order suggests an order of each key's writes, and one pass over the graph finds the transactions that then miss a write
+on which they depend. Each such cycle rules out a combination of choices, and the backtracking of the base class finds
+an order that avoids all known combinations.
 """
 
 from collections import defaultdict
@@ -69,7 +70,7 @@ class ConsistentViewGraph(DependencyGraph):
         """
         edges_from: dict[TimePoint, list[Dependency]] = defaultdict(list)
         for edge in chain(self._edges(), *map(self._order_edges, guesses)):
-            if edge.kind in DATA_KINDS:  # real time only narrows the search, and obliges nobody to see a write
+            if edge.kind in (*DATA_KINDS, "process"):  # real time only narrows the search, and forces no read
                 edges_from[edge.source].append(edge)
         guessed = (edge for order in guesses for edge in self._anti_dependencies(order, order))
         suspects = [edge for edge in chain(certain, guessed) if self._rank[edge.target] < self._rank[edge.source]]

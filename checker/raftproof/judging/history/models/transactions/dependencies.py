@@ -163,23 +163,19 @@ class DependencyGraph:
     def _data_edges(self) -> Iterator[Dependency]:
         """Yield the data dependencies (wr, ww and rw) that follow from the values that transactions read."""
         for key, versions in enumerate(self._keys):
-            for writer, reader in self._read_dependencies(versions):
-                yield Dependency(self._commit[writer], self._start[reader], "wr", key)
+            if self._level.isolation is not Isolation.READ_UNCOMMITTED:
+                for writer, reader in versions.writers_and_readers():
+                    yield Dependency(self._commit[writer], self._start[reader], "wr", key)
             for order in self._known_orders(key):
                 yield from self._order_edges(order, is_known=True)
-
-    def _read_dependencies(self, versions: Versions) -> Iterator[tuple[int, int]]:
-        """Yield each writer of a key with each transaction that must follow it because it read the write."""
-        if self._level.isolation is not Isolation.READ_UNCOMMITTED:
-            for writer, readers in versions.readers.items():
-                yield from ((writer, reader) for reader in readers if writer != INITIAL)
 
     def _known_orders(self, key: int) -> Iterator[WriteOrder]:
         """Yield the orders of a key's writes that the reads reveal."""
         versions = self._keys[key]
         yield from (WriteOrder(key, earlier, later) for earlier, later in pairwise(versions.ordered))
         yield from (WriteOrder(key, versions.ordered[-1], later) for later in self._unordered[key])
-        for writer, reader in self._read_dependencies(versions):
+        # Even a dirty read comes after its write, so the reader's own write comes later still (Elle's :wfr-keys?).
+        for writer, reader in versions.writers_and_readers():
             if reader in versions.writes and reader != writer:
                 yield WriteOrder(key, writer, reader)
 

@@ -33,6 +33,7 @@ ISOLATION_LEVELS = {
     "strong-snapshot-isolation": IsolationLevel(Isolation.SNAPSHOT, "realtime"),
     "strong-session-snapshot-isolation": IsolationLevel(Isolation.SNAPSHOT, "process"),
     "snapshot-isolation": IsolationLevel(Isolation.SNAPSHOT),
+    "strong-session-consistent-view": IsolationLevel(Isolation.CONSISTENT_VIEW, "process"),
     "consistent-view": IsolationLevel(Isolation.CONSISTENT_VIEW),
     "strong-read-committed": IsolationLevel(Isolation.READ_COMMITTED, "realtime"),
     "strong-session-read-committed": IsolationLevel(Isolation.READ_COMMITTED, "process"),

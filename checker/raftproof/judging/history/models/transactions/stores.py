@@ -1,5 +1,6 @@
 """Models of stores whose operations are transactions: lists of reads and writes."""
 
+from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from copy import copy
 from graphlib import CycleError, TopologicalSorter
@@ -7,6 +8,7 @@ from itertools import chain, groupby, pairwise
 from typing import Any, NamedTuple
 
 from raftproof.common.errors import FormatError
+from raftproof.common.wording import counted
 from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import KeyAccess, Model, State, StepCounter, require
@@ -208,6 +210,22 @@ def impossible_reads(reads: Sequence[VersionRead], versions: Versions) -> Iterat
         yield KeyAnomaly("incompatible-order", "the transactions disagree on the order of the elements", shown)
 
 
+def unordered_keys(history: ClientHistory) -> int:
+    """Count the registers whose committed writers do not form one chain, in which each has read the previous one."""
+    last_writes: dict[Hashable, list[tuple[Hashable, Hashable]]] = defaultdict(list)  # the value read, and the written
+    for call in (call for call in history.calls if call.completed is not None):
+        read: dict[Hashable, Hashable] = {}
+        written: dict[Hashable, Hashable] = {}
+        for is_read, register, value in actions(call.operation, call.result):
+            key = distinct((call.operation.key, register))
+            if not (is_read and key in written):
+                (read if is_read else written)[key] = distinct(value)
+        for key, value in written.items():
+            last_writes[key].append((read.get(key, UNKNOWN), value))
+    # In a chain, all values but the last have been read by a writer.
+    return sum(len({new for _, new in pairs} - {old for old, _ in pairs}) > 1 for pairs in last_writes.values())
+
+
 class ReadWriteRegister(MultiRegister):
     """Registers with `txn` [[:w key value] [:r key nil] ...], checked against an isolation level."""
 
@@ -240,6 +258,11 @@ class ReadWriteRegister(MultiRegister):
         keys: dict[Hashable, Versions] = {}
         yield from self._collect_versions(calls, level, keys)
         yield from self._cycles(calls, list(keys.values()), level, count)
+
+    def caveats(self, history: ClientHistory, consistency: str) -> Iterator[str]:
+        # At the stronger levels, the search orders all writes. Here any order fits the reads, so a cycle can hide.
+        if ISOLATION_LEVELS[consistency].isolation <= Isolation.READ_COMMITTED and (keys := unordered_keys(history)):
+            yield f"write cycles (G0) were not checked on {counted(keys, 'key')} whose order of writes no read shows"
 
     def serial_order(self, calls: Sequence[ClientCall], count: StepCounter) -> list[ClientCall] | Anomaly:
         """Return an order of the committed transactions that respects real time, or the anomaly that rules it out."""
@@ -329,10 +352,11 @@ class ReadWriteRegister(MultiRegister):
                 reason = f"{short_text(value)} is read, but no committed transaction writes it"
                 yield KeyAnomaly("G1a", reason, (reader,))
             writer = writers[distinct(elements[-1])] if elements else INITIAL
-            if writer != INITIAL and not may_be_dirty and not same(elements[-1], versions.writes[writer][-1]):
+            if writer == INITIAL or same(elements[-1], versions.writes[writer][-1]):
+                versions.readers[writer].append(reader)
+            elif not may_be_dirty:
                 reason = f"{short_text(elements[-1])} is read, but it is only an intermediate write of its transaction"
                 yield KeyAnomaly("G1b", reason, (writer, reader))
-            versions.readers[writer].append(reader)
 
 
 class ListAppend(ReadWriteRegister):
@@ -343,6 +367,7 @@ class ListAppend(ReadWriteRegister):
     write_noun = "append"
     likely_staleness = ()
     with_initial_value = Model.with_initial_value
+    caveats = Model.caveats  # every read of a list shows the order of its appends
 
     def step(self, state: Any, operation: Operation, result: Any) -> Any:
         for is_read, key, value in actions(operation, result):

@@ -4,7 +4,7 @@ A transaction is identified by its index in the list of calls, and a version by 
 """
 
 from collections import defaultdict
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -36,7 +36,7 @@ class Versions:
         writes: For each writer, its values in order.
         reads: The reads of the key, in the order of their transactions.
         ordered: The start of the version order, as far as the reads reveal it. The order of the rest is unknown.
-        readers: For each version, the transactions that read it.
+        readers: For each version, the transactions that read it. An intermediate write is not a version.
     """
 
     key: Hashable
@@ -59,3 +59,8 @@ class Versions:
     def writers_by_value(self) -> dict[Hashable, int]:
         """Map each value of this key to the transaction that wrote it. Look a value up with `distinct(value)`."""
         return {distinct(value): writer for writer, values in self.writes.items() for value in values}
+
+    def writers_and_readers(self) -> Iterator[tuple[int, int]]:
+        """Yield each transaction that wrote a version with each transaction that read that version."""
+        for writer, readers in self.readers.items():
+            yield from ((writer, reader) for reader in readers if writer != INITIAL)
