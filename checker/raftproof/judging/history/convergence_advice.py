@@ -3,20 +3,27 @@
 from collections.abc import Callable
 from dataclasses import replace
 
+from raftproof.common.resource_limits import LimitError
 from raftproof.judging.history.events import ClientHistory
-from raftproof.judging.history.models.base import FINAL_READS, INVARIANTS
+from raftproof.judging.history.key_groups import parts_of
+from raftproof.judging.history.models.base import FINAL_READS, INVARIANTS, StepCounter
 from raftproof.judging.history.models.workloads import GrowingSet
-from raftproof.judging.history.models.workloads.base import answered, by_key
+from raftproof.judging.history.models.workloads.base import Workload, answered, by_key
 from raftproof.judging.history.result import HistoryData
 
 
-def convergence_advice(rejected: HistoryData, passes: Callable[[ClientHistory, str], bool]) -> str:
-    """Return advice to check only the final reads if they are right, and otherwise "".
+def convergence_advice(rejected: HistoryData, passes: Callable[[ClientHistory, str], bool], count: StepCounter) -> str:
+    """Return advice to check only the final reads if they are right and the others merely lag, and otherwise "".
 
     `passes` says whether a history is accepted at a consistency level.
     """
-    history = rejected.history
-    if FINAL_READS not in rejected.model.consistencies or rejected.consistency == FINAL_READS:
+    history, model = rejected.history, rejected.model
+    if not isinstance(model, Workload) or FINAL_READS not in model.consistencies or rejected.consistency == FINAL_READS:
+        return ""
+    try:
+        if not all(model.explains_reads(part.calls, count) for part in parts_of(model, history.calls)):
+            return ""
+    except LimitError:
         return ""
     condition = "so if the store only promises to converge"
     option = f"use --consistency {FINAL_READS}"
@@ -26,7 +33,7 @@ def convergence_advice(rejected: HistoryData, passes: Callable[[ClientHistory, s
         return ""
     advice = f"the last read is right, {condition}, mark the final reads and {option}"
     # Maelstrom marks no reads of a set, so its users need a level that works without marks.
-    if isinstance(rejected.model, GrowingSet) and passes(history, INVARIANTS):
+    if isinstance(model, GrowingSet) and passes(history, INVARIANTS):
         advice += f", or use --consistency {INVARIANTS}"
     return advice
 

@@ -200,6 +200,7 @@ class ClientHistory:
         independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. If None, the
             parser decides by looking at the values.
         assumptions: What the parser had to guess about the file.
+        is_model_doubtful: Whether the model was guessed without any write that shows the workload.
         caveats: Short notes on what the parser skipped because it cannot affect the verdict, such as log messages.
             These notes appear in the report's first line.
         allowable_conditions: What the parser skipped although it might change the verdict, such as a line that looks
@@ -230,6 +231,7 @@ class ClientHistory:
     header_line: int = 0
     independent: bool | None = None
     assumptions: list[str] = field(default_factory=list)
+    is_model_doubtful: bool = False
     caveats: list[str] = field(default_factory=list)
     allowable_conditions: list[OpenCondition] = field(default_factory=list)
     doubtful_lines: set[int] = field(default_factory=set)

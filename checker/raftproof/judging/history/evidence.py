@@ -11,6 +11,7 @@ from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model
 from raftproof.judging.history.models.etcd.leases import AssumedExpiry
 from raftproof.judging.history.models.registers import SingleValueModel
+from raftproof.judging.history.models.workloads import Bank
 from raftproof.judging.history.result import HistoryData, PartVerdict
 from raftproof.judging.history.values import abridged, distinct, short_text, text_of
 from raftproof.judging.judgement import Details, Violation
@@ -86,7 +87,8 @@ def reached_limits(judged: Sequence[PartVerdict], model: Model) -> tuple[str, ..
         reason += f" at {keys_text(first.part)}"
     if len(inconclusive) > 1:
         reason += f", {len(inconclusive)} of {len(judged)} keys are inconclusive"
-    if INVARIANTS in model.consistencies:
+    # A bank's invariants accept balances that no transfer explains, so they are no substitute for the search.
+    if INVARIANTS in model.consistencies and not isinstance(model, Bank):
         reason += "; the invariants hold (--consistency invariants)"
     return (reason,)
 

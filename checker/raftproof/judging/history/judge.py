@@ -109,7 +109,11 @@ def with_limitations(judgement: HistoryData, history: ClientHistory, allow: Coll
     if judgement.violation:
         # Skipped input may contain the write that explains a read. Unchecked watches cannot excuse a violation, so
         # only the open conditions of the judged history count here. Its certain part has none.
-        if reasons := describe_unallowed(judgement.history.allowable_conditions, allow):
+        reasons = describe_unallowed(judgement.history.allowable_conditions, allow)
+        if history.is_model_doubtful:
+            guess = f"without any write, the model {judgement.model.name} is only a guess: choose one with --model"
+            reasons = (guess, *reasons)
+        if reasons:
             return replace(
                 judgement,
                 checked=0,
@@ -228,7 +232,9 @@ class HistoryJudge:
             reason = model.lacks_evidence(history, judgement.consistency)
             if reason:
                 return replace(judgement, checked=0, open_conditions=(reason,))
-        if judgement.violation and (advice := convergence_advice(judgement, partial(self._passes, blank))):
+        if not judgement.violation:
+            return judgement
+        if advice := convergence_advice(judgement, partial(self._passes, blank), self._step_counter(judgement)):
             violation = replace(judgement.violation, reason=f"{judgement.violation.reason}; {advice}")
             return replace(judgement, violation=violation)
         return judgement
@@ -260,7 +266,7 @@ class HistoryJudge:
             return replace(judgement, allowable_conditions=(*judgement.allowable_conditions, WATCHES_NOT_CHECKED))
         return judgement
 
-    def _check_anomalies(self, judgement: HistoryData, parts: Sequence[HistoryPart]) -> HistoryData:
+    def _step_counter(self, judgement: HistoryData) -> StepCounter:
         steps = 0
 
         def count(more: int) -> None:
@@ -271,6 +277,10 @@ class HistoryJudge:
             if steps % STEPS_PER_CHECK < more:  # the count has just passed a multiple of STEPS_PER_CHECK
                 self.budget.require_within_limits(steps, 0, 0, judgement.checked)
 
+        return count
+
+    def _check_anomalies(self, judgement: HistoryData, parts: Sequence[HistoryPart]) -> HistoryData:
+        count = self._step_counter(judgement)
         try:
             if judgement.consistency == SEQUENTIAL and LINEARIZABLE in judgement.model.consistencies:
                 return self._check_sequential_consistency(judgement, parts, count)

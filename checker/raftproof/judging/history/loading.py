@@ -6,6 +6,7 @@ such a history is invalid, not accepted.
 
 import os
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
@@ -41,9 +42,22 @@ from raftproof.judging.history.formats.json_lines import READS
 from raftproof.judging.history.models.base import Model
 from raftproof.judging.history.models.registers import SingleValueModel
 from raftproof.judging.history.models.unknown_start import ARBITRARY, UnknownStart, with_unknown_start
-from raftproof.judging.history.values import COLLECTIONS, name_of, quoted, same, short_text, text_of, to_hashable
+from raftproof.judging.history.models.workloads.base import answered
+from raftproof.judging.history.values import (
+    COLLECTIONS,
+    distinct,
+    name_of,
+    quoted,
+    same,
+    short_text,
+    text_of,
+    to_hashable,
+)
 
 RECORD_FORMATS = ("json", "jepsen-json")
+
+ONE_WORKLOAD_FORMATS = ("jepsen", "porcupine")
+"""The formats that name a model too, because each was made for a single workload."""
 
 
 class ValueText(str):
@@ -94,7 +108,27 @@ def load(
     line_of_initial = history.header_line if initial is UNKNOWN else 0
     if initial is not UNKNOWN or not loaded.is_supported:
         require_support(loaded.model, history, is_chosen=model is not None)
+    is_guess = model is None and format not in ONE_WORKLOAD_FORMATS and loaded.format is not FORMATS["etcd-robustness"]
+    history.is_model_doubtful = is_guess and is_workload_unknown(history, loaded.model)
     return loaded._replace(model=fitted(loaded.model, history, line_of_initial))
+
+
+def is_workload_unknown(history: ClientHistory, guessed: Model) -> bool:
+    """Return whether a violation under a guessed model may only show that the guess is wrong.
+
+    Only the writes reveal the workload: a read of 0 is wrong for a new register, but right for a new counter. If the
+    initial value is given, the reads of a store without writes can be compared with it under every model.
+    """
+    if not all(guessed.is_read(call.operation, UNKNOWN) for call in (*history.calls, *history.failed)):
+        return False
+    if history.initial is UNKNOWN:
+        return True
+    for name in fitting_models(history):
+        with suppress(ValueError, FormatError):  # the initial value is none of this model
+            other = MODELS[name]("").fitted(history)
+            if all(other.step(other.initial(), call.operation, call.result) is not None for call in history.calls):
+                return True
+    return False
 
 
 def read_file(
@@ -188,7 +222,7 @@ def inferred_model(history: ClientHistory, paired_for: Callable[[str], LoadedHis
     if "rw-register" in names:  # multi-register fits too, but is only needed if values repeat
         name, values = ("rw-register", "unique") if has_unique_writes(history) else ("multi-register", "repeated")
         return name, f"these transactions write {values} values"
-    if names == ["counter", "set"]:
+    if names == ["counter", "set"] and is_counter_as_strict_as_set(history):
         return "counter", "numbers are added and every read returns nil"
     has_failures = history.succeeded.total() < history.attempted.total()
     if len(names) > 1 and has_failures and not any(shows_state(paired_for(name)) for name in names):
@@ -196,10 +230,23 @@ def inferred_model(history: ClientHistory, paired_for: Callable[[str], LoadedHis
     return (names[0], "no other model supports these operations") if len(names) == 1 else None
 
 
+def is_counter_as_strict_as_set(history: ClientHistory) -> bool:
+    """Return whether a counter and a set give the same verdict on a history in which every read returns nil.
+
+    They differ if the additions may sum to 0, because a set must then still contain them.
+    """
+    additions: list[Any] = [call for call in history.calls if call.operation.function == "add"]
+    least = min((call.operation.value for call in additions), default=1)
+    last_reads = {distinct(call.operation.key): call.invoked for call in answered(history.calls, "read")}
+    missed = (call for call in answered(additions, "add") if call.end < last_reads.get(distinct(call.operation.key), 0))
+    amounts = [call.operation.value for call in missed]
+    return not amounts or (least >= 0 and max(amounts) > 0)
+
+
 def shows_state(loaded: LoadedHistory) -> bool:
     """Return whether any response reveals the state under a model. If none does, there is nothing to judge."""
-    answered = (call for call in loaded.history.calls if call.completed is not None)
-    return bool(loaded.history.refused) or any(map(loaded.model.observes, answered))
+    completed = (call for call in loaded.history.calls if call.completed is not None)
+    return bool(loaded.history.refused) or any(map(loaded.model.observes, completed))
 
 
 def has_unique_writes(history: ClientHistory) -> bool:

@@ -38,7 +38,7 @@ def reason(events: list[ClientEvent], **options: Any) -> str:
 def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "history.edn"
     file.write_text(BEGAN_WITH_0, encoding="utf-8")
-    command = ["judge", "history", str(file), "--format", "edn"]
+    command = ["judge", "history", str(file), "--model", "register"]
     assert main(command) == 1
     out = " ".join(capsys.readouterr().out.split())
     assert "; the history would be linearizable with the initial value 0: if that is correct, use --initial 0 " in out

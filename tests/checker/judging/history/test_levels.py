@@ -11,7 +11,7 @@ from raftproof import judge_history
 from raftproof.common.errors import FormatError, UsageError
 from raftproof.judging.history import ClientEvent
 from raftproof.judging.history.models.transactions import ISOLATION_LEVELS
-from tests.checker.judging.history.models.test_workloads import has_consistent_views
+from tests.checker.judging.history.models.test_workloads import has_consistent_views, simulated
 from tests.checker.judging.history.test_evidence import edn_of
 from tests.support.sizes import sized
 
@@ -33,7 +33,13 @@ def read(key: str, *values: int) -> tuple[Any, ...]:
 
 
 REAL_TIME = {"strict-serializable", "strong-snapshot-isolation", "strong-read-committed"}
-SESSIONS = {"strong-session-serializable", "sequential", "strong-session-snapshot-isolation"}
+VIEWS = {"consistent-view", "strong-session-consistent-view"}
+SESSIONS = {
+    "strong-session-serializable",
+    "sequential",
+    "strong-session-snapshot-isolation",
+    "strong-session-consistent-view",
+}
 SERIAL = {"strict-serializable", "strong-session-serializable", "sequential", "serializable", "repeatable-read"}
 SNAPSHOTS = SERIAL | {"strong-snapshot-isolation", "strong-session-snapshot-isolation", "snapshot-isolation"}
 ORDERED_WRITES = REAL_TIME | {"strong-read-uncommitted"}
@@ -56,13 +62,21 @@ ANOMALIES = {
         in_sequence((1, [append("x", 1)]), (2, [read("x")])),
         {"strict-serializable", "strong-snapshot-isolation"},
     ),
+    "a session that misses its own write": (
+        in_sequence((1, [append("x", 1)]), (1, [read("x")])),
+        SESSIONS | {"strict-serializable", "strong-snapshot-isolation"},
+    ),
+    "a session that misses the cause of what it has read": (
+        in_sequence((1, [append("x", 1)]), (1, [append("y", 1)]), (2, [read("y", 1)]), (2, [read("x")])),
+        SESSIONS | {"strict-serializable", "strong-snapshot-isolation"},
+    ),
     "read skew": (
         in_sequence((1, [append("x", 1), append("y", 1)]), (2, [read("x"), read("y", 1)])),
-        SNAPSHOTS | {"consistent-view"},
+        SNAPSHOTS | VIEWS,
     ),
     "a lost update": (
         in_sequence((1, [read("x"), append("x", 1)]), (2, [read("x"), append("x", 2)])),
-        SNAPSHOTS | {"consistent-view"},
+        SNAPSHOTS | VIEWS,
     ),
     "a long fork": (
         in_sequence(
@@ -91,6 +105,7 @@ def test_an_anomaly_is_rejected_by_exactly_the_levels_that_forbid_it(name: str) 
         ("PL-1", "read-uncommitted"),
         ("PL-2", "read-committed"),
         (":PL-2+", "consistent-view"),
+        ("strong-session-PL-2+", "strong-session-consistent-view"),
         ("PL-2.99", "repeatable-read"),
         ("pl-3", "serializable"),
         ("PL-SI", "snapshot-isolation"),
@@ -106,6 +121,50 @@ def test_an_anomaly_is_rejected_by_exactly_the_levels_that_forbid_it(name: str) 
 )
 def test_another_name_of_a_level(name: str, level: str) -> None:
     assert judge_history(ANOMALIES["read skew"][0], consistency=name).consistency == level
+
+
+def overwrite(key: str, old: int | None, new: int) -> list[Any]:
+    return [("r", key, old), ("w", key, new)]
+
+
+@pytest.mark.parametrize(
+    ("transactions", "anomaly"),
+    [
+        ([[("w", "x", 1), *overwrite("y", 2, 1)], [("w", "y", 2), *overwrite("x", 1, 2)]], "G0"),
+        ([overwrite("x", 3, 1), overwrite("x", 1, 2), overwrite("x", 2, 3)], "G0"),
+        # Both keys have the same order of writes.
+        ([[("w", "x", 1), ("w", "y", 1)], [*overwrite("y", 1, 2), *overwrite("x", 1, 2)]], None),
+        # A dirty read alone orders no writes.
+        ([[("w", "x", 1), ("r", "y", 2)], [("w", "y", 2), *overwrite("x", 1, 2)]], None),
+        # The last write of x by the first transaction may have come after the second transaction's.
+        ([[("w", "x", 1), *overwrite("y", 2, 1), ("w", "x", 3)], [("w", "y", 2), *overwrite("x", 1, 2)]], None),
+    ],
+)
+def test_a_register_is_written_after_the_value_that_was_read(transactions: list[Any], anomaly: str | None) -> None:
+    judgement = judge_history(in_sequence(*enumerate(transactions)), consistency="read-uncommitted")
+    assert judgement.verdict == ("reject" if anomaly else "accept")
+    assert (judgement.anomaly and judgement.anomaly.name) == anomaly
+
+
+def test_a_session_cannot_overwrite_its_own_later_write() -> None:
+    events = in_sequence((1, overwrite("x", 2, 1)), (1, [("w", "x", 2)]))
+    assert judge_history(events, consistency="read-uncommitted").is_accepted
+    assert "anomaly G0-process" in judge_history(events, consistency="strong-session-read-uncommitted").headline
+
+
+@pytest.mark.parametrize(
+    ("second", "level", "is_unchecked"),
+    [
+        ([("w", "x", 2)], "read-uncommitted", True),
+        (overwrite("x", None, 2), "read-committed", True),
+        (overwrite("x", 1, 2), "read-uncommitted", False),
+        ([("w", "x", 2)], "consistent-view", False),
+    ],
+)
+def test_the_verdict_says_where_a_write_cycle_could_hide(second: list[Any], level: str, is_unchecked: bool) -> None:
+    judgement = judge_history(in_sequence((1, [("w", "x", 1)]), (2, second), (3, [("r", "x", 2)])), consistency=level)
+    assert judgement.is_accepted
+    assert ("write cycles (G0) were not checked on 1 key" in judgement.headline) == is_unchecked
 
 
 def test_transactions_with_repeated_values_can_be_strictly_serializable() -> None:
@@ -193,23 +252,27 @@ def judge_text(operations: str, tmp_path: Path, **options: Any) -> Any:
     return judge_history(file, **options)
 
 
-@pytest.mark.parametrize("consistency", [None, "sequential"])
 @pytest.mark.parametrize(
     ("operations", "advice"),
     [
-        ("ok add 3; ok read 1; ok read 3 :final? true", "to converge, use --consistency final-reads"),
-        ("ok add 3; ok read 1; ok read 3", "mark the final reads and use --consistency final-reads"),
-        ("ok add 3; ok read 1; ok read 2 :final? true; ok read 3", None),
-        ("ok add 3; ok read 3; ok read 1", None),
+        ("ok add 3; ok read 0; ok read 3 :final? true", "to converge, use --consistency final-reads"),
+        ("ok add 3; ok add -1; ok read -1; ok read 2", "mark the final reads and use --consistency final-reads"),
+        ("ok add 3; ok read 0; ok read 2 :final? true; ok read 3", None),
+        ("ok add 3; ok read 3; ok read 0", None),
+        # No delay explains a value that the writes so far cannot produce.
+        ("ok add 2; ok add 3; ok read 90; ok read 5 :final? true", None),
+        ("ok add 2; ok add 3; ok read 4; ok read 5", None),
+        ("ok add 2; ok read 3; ok add 3; ok read 5", None),
+        ("ok add 2; fail add 3; ok read 3; ok read 2", None),
+        ("ok add 1; ok read [1 1]; ok read [1]", None),
+        ("ok add 1; ok read [2]; ok add 2; ok read [1 2] :final? true", None),
         ("ok add 1; ok add 2; ok read [1]; ok read [2]; ok read [1 2] :final? true", "use --consistency final-reads"),
         ("ok add 1; ok add 2; ok read [1]; ok read [2]; ok read [1 2]", "reads, or use --consistency invariants"),
         ("ok add 1; ok add 2; ok read [1]; ok read [2]", None),
     ],
 )
-def test_only_a_store_that_converges_gets_a_hint(
-    operations: str, advice: str | None, consistency: str | None, tmp_path: Path
-) -> None:
-    judgement = judge_text(operations, tmp_path, consistency=consistency)
+def test_only_a_store_that_converges_gets_a_hint(operations: str, advice: str | None, tmp_path: Path) -> None:
+    judgement = judge_text(operations, tmp_path)
     assert judgement.verdict == "reject"
     if advice:
         assert judgement.violation.reason.endswith(advice)
@@ -217,7 +280,71 @@ def test_only_a_store_that_converges_gets_a_hint(
         assert "--consistency" not in str(judgement)
 
 
+def test_replicas_that_diverge_get_a_hint_at_the_sequential_level(tmp_path: Path) -> None:
+    judgement = judge_text("ok add 1; ok add 2; ok read 1; ok read 2; ok read 3", tmp_path, consistency="sequential")
+    assert judgement.violation.reason.endswith("use --consistency final-reads")
+
+
+def test_a_set_that_lacks_an_initial_element_gets_no_hint(tmp_path: Path) -> None:
+    for early, has_hint in (("[0]", True), ("[1]", False)):
+        judgement = judge_text(f"ok add 1; ok read {early}; ok read [0 1]", tmp_path, initial=[0])
+        assert ("--consistency" in judgement.violation.reason) == has_hint
+
+
 TRANSFER = "transfer {:from 0 :to 1 :amount 5}"
+
+
+@pytest.mark.parametrize(
+    ("operations", "has_hint"),
+    [
+        (f"ok {TRANSFER}; ok read {{0 -5 1 15}}", True),
+        (f"ok {TRANSFER}; ok read {{0 -6 1 16}}", False),
+        (f"ok {TRANSFER}; ok read {{0 15 1 -5}}", False),
+        (f"ok read {{0 -5 1 15}}; ok {TRANSFER}", False),
+        (f"ok {TRANSFER}; ok read {{0 -5 1 15}}; ok read {{0 -90 1 100}}", False),
+    ],
+)
+def test_only_debts_that_transfers_explain_suggest_overdrafts(operations: str, has_hint: bool, tmp_path: Path) -> None:
+    judgement = judge_text(operations, tmp_path, model="bank")
+    assert judgement.anomaly.name == "negative-value"
+    assert ("overdraft-bank" in str(judgement)) == has_hint
+
+
+@pytest.mark.parametrize(("model", "has_hint"), [("bank", False), ("counter", True)])
+def test_a_limit_suggests_no_level_that_accepts_any_balances(model: str, has_hint: bool) -> None:
+    judgement = judge_history(simulated(model, Random(1), 40, faults=0), model=model, max_configurations=5)
+    assert judgement.verdict == "inconclusive"
+    assert ("--consistency invariants" in judgement.inconclusive_reason) == has_hint
+
+
+@pytest.mark.parametrize(
+    ("read", "model"), [("read 0", "register"), ("read #{1}", "set"), ("txn [[:r :x []]]", "rw-register")]
+)
+def test_reads_alone_are_not_rejected_under_a_guessed_model(read: str, model: str, tmp_path: Path) -> None:
+    guessed = judge_text(f"ok {read}; ok {read}", tmp_path)
+    assert guessed.verdict == "inconclusive"
+    assert guessed.inconclusive_reason.endswith(f"the model {model} is only a guess: choose one with --model")
+    assert judge_text(f"ok {read}", tmp_path, model=model).verdict == "reject"
+
+
+@pytest.mark.parametrize(("read", "verdict"), [("1", "reject"), ("nil", "inconclusive"), ("0", "accept")])
+def test_a_read_that_differs_from_the_given_start_under_every_model_is_rejected(
+    read: str, verdict: str, tmp_path: Path
+) -> None:
+    assert judge_text(f"ok read {read}", tmp_path, initial=0).verdict == verdict  # a counter may return nil for 0
+
+
+@pytest.mark.parametrize(
+    ("operations", "verdict"),
+    [
+        ("ok read nil", "accept"),
+        ("ok read 0; ok write 1", "reject"),
+        ("ok read 0; fail write 1", "reject"),
+        ("ok read 0; ok add 1", "accept"),
+    ],
+)
+def test_any_write_shows_the_model(operations: str, verdict: str, tmp_path: Path) -> None:
+    assert judge_text(operations, tmp_path).verdict == verdict
 
 
 @pytest.mark.parametrize(
@@ -232,3 +359,11 @@ def test_a_history_without_evidence_needs_no_choice_of_model(operations: str, tm
 def test_a_history_with_evidence_needs_a_choice_of_model(evidence: str, tmp_path: Path) -> None:
     with pytest.raises(FormatError, match="ambiguous: choose --model bank or overdraft-bank"):
         judge_text(f"ok {TRANSFER}; {evidence}", tmp_path)
+
+
+@pytest.mark.parametrize("additions", ["ok add 0", "ok add 1; ok add -1"])
+def test_no_counter_is_guessed_if_a_set_would_have_lost_its_elements(additions: str, tmp_path: Path) -> None:
+    with pytest.raises(FormatError, match="ambiguous: choose --model counter or set"):
+        judge_text(f"{additions}; ok read nil", tmp_path)
+    assert judge_text(f"ok read nil; {additions}", tmp_path).verdict == "accept"
+    assert judge_text("ok add 0; ok add 1; ok read nil", tmp_path).verdict == "reject"

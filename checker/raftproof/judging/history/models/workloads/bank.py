@@ -8,14 +8,11 @@ from collections import Counter as Multiset
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from raftproof.judging.history.events import UNKNOWN, ClientHistory, Operation
+from raftproof.judging.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.judging.history.failure_reasons import Refusal
 from raftproof.judging.history.models.anomaly import Anomaly
 from raftproof.judging.history.models.base import INVARIANTS, Model, State, StepCounter, require
-from raftproof.judging.history.models.workloads.base import (
-    Workload,
-    answered,
-)
+from raftproof.judging.history.models.workloads.base import Workload, answered, in_order_of_events
 from raftproof.judging.history.values import MappingItems, name_of
 
 
@@ -131,12 +128,26 @@ class Bank(Workload):
             if sum(amounts) != total:
                 yield Anomaly("wrong-total", f"the total is {sum(amounts)} instead of {total}", causes)
             if min(amounts, default=0) < 0 and not self.allows_overdraft:
-                yield Anomaly("negative-value", "a balance is negative; the model overdraft-bank allows that", (read,))
+                advice = "; the model overdraft-bank allows that" if self._explains_debts(calls) else ""
+                yield Anomaly("negative-value", f"a balance is negative{advice}", (read,))
             for account, _ in sorted(nonzero(balances(read.result))):
                 if account not in first and account not in named:
                     yield Anomaly("unexpected-key", f"no transfer explains the account {account}", causes)
             if largest and total < moved_amount(largest.operation) and not self.allows_overdraft:
                 yield Anomaly("wrong-total", f"the total {total} is less than a successful transfer", (largest, read))
+
+    def _explains_debts(self, calls: Sequence[ClientCall]) -> bool:
+        """Return whether the transfers that had begun can have overdrawn the accounts as far as the reads show."""
+        lowest = Multiset(balances(self.first or ()))
+        for position, call in in_order_of_events(calls):
+            if call.operation.function == "transfer":
+                if position == call.invoked and call.result is not Refusal.INSUFFICIENT_FUNDS:
+                    lowest[transfer_of(call.operation).payer] -= moved_amount(call.operation)
+            elif position == call.completed:
+                for account, amount in balances(call.result).items():
+                    if type(amount) is not int or amount < min(0, lowest[account]):
+                        return False
+        return True
 
     def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
         has_transfers = any(call.operation.function == "transfer" for call in history.calls)

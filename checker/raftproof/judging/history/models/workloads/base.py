@@ -5,7 +5,7 @@ from typing import Any, ClassVar
 
 from raftproof.common.wording import counted
 from raftproof.judging.history.events import ClientCall, ClientHistory, Operation
-from raftproof.judging.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model
+from raftproof.judging.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model, StepCounter
 from raftproof.judging.history.values import distinct, short_text
 
 
@@ -31,6 +31,14 @@ class Workload(Model):
     def with_initial_value(self, value: Any) -> Model:
         self.check(Operation("read"), value)
         return type(self)(value)
+
+    def explains_reads(self, calls: Sequence[ClientCall], count: StepCounter) -> bool:
+        """Return whether some of the writes that began before each read's response produce exactly its result.
+
+        A replica that only lags cannot return anything else. `calls` are the operations of one key. Only a model with
+        the level "final-reads" needs this method.
+        """
+        raise NotImplementedError
 
     def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
         if consistency == FINAL_READS and not all(any(call.is_final for call in calls) for calls in by_key(history)):

@@ -99,6 +99,15 @@ class Counter(Workload):
                 optional = with_optional(unknown_sums, read.concurrent, count)
                 yield from wrong_sum(call, self._number(call.result), shifted(optional, read.completed_sum))
 
+    def explains_reads(self, calls: Sequence[ClientCall], count: StepCounter) -> bool:
+        sums = [(self.first, self.first)]
+        for position, call in in_order_of_events(calls):
+            if call.operation.function == "add":
+                sums = with_optional(sums, [call.operation.value], count) if position == call.invoked else sums
+            elif position == call.completed and any(wrong_sum(call, self._number(call.result), sums)):
+                return False
+        return True
+
     def _wrong_final_reads(self, calls: Sequence[Any], count: StepCounter) -> Iterator[Anomaly]:
         """Yield an anomaly for each final read whose total is impossible.
 

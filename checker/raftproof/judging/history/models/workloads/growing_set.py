@@ -67,10 +67,7 @@ class GrowingSet(Workload):
         element that was added or read before it began.
         """
         reads = answered(calls, "read")
-        adds: dict[Hashable, list[ClientCall]] = {}
-        for call in calls:
-            if call.operation.function == "add":
-                adds.setdefault(distinct(call.operation.value), []).append(call)
+        adds = additions_in(calls)
         if consistency == FINAL_READS:
             for read in (read for read in reads if read.is_final):
                 yield from chain(self._disorder([read], adds), read_then_lost(reads, read))
@@ -82,6 +79,14 @@ class GrowingSet(Workload):
                 yield from invented(read, set(map(distinct, self.first)), adds)
             reads = [last_read]
         yield from self._disorder(sorted(reads, key=lambda read: len(elements_in(read))), adds)
+
+    def explains_reads(self, calls: Sequence[ClientCall], count: StepCounter) -> bool:
+        first = set(map(distinct, self.first))
+        adds = additions_in(calls)
+        return all(
+            first <= set(map(distinct, elements_in(read))) and not any(invented(read, first, adds))
+            for read in answered(calls, "read")
+        )
 
     def _disorder(self, reads: Sequence[Any], adds: Additions) -> Iterator[Anomaly]:
         """Yield the anomalies in `reads`, which must be sorted by size.
@@ -113,6 +118,14 @@ class GrowingSet(Workload):
             latest = invoked_last(latest, equal_reads)
         never_read = [element for element in adds if element not in known]
         yield from missed(latest, [add for element in never_read for add in adds[element]], "lost", previous_read)
+
+
+def additions_in(calls: Sequence[ClientCall]) -> Additions:
+    adds: dict[Hashable, list[ClientCall]] = {}
+    for call in calls:
+        if call.operation.function == "add":
+            adds.setdefault(distinct(call.operation.value), []).append(call)
+    return adds
 
 
 def elements_in(read: Any) -> Collection[Hashable]:
