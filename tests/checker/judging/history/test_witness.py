@@ -11,13 +11,13 @@ import pytest
 from raftproof import judge_history
 from raftproof.cli import main
 from raftproof.cli.exit_codes import INTERNAL_ERROR
-from raftproof.judging.history import linearizability
+from raftproof.judging.history import Operation, linearizability
 from raftproof.judging.history.linearizability import IMPOSSIBLE, Effect, LinearizationSearch
 from raftproof.judging.history.single_client import Replay
 from raftproof.judging.history.unique_values import UniqueValues
 from raftproof.judging.history.witness import is_linearization
 from tests.checker.judging.history.brute import is_linearizable
-from tests.checker.judging.history.simulated import WORLDS, faulty
+from tests.checker.judging.history.simulated import WORLDS, World, faulty, simulated
 from tests.conftest import ROOT
 from tests.support.sizes import sized
 
@@ -78,13 +78,41 @@ def test_a_search_that_accepts_too_much_is_an_internal_error(plant: Plant, monke
     assert main(["judge", "history", str(STALE_READ)]) == INTERNAL_ERROR
 
 
+def with_unique_values(world: World, read: str, write: str) -> World:
+    """Return a world with only reads and writes of new values, to which the shortcut for registers applies."""
+
+    def ask(random: Random) -> Operation:
+        return random.choice([Operation(read, "a"), Operation(write, "a", str(random.random()))])
+
+    return replace(world, ask=ask)
+
+
+def answer_without_revision(state: Any, operation: Operation) -> Any:
+    """Answer as etcd. With the revision of each response, most violations would be found before the search."""
+    return WORLDS["etcd"].answer(state, operation).result
+
+
+SEARCHED = {**WORLDS, "etcd": replace(WORLDS["etcd"], answer=answer_without_revision)}
+
+PLANTED = [
+    *(
+        pytest.param(world, plant, id=f"{name}-{plant.__name__}")
+        for name, world in SEARCHED.items()
+        for plant in (accept_when_stuck, ignore_results, ignore_real_time)
+    ),
+    *(
+        pytest.param(with_unique_values(WORLDS[name], *functions), trust_a_wrong_shortcut, id=f"{name}-shortcut")
+        for name, functions in (("register", ("read", "write")), ("keyvalue", ("get", "put")))
+    ),
+]
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("plant", SEARCH_BUGS)
-@pytest.mark.parametrize("name", sorted(WORLDS))
-def test_no_planted_bug_turns_a_rejection_into_an_acceptance(name: str, plant: Plant) -> None:
-    world = WORLDS[name]
-    for seed in range(sized(10, 200)):
-        events = faulty(world, Random(seed), 8, 3)
+@pytest.mark.parametrize(("world", "plant"), PLANTED)
+def test_no_planted_bug_turns_a_rejection_into_an_acceptance(world: World, plant: Plant) -> None:
+    refusals = []
+    for seed in range(sized(80, 400)):
+        events = simulated(world, Random(seed), 8, 3, broken=0.3)
         if judge_history(events, model=world.model, shrink=False).verdict != "reject":
             continue
         with pytest.MonkeyPatch.context() as patch:
@@ -92,7 +120,9 @@ def test_no_planted_bug_turns_a_rejection_into_an_acceptance(name: str, plant: P
             try:
                 assert judge_history(events, model=world.model, shrink=False).verdict != "accept"
             except RuntimeError as error:
-                assert "not a linearization" in str(error)  # noqa: PT017 - a rejection is right too
+                refusals.append(str(error))
+    assert refusals, "the planted bug never reached the witness"
+    assert all("not a linearization" in refusal for refusal in refusals)
 
 
 @pytest.mark.parametrize("seed", range(10))

@@ -3,12 +3,13 @@
 After a change of the specification, `pytest --rewrite` on this file renews the certificate.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from raftproof.proving.safety.counterexamples import FiniteSearch, UniverseSize
 from raftproof.proving.safety.obligations import Obligation, obligations
 from raftproof.proving.safety.portfolio import (
     MEDIUM_RLIMIT,
@@ -19,10 +20,11 @@ from raftproof.proving.safety.portfolio import (
     load_certificate,
 )
 from raftspec.logic import Specification
+from raftspec.logic.evaluator import FormulaEvaluator, Universe, Value
 from raftspec.logic.well_formed import faults
 from raftspec.proof import RAFT
 from tests.checker.proving.safety.controls.changing import without_guard
-from tests.checker.proving.safety.controls.queue import QUEUE
+from tests.checker.proving.safety.controls.queue import QUEUE, WRITE
 from tests.support.sizes import sized
 
 pytestmark = pytest.mark.slow
@@ -70,23 +72,25 @@ def counting_its_memory() -> Specification:
     return QUEUE.with_action(replace(own, guards=RAFT.action(own.name).guards))
 
 
+class QueueUniverseSize(UniverseSize):
+    """The size of a universe that also numbers the writes of a queue."""
+
+    def universe(self, entries: Sequence[Value] = (), when_appended: bool = False) -> Universe:
+        plain = super().universe(entries, when_appended)
+        return Universe({**plain.domains, WRITE: range(self.numbers + 3)}, plain.constants)
+
+
 @pytest.mark.parametrize(
-    ("broken", "key"),
+    ("broken", "action", "size"),
     sized(
-        [(counting_its_memory(), "preserved/AdvanceCommitIndex/Committers Acknowledged")],
+        [(counting_its_memory(), "AdvanceCommitIndex", QueueUniverseSize(1, 2))],
         plus=[
-            (
-                QUEUE.with_action(without_guard(QUEUE.action("Acknowledge"), "it is durable")),
-                "preserved/Acknowledge/Servers Keep Acknowledged Entries",
-            ),
-            (
-                QUEUE.with_action(without_guard(QUEUE.action("Written"), "the log still has its last entry")),
-                "lemma/Written/the same entry",
-            ),
-            (
-                QUEUE.with_action(without_guard(QUEUE.action("Written"), "it was started in the server's term")),
-                "lemma/Written/later writes have them",
-            ),
+            (QUEUE.with_action(without_guard(QUEUE.action(action), guard)), action, size)
+            for action, guard, size in [
+                ("Acknowledge", "it is durable", QueueUniverseSize(1, 2)),
+                ("Written", "the log still has its last entry", QueueUniverseSize(2, 3)),
+                ("Written", "it was started in the server's term", QueueUniverseSize(1, 2)),
+            ]
         ],
     ),
     ids=sized(
@@ -94,8 +98,12 @@ def counting_its_memory() -> Specification:
         plus=["acknowledge-before-the-write", "trust-old-completions", "trust-returned-entries"],
     ),
 )
-def test_the_proof_fails_without_a_guard(broken: Specification, key: str) -> None:
-    portfolio = Portfolio(broken)
-    [obligation] = [each for each in obligations(broken) if each.key == key]
-    assert portfolio.replay(obligation, {**load_certificate(), **load_certificate(CERTIFICATE)}[key]) is None
-    assert portfolio.search(obligation, SHORT_RLIMIT) is None
+def test_the_proof_fails_without_a_guard(broken: Specification, action: str, size: UniverseSize) -> None:
+    """A solver that only gives up shows nothing, so this asks for a step that breaks an invariant."""
+    every = obligations(replace(broken, lemmas={}))
+    preserved = [obligation for obligation in every if (obligation.kind, obligation.part_of) == ("preserved", action)]
+    found = FiniteSearch(broken, size).counterexample(preserved)
+    assert found is not None
+    assert found.broken
+    evaluator = FormulaEvaluator(QUEUE, found.universe)
+    assert evaluator.false_guard(QUEUE.action(action), found.before, found.arguments) is not None
