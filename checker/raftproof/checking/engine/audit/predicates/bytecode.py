@@ -58,9 +58,8 @@ MAX_CALL_DEPTH = 20
 ONLY_POPS = re.compile(
     "POP_|DELETE_|JUMP|END_FOR|NOP|NOT_TAKEN|RESUME|EXTENDED_ARG|MAKE_CELL|COPY_FREE_VARS|TO_BOOL|RERAISE|RAISE_VARARGS"
 )
-ONLY_PUSHES = re.compile("GET_LEN|MATCH_|LOAD_ASSERTION_ERROR|LOAD_CLOSURE")
-ENDS_A_PATH = re.compile("RETURN_VALUE|RETURN_CONST|RERAISE|RAISE_VARARGS|JUMP_FORWARD|JUMP_BACKWARD")
-JUMPS = frozenset((*dis.hasjrel, *dis.hasjabs))
+ONLY_PUSHES = re.compile("GET_LEN|MATCH_")
+ENDS_A_PATH = re.compile("RETURN_VALUE|RERAISE|RAISE_VARARGS|JUMP_FORWARD|JUMP_BACKWARD")
 
 
 class Listing(NamedTuple):
@@ -199,7 +198,6 @@ class Frame:
         """For each place, the offset of the last reachable instruction that loads it."""
         self._last_variable = ""
         self._result: Value = ()
-        self._keywords: tuple[str, ...] = ()
         self._stack: list[Value] = []
         self._variables: dict[str, Value] = {}
 
@@ -248,7 +246,7 @@ class Frame:
                 if handler.start <= instruction.offset < handler.end:
                     stack = resized(self._stack[: handler.depth], handler.depth + 1 + handler.lasti)
                     self._flow(self._listing.positions[handler.target], stack)
-            if instruction.opcode in JUMPS:
+            if instruction.opcode in dis.hasjump:
                 continues = self._jump(instruction)
             else:
                 continues = True
@@ -356,8 +354,6 @@ class Frame:
         self._stack.append(attribute(self._pop(1)[0], instruction.argval))
         self._stack += [NULL] * effect_of(instruction)
 
-    _load_method = _load_attr
-
     def _import_name(self, instruction: dis.Instruction) -> None:
         level, names = map(only_constant, self._pop(2))
         module = sys.modules.get(instruction.argval if names else instruction.argval.partition(".")[0])
@@ -379,9 +375,6 @@ class Frame:
 
     def _return_value(self, _: dis.Instruction) -> None:
         self._result = join(self._result, *self._pop(1))
-
-    def _return_const(self, instruction: dis.Instruction) -> None:
-        self._result = join(self._result, constant(instruction.argval))
 
     def _return_generator(self, _: dis.Instruction) -> None:
         self._stack.append(UNKNOWN)
@@ -433,29 +426,21 @@ class Frame:
 
     # Calls
 
-    def _make_function(self, instruction: dis.Instruction) -> None:
-        code = only_constant(self._operands(instruction)[-1])
+    def _make_function(self, _: dis.Instruction) -> None:
+        code = only_constant(*self._pop(1))
         cells = tuple(self._cells[name] for name in code.co_freevars)
         self._stack.append((Closure(code, cells, self.closure.variables),))
 
     def _set_function_attribute(self, _: dis.Instruction) -> None:
         self._stack.append(self._pop(2)[-1])
 
-    def _precall(self, _: dis.Instruction) -> None:
-        """Do nothing. `dis` attributes a part of the following call's effect to this instruction."""
-
-    def _kw_names(self, instruction: dis.Instruction) -> None:
-        self._keywords = self.closure.code.co_consts[instruction.arg or 0]
-
     def _call_kw(self, instruction: dis.Instruction) -> None:
-        self._keywords = only_constant(*self._pop(1))
-        self._call(instruction)
+        self._call(instruction, only_constant(*self._pop(1)))
 
-    def _call(self, instruction: dis.Instruction) -> None:
+    def _call(self, instruction: dis.Instruction, names: Sequence[str] = ()) -> None:
         callee, *arguments = (value for value in self._pop(instruction.argval + 2) if value != NULL)
-        count = len(arguments) - len(self._keywords)
-        keywords = dict(zip(self._keywords, arguments[count:], strict=True))
-        self._keywords = ()
+        count = len(arguments) - len(names)
+        keywords = dict(zip(names, arguments[count:], strict=True))
         self._stack.append(self._at(instruction).call(callee, arguments[:count], keywords))
 
     def _call_function_ex(self, instruction: dis.Instruction) -> None:
@@ -477,11 +462,8 @@ class Frame:
         self._operands(instruction)
         self._stack.append(record(str, ()))
 
-    def _format_value(self, instruction: dis.Instruction) -> None:
-        operands = self._operands(instruction)
-        self._stack.append(record(str, ()) if instruction.arg else self._at(instruction).text_of(*operands))
-
-    _format_simple = _format_value
+    def _format_simple(self, instruction: dis.Instruction) -> None:
+        self._stack.append(self._at(instruction).text_of(*self._pop(1)))
 
     def _build_slice(self, instruction: dis.Instruction) -> None:
         self._operands(instruction)
@@ -495,12 +477,7 @@ class Frame:
 
     def _build_map(self, instruction: dis.Instruction) -> None:
         operands = self._operands(instruction)
-        has_key_tuple = instruction.opname == "BUILD_CONST_KEY_MAP"
-        keys = items(operands.pop()) if has_key_tuple else join(*operands[::2])
-        values = join(*(operands if has_key_tuple else operands[1::2]))
-        self._stack.append(self._at(instruction).mapping(dict, keys, values))
-
-    _build_const_key_map = _build_map
+        self._stack.append(self._at(instruction).mapping(dict, join(*operands[::2]), join(*operands[1::2])))
 
     def _list_append(self, instruction: dis.Instruction) -> None:
         """Add to the collection that a comprehension or a display is building further down the stack."""
@@ -514,12 +491,11 @@ class Frame:
 
     _set_add = _map_add = _list_extend = _set_update = _dict_update = _dict_merge = _list_append
 
-    def _list_to_tuple(self, instruction: dis.Instruction) -> None:
-        self._stack.append(self._at(instruction).collection(items(*self._pop(1)), tuple))
-
     def _call_intrinsic_1(self, instruction: dis.Instruction) -> None:
-        is_tuple = instruction.argrepr == "INTRINSIC_LIST_TO_TUPLE"
-        (self._list_to_tuple if is_tuple else self._apply_unknown)(instruction)
+        if instruction.argrepr == "INTRINSIC_LIST_TO_TUPLE":
+            self._stack.append(self._at(instruction).collection(items(*self._pop(1)), tuple))
+        else:
+            self._apply_unknown(instruction)
 
     def _unpack_sequence(self, instruction: dis.Instruction) -> None:
         (sequence,) = self._pop(1)
@@ -534,7 +510,7 @@ class Frame:
     def _binary_slice(self, instruction: dis.Instruction) -> None:
         self._stack.append(self._at(instruction).subscript(self._pop(3)[0], SLICE))
 
-    def _binary_subscr(self, instruction: dis.Instruction) -> None:
+    def _subscript(self, instruction: dis.Instruction) -> None:
         collection, index = self._pop(2)
         following = self._listing.instructions[self._listing.positions[instruction.offset] + 1]
         if following.argval in GROWING_METHODS and is_collection(collection, (defaultdict,)):  # this adds the key
@@ -547,7 +523,7 @@ class Frame:
 
     def _binary_op(self, instruction: dis.Instruction) -> None:
         if instruction.argrepr == "[]":
-            self._binary_subscr(instruction)
+            self._subscript(instruction)
         else:
             self._stack.append(self._at(instruction).binary(instruction.argrepr, *self._pop(2)))
 

@@ -131,6 +131,9 @@ class DeclaredPlace(Place):
     def classes(self) -> list[type]:
         """The declared classes and their subclasses, such as the messages to which a variant adds a field."""
         classes = list(dict.fromkeys(get_origin(hint) or hint for hint in self.hints))
+        if self._holds_messages:  # a model's rules may add messages, with the same base class as the declared ones
+            base = next(base for base in classes[0].__mro__ if all(issubclass(kind, base) for kind in classes))
+            classes += filter(is_users, type.__subclasses__(base))
         for kind in classes:  # it grows during the loop
             if not (is_builtin(kind) or issubclass(kind, tuple)):
                 classes += type.__subclasses__(kind)
@@ -142,9 +145,9 @@ class DeclaredPlace(Place):
             return False
         if question.passes_any(self.constants) or any(map(question.may_pass, self.classes)):
             return True
-        # A model's rules may add classes of messages.
+        # A class that the predicate itself names may be a message even without that base class.
         is_new = isinstance(wanted, type) and is_users(wanted) and question.is_about_class
-        return is_new and self._types is not None and self.name == "message" and not self._namesakes(question)
+        return is_new and self._holds_messages and not self._namesakes(question)
 
     def correction(self, question: Question) -> str | None:
         return self.correction_with(question, self.field_that_allows(question))
@@ -192,9 +195,16 @@ class DeclaredPlace(Place):
         return namesakes_among([*self.constants, *self.classes], question)
 
     @property
+    def _holds_messages(self) -> bool:
+        return self._types is not None and set(alternatives_in(self._types.message)) <= set(self.hints)
+
+    @property
     def _holds_pids(self) -> bool:
         field = self.owner if self.name == ITEMS else self
-        return field is not None and self._types is not None and field.name in self._types.pid_fields
+        if field is None or field.owner is None or self._types is None or field.name not in self._types.pid_fields:
+            return False
+        # A field that the user has added may have such a name by chance.
+        return not any(is_users(kind) and field.name in vars(kind) for kind in field.owner.classes)
 
     def mapped(self, path: str, function: Callable[[Any], Any]) -> Place | None:
         """Return the place of a function's results, such as `str(role)`, if this place has only constants."""
