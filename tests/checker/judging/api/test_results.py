@@ -49,7 +49,7 @@ def test_the_result_of_a_trace() -> None:
 
 
 def test_the_result_of_a_history() -> None:
-    expect_public(judge_history(HISTORY), HistoryJudgement, "Minimal counterexample")
+    expect_public(judge_history(HISTORY, model="register"), HistoryJudgement, "Minimal counterexample")
     unfinished = judgement_so_far(lambda: judge_history(HISTORY, model=InterruptedRegister()))
     expect_public(unfinished, HistoryJudgement, "Operations: 1")
 
