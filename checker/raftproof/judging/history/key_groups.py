@@ -9,18 +9,11 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 
 from raftproof.judging.history.events import ClientCall
-from raftproof.judging.history.models.base import Model
+from raftproof.judging.history.models.base import InternalKey, Model
 from raftproof.judging.history.values import distinct
 
 KeySet = dict[Hashable, Hashable]
 """A set of keys, stored as {distinct(key): key}, because a plain set would confuse the keys 1 and true."""
-
-
-@dataclass(frozen=True)
-class InternalKey:
-    """Shared state that is no key of the store, such as a lease. It joins operations, but reports do not name it."""
-
-    name: Hashable
 
 
 @dataclass(frozen=True)

@@ -1,6 +1,7 @@
 """Defines `Model`, the interface through which the history checker learns how a store should behave."""
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, ClassVar, NamedTuple, Protocol
 
 from raftproof.judging.history.events import (
@@ -66,6 +67,13 @@ class AllKeys:
 
 
 ALL_KEYS = AllKeys()
+
+
+@dataclass(frozen=True)
+class InternalKey:
+    """Shared state that is no key of the store, such as a lease. It joins operations, but reports do not name it."""
+
+    name: Hashable
 
 
 class KeyAccess(NamedTuple):

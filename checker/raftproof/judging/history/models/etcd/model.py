@@ -19,9 +19,16 @@ from raftproof.judging.history.events import (
     with_unseen_alike,
 )
 from raftproof.judging.history.failure_reasons import Refusal
-from raftproof.judging.history.key_groups import InternalKey
 from raftproof.judging.history.models.anomaly import Anomaly
-from raftproof.judging.history.models.base import LINEARIZABLE, KeyAccess, Model, SearchHints, State, StepCounter
+from raftproof.judging.history.models.base import (
+    LINEARIZABLE,
+    InternalKey,
+    KeyAccess,
+    Model,
+    SearchHints,
+    State,
+    StepCounter,
+)
 from raftproof.judging.history.models.etcd.anomalies import first_anomaly
 from raftproof.judging.history.models.etcd.facts import Facts
 from raftproof.judging.history.models.etcd.hints import RevisionHints

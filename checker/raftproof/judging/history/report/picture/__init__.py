@@ -65,7 +65,7 @@ def picture(judgement: HistoryData) -> str:
     Examples:
         >>> from raftproof.judging.history import ClientEvent, judge_history
         >>> events = [ClientEvent("invoke", 0, "read"), ClientEvent("ok", 0, "read", result=7)]
-        >>> "The history is not linearizable" in picture(judge_history(events))
+        >>> "The history is not linearizable" in picture(judge_history(events, model="register"))
         True
     """
     content = content_of(judgement)
