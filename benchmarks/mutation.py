@@ -37,7 +37,7 @@ from unittest.mock import patch
 from raftimpl.core import flow, members, raft, types
 from raftproof import Result
 from raftproof.checking.raft.process import RaftProcess
-from raftproof.checking.raft.rules_loader import code_of
+from raftproof.checking.raft.rules_loader import code_of, design_of
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.common.capacity import available_cores
@@ -126,7 +126,9 @@ def check_part(part: Exploration, without: Collection[str] = ()) -> Result:
     A deviation counts, and is not followed. The bounds are the restricted ones, because a mutant has only seconds.
     """
     names = tuple(name for name in part.properties if name not in without)
-    problem = RaftCheck(part.restricted().bounds, None, names, "abstraction", True, code_of(None), tour=part.tour)
+    problem = RaftCheck(
+        part.restricted().bounds, design_of(None), names, "abstraction", True, code_of(design_of(None)), tour=part.tour
+    )
     result = problem.search((), workers=1, measure_coverage=None)
     gc.collect(0)
     return result

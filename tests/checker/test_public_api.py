@@ -12,7 +12,7 @@ import pytest
 import raftimpl
 import raftproof
 import raftspec
-from raftproof.checking.raft.rules_loader import variant_named
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.cli.catalogue import RAFTPROOF
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.pytest_plugin import Judge
@@ -32,7 +32,7 @@ def test_every_judge_command_is_a_function_and_a_fixture_method(name: str, judge
 
 
 def test_a_rejected_adapter_fails_the_test(judge: Judge) -> None:
-    buggy = ReferenceAdapter(variant_named("half-rounded-up"), "buggy")
+    buggy = ReferenceAdapter(design_of("half-rounded-up").rules, "buggy")
     with pytest.raises(pytest.fail.Exception, match="REJECT"):
         judge.adapter(buggy, only=["scripts"], servers=4, fail_fast=True, workers=1)
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from raftproof import check_raft, judge_trace
-from raftproof.checking.raft.rules_loader import needs_full_audit
+from raftproof.checking.raft.rules_loader import design_of, needs_full_audit
 from raftspec import raft
 from tests.checker.judging.monitors.test_allow import STEPS
 from tests.checker.judging.monitors.test_designs import TRACES
@@ -22,7 +22,7 @@ from tests.conftest import ROOT
 def results() -> list[Any]:
     """Judge the traces that break a guard or that have one waived, with and without `allow`, and check a cluster."""
     checked = check_raft(servers=2, terms=2, writes=0, crashes=0)
-    found: list[Any] = [needs_full_audit(None), checked.verdict, checked.states]
+    found: list[Any] = [needs_full_audit(design_of(None)), checked.verdict, checked.states]
     for records, guards in (*STEPS.values(), *TRACES.values()):
         for allowed in ([], guards):
             judgement = judge_trace(records, allow=allowed)

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import asdict
 
-from raftimpl.additions import obstacle_to_serving
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description import Tool, describe, refusal
 from raftimpl.design import Design
 from raftimpl.timed_design import TimedDesign
 from tests.support.fortification import Fortification, Fortified, Fortify
@@ -52,13 +52,13 @@ class StampsEntries(Raft):
 
 @pytest.mark.parametrize("rules", [Raft, Design, Volatile])
 def test_volatile_fields_are_no_obstacle(rules: type[Raft]) -> None:
-    assert obstacle_to_serving(rules) is None
+    assert refusal(Tool.SERVER, describe(rules)) is None
 
 
 @pytest.mark.parametrize(
     ("rules", "reason"),
     [
-        (Fortification, "its own class Fortify"),
+        (Fortification, "its own messages (Fortify)"),
         (SendsByHand, "its own class Fortify"),
         (Durable, "its own durable fields"),
         (WritesByHand, "its own durable fields"),
@@ -68,4 +68,4 @@ def test_volatile_fields_are_no_obstacle(rules: type[Raft]) -> None:
     ],
 )
 def test_obstacle_is_named(rules: type[Raft], reason: str) -> None:
-    assert reason in obstacle_to_serving(rules)
+    assert reason in refusal(Tool.SERVER, describe(rules))

@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.report.counterexample_file import load, narrated, replay
 from raftproof.judging.adapter.reproductions.saved_schedules import read_schedule
 from raftproof.judging.report.narrators.schedules import narrate_schedule
@@ -136,7 +137,7 @@ def compare_picture(directory: Path, rewrite: bool) -> None:
     """Check that the pictures of the README show the counterexample of the tutorial."""
     saved = directory / "vote-for-whoever-asks-first-leader-completeness.json"
     read = load(saved)
-    narration = narrated(replay(read).found, Bounds.from_dict(read.bounds), read.mutant)
+    narration = narrated(replay(read).found, Bounds.from_dict(read.bounds), design_of(read.mutant))
     assert saved.with_suffix(".svg").read_text(encoding="utf-8") == svg(narration)
     compare_themes("counterexample", narration, rewrite)
 

@@ -7,11 +7,12 @@ from typing import NamedTuple
 
 import typer
 
+from raftimpl.description import STANDARD
 from raftproof.checking.engine import PropertyResult
 from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.coverage.result import with_coverage
-from raftproof.checking.raft.rules_loader import variant_named
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.pipeline import LevelResult
 from raftproof.checking.raft.stages.raft_check import new_check
 from raftproof.checking.report.commands.levels import level_words
@@ -112,7 +113,7 @@ def demo(workers: int | None = o.WORKERS) -> int:
 def check_cluster() -> Section:
     lines = []
     for bounds in CLUSTERS:
-        result = with_coverage(replace(new_check(bounds), traces_code=False).check(WHOLE), bounds, None)
+        result = with_coverage(replace(new_check(bounds), traces_code=False).check(WHOLE), bounds, STANDARD)
         lines += wrapped(level_words(LevelResult(bounds, result)), f"{INDENT}{result.verdict.upper()}: ")
         if result.verdict != "holds":
             break
@@ -145,7 +146,9 @@ def verdict_lines(results: Sequence[PropertyResult | TheoremResult], rows: Seque
 
 
 def judge_faulty_raft() -> Section:
-    judgement = judge_adapter(ReferenceAdapter(variant_named(FAULTY_RAFT)), only=["scripts"], servers=5, fail_fast=True)
+    judgement = judge_adapter(
+        ReferenceAdapter(design_of(FAULTY_RAFT).rules), only=["scripts"], servers=5, fail_fast=True
+    )
     if judgement.violation is None:
         code = INCONCLUSIVE if judgement.verdict == "inconclusive" else VIOLATED
         return Section(wrapped(f"{judgement.verdict.upper()}: the oracle has not found the bug", INDENT), code)

@@ -47,6 +47,7 @@ def require_rules(*rules: object, servers: int) -> None:
             raise UsageError(f"invalid rule {rule!r}: expected a string")
 
 
+@cache
 def with_quorums(variant: type[Raft], election_rule: str | None, commit_rule: str | None, servers: int) -> type[Raft]:
     """Return a variant whose elections and commits use these quorum rules. A rule of None means a majority."""
     elects = quorum_test(election_rule, servers)

@@ -7,10 +7,8 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from raftimpl.core.raft import Raft
-from raftimpl.design import Design
-from raftimpl.timed_design import TimedDesign
+from raftimpl.description import Tool, describe, refusal
 from raftproof.common.errors import ModelError, UsageError
-from raftproof.common.wording import listed
 from raftproof.proving.safety.extensions import require_valid
 from raftspec.logic import Specification
 from raftspec.proof import RAFT
@@ -23,8 +21,8 @@ def specification_of(rules: type[Raft] | Callable[[], type[Raft]]) -> Specificat
         ModelError: The specification is not well formed, or it is weaker than Raft's.
     """
     rules = rules if isinstance(rules, type) else rules()
-    specification = getattr(rules, "specification", RAFT)
-    if specification is RAFT:
+    specification = describe(rules).specification
+    if specification is None or specification is RAFT:
         return RAFT
     if not isinstance(specification, Specification):
         raise ModelError(
@@ -42,15 +40,5 @@ def require_provable(rules: type[Raft] | Callable[[], type[Raft]]) -> None:
     Own fields that a crash resets need no refusal, because every theorem holds for all values of such fields.
     """
     rules = rules if isinstance(rules, type) else rules()
-    if not issubclass(rules, Design):
-        return
-    declared = {
-        "durable fields": rules.durable_fields,
-        "messages": [kind.__name__ for kind in rules.messages],
-        "timers": rules.durations if issubclass(rules, TimedDesign) else (),
-    }
-    if additions := [f"own {what} ({', '.join(names)})" for what, names in declared.items() if names]:
-        raise UsageError(
-            f"cannot prove {rules.__name__}, because the proof of the code does not cover {listed(additions, 'or')}: "
-            "model-check the design with `raftproof check` instead"
-        )
+    if reason := refusal(Tool.PROVE, describe(rules)):
+        raise UsageError(reason)

@@ -6,21 +6,21 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from raftimpl.additions import obstacle_to_serving
 from raftimpl.core.raft import Raft
+from raftimpl.description import Tool
 from raftproof.checking.raft.liveness.lasting_faults import DirectedLink, LastingFault, draw_fault
 from raftproof.checking.raft.membership import has_majorities
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.checking.raft.mutants.catalogue import suggest_by_topic
 from raftproof.checking.raft.rules_loader import (
     code_of,
-    split_name,
-    variant_name,
-    variant_named,
-    variant_options,
-    variant_text,
+    design_from_options,
+    design_of,
+    design_options,
+    design_suffix,
+    require_supported,
 )
-from raftproof.common.errors import UsageError, known_name
+from raftproof.common.errors import known_name
 from raftproof.common.tasks import Tasks, WorkerLostError
 from raftproof.common.worker_pool import tasks_on
 
@@ -28,14 +28,15 @@ __all__ = [
     "Tasks",
     "WorkerLostError",
     "core_mutants",
+    "design_from_options",
+    "design_of",
+    "design_options",
+    "design_suffix",
     "draw_cut",
     "find_variant",
     "has_majorities",
     "leaves_connected_majority",
     "torture_workers",
-    "variant_name",
-    "variant_options",
-    "variant_text",
 ]
 
 
@@ -50,18 +51,17 @@ def find_variant(name: str, mutants: Mapping[str, type[Any]], advice: str) -> tu
     Raises UsageError for rules that a server cannot run, and for an unknown name, with the `advice` unless a mutant
     seems to be meant.
     """
-    if split_name(name)[1]:
-        rules = variant_named(name)
-        if obstacle := obstacle_to_serving(rules):
-            raise UsageError(f"cannot run {rules.__name__} in a cluster, because {obstacle}")
-        return name, rules
+    design = design_of(name)
+    if design.location:
+        require_supported(Tool.SERVER, design)
+        return name, design.rules
     name = known_name("mutant", name, mutants, suggest_by_topic(name) or advice)
     return name, mutants[name]
 
 
 def torture_workers(workers: int | None, ray: str | None, variant: str | None) -> AbstractContextManager[Tasks]:
     """Return the workers that --workers and --ray ask for. Remote ones must have the same code and variant."""
-    return tasks_on(workers, ray, partial(code_of, variant), package="raftserver")
+    return tasks_on(workers, ray, partial(code_of, design_of(variant)), package="raftserver")
 
 
 def draw_cut(random: Random, servers: int, quorum: Collection[int]) -> frozenset[DirectedLink]:

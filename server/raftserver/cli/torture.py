@@ -10,7 +10,7 @@ import typer
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof import UsageError
-from raftproof.server_support.checker import torture_workers, variant_name
+from raftproof.server_support.checker import design_from_options, torture_workers
 from raftproof.server_support.commands import (
     JSON,
     OUTPUT,
@@ -114,7 +114,7 @@ def torture(
     if mutant == "list":
         typer.echo(mutant_list())
         return SUCCESS
-    variant = variant_name(mutant, rules)
+    variant = design_from_options(mutant, rules).name
     broken = mutant_named(variant) if variant else None
     plan = TorturePlan(seed_or_random(seed), servers, broken, None if simulated else seconds, faults, links)
     if not simulated:

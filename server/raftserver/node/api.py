@@ -9,9 +9,9 @@ from typing import Any, NamedTuple, Self, overload
 
 from msgspec.structs import replace
 
-from raftimpl.additions import obstacle_to_serving
 from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.core.types import JointChange
+from raftimpl.description import Tool, describe, refusal
 from raftserver.common.json_logging import logger
 from raftserver.common.net.listener import Listener
 from raftserver.common.net.tls import TlsFiles
@@ -178,8 +178,8 @@ class Node[Machine]:
         cls, machine: Callable[..., Machine], configuration: NodeConfiguration, parts: Parts
     ) -> Node[Machine]:
         """Start a node from a `NodeConfiguration` that you have built yourself. Most programs use `start` instead."""
-        if parts.raft is not Raft and (obstacle := obstacle_to_serving(parts.raft)):
-            raise ConfigurationError(f"cannot run {parts.raft.__name__} in a node, because {obstacle}")
+        if reason := refusal(Tool.SERVER, describe(parts.raft)):
+            raise ConfigurationError(reason)
         system = parts.system
         machine = bootstrap.valid_machine(machine)
         members, is_new = await bootstrap.identity(machine, configuration, parts.directory, system)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from raftproof import Conclusion, Verdict
-from raftproof.server_support.checker import leaves_connected_majority, variant_text
+from raftproof.server_support.checker import design_of, design_suffix, leaves_connected_majority
 from raftproof.server_support.judges import success_caveats
 from raftproof.server_support.reports import (
     BaseResult,
@@ -113,7 +113,8 @@ def cluster_text(plan: TorturePlan) -> str:
     kind = "simulated" if plan.seconds is None else "real processes"
     if plan.cut:
         kind += f", cut {cut_text(plan.cut, NAMES)}"
-    return f"{counted(plan.servers, 'server')}, {kind}{variant_text(plan.mutant.name if plan.mutant else None)}"
+    design = design_of(plan.mutant.name if plan.mutant else None)
+    return f"{counted(plan.servers, 'server')}, {kind}{design_suffix(design)}"
 
 
 def totals(runs: Sequence[TortureRun]) -> dict[str, Counter[str]]:

@@ -16,7 +16,7 @@ from pathlib import Path
 from random import Random
 
 from raftproof import Conclusion
-from raftproof.server_support.checker import leaves_connected_majority, variant_options
+from raftproof.server_support.checker import design_of, design_options, leaves_connected_majority
 from raftproof.server_support.judges import merge_traces
 from raftproof.server_support.reports import BaseResult
 from raftserver.etcd.server.process import Build
@@ -112,7 +112,7 @@ class TorturePlan:
         if self.cut:
             cluster += ["--cut", cut_text(self.cut, NAMES)]
         if self.mutant:
-            cluster += variant_options(self.mutant.name)
+            cluster += design_options(design_of(self.mutant.name))
         if self.seconds is not None:
             return ("raftserver", "torture", *seed, "--seconds", f"{self.seconds:g}", *cluster)
         faults = () if self.faults in (None, FAULTS_PER_SIMULATION) else ("--faults", str(self.faults))

@@ -5,6 +5,7 @@ from functools import partial
 import pytest
 
 from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.raft_check import new_check
 from raftproof.cli import demo
 from tests.checker.cli.test_cli import run
@@ -22,7 +23,7 @@ def test_a_small_cluster_holds(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_broken_core_gets_no_check_mark(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(demo, "CLUSTERS", [Bounds(servers=2, terms=1, writes=0), SMALL])
-    monkeypatch.setattr(demo, "new_check", lambda bounds: new_check(bounds, "half-rounded-down"))
+    monkeypatch.setattr(demo, "new_check", lambda bounds: new_check(bounds, design_of("half-rounded-down")))
     lines, exit_code = demo.check_cluster()
     assert (exit_code, lines[0].split(":")[0]) == (1, "  VIOLATED")
     assert "✓" not in "".join(lines)

@@ -65,7 +65,7 @@ def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
     (tmp_path / "inner").mkdir()
     (tmp_path / "own.py").write_text("from inner.chosen import Rules")
     for name, verdict in (("vote-only-once", "holds"), ("half-rounded-down", "violated")):
-        text = f"from raftproof.checking.raft.rules_loader import variant_named\nRules = variant_named({name!r})"
+        text = f"from raftproof.checking.raft.rules_loader import design_of\nRules = design_of({name!r}).rules"
         (tmp_path / "inner" / "chosen.py").write_text(text)
         assert result(*CHECK, "--rules=own:Rules", "--checkpoint=cases", directory=tmp_path)["verdict"] == verdict
 

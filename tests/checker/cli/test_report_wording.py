@@ -6,6 +6,7 @@ from raftimpl.core.checks import summary
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Role, ServerState
 from raftproof.checking.engine import Counterexample
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.suite.explorations import SAMPLED, SUITE
 from raftproof.checking.report.text import violation_words
 from raftproof.cli.check.suite_progress import SuitePrinter
@@ -43,7 +44,7 @@ def test_the_example_of_a_refutation_is_a_plain_follower() -> None:
 
 def test_the_announced_parts_of_the_suite_add_up_to_its_progress() -> None:
     written: list[str] = []
-    printer = SuitePrinter([*SUITE[:3], *SAMPLED[:2]], verbose=False, write=written.append, variant=None)
+    printer = SuitePrinter([*SUITE[:3], *SAMPLED[:2]], verbose=False, write=written.append, design=design_of(None))
     printer.start("")
     assert "3 small clusters and 2 batches with 100 sampled runs" in written[-1]
 

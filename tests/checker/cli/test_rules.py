@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.checking.raft.rules_loader import code_of
+from raftproof.checking.raft.rules_loader import code_of, design_of
 from tests.checker.cli.test_cli import run
 from tests.support.sizes import sized
 
@@ -91,7 +91,7 @@ def test_the_hash_of_rules_in_a_package_does_not_depend_on_earlier_imports(tmp_p
     (tmp_path / "our_package").mkdir()
     (tmp_path / "our_package/__init__.py").touch()
     (tmp_path / "our_package/rules.py").write_text(MODULE)
-    in_new_process = code_of("our_package.rules:Same")
+    in_new_process = code_of(design_of("our_package.rules:Same"))
     del sys.modules["our_package.rules"]
-    assert code_of("our_package.rules:Same") == in_new_process
+    assert code_of(design_of("our_package.rules:Same")) == in_new_process
     del sys.modules["our_package.rules"], sys.modules["our_package"]

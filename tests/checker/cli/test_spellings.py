@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.checking.raft.mutants import MUTANTS, mutant_named
-from raftproof.checking.raft.rules_loader import variant_name, variant_named, variant_options
+from raftproof.checking.raft.rules_loader import design_from_options, design_of, design_options
 from raftproof.checking.raft.suite.selection import select_explorations, suite_property_names
 from raftproof.cli.main import main
 from raftproof.cli.prove.names import resolve_name
@@ -38,7 +38,7 @@ def spellings(name: str) -> list[str]:
 def test_every_catalogue_takes_every_spelling() -> None:
     for name in MUTANTS:
         assert {mutant_named(spelling).name for spelling in spellings(name)} == {name}
-        assert {variant_name(spelling, None) for spelling in spellings(name)} == {name}
+        assert {design_from_options(spelling, None).name for spelling in spellings(name)} == {name}
     assert [exploration.name for exploration in select_explorations((), spellings("Figure 8"))] == ["Figure 8"]
     assert set(suite_property_names(spellings("Leader Append-Only"))) == {"Leader Append-Only"}
     for name in GUARDS:
@@ -97,7 +97,7 @@ def test_the_list_names_everything_that_can_be_proved(capsys: Capture) -> None:
 @pytest.mark.parametrize("name", ["Election Safety", "Linearizable Reads", "Every write is applied", "Quorum overlap"])
 def test_every_printed_lemma_is_a_name(name: str) -> None:
     planned = plan_property(
-        name, False, False, lambda *about: RulesStage(*about, lambda: variant_named(None), CodeOptions())
+        name, False, False, lambda *about: RulesStage(*about, lambda: design_of(None).rules, CodeOptions())
     )
     assert planned.lemmas
     assert {lemma.name for lemma in planned.lemmas} <= provable_names().keys()
@@ -155,18 +155,18 @@ def test_rules_are_named_by_their_file_or_module(file: str, source: str, folder:
     (folder / file).parent.mkdir(exist_ok=True)
     (folder / file).write_text(RULES)
     rules = f"{source.format(folder=folder)}:CommitAlone"
-    assert variant_named(variant_name(None, rules)).__name__ == "CommitAlone"
-    combined = variant_name("forget-log", rules)
-    assert variant_options(combined)[:3] == ["--mutant", "forget-log", "--rules"]
-    assert variant_named(combined)(3).quorum(3) == 1
+    assert design_from_options(None, rules).title == "CommitAlone"
+    combined = design_from_options("forget-log", rules)
+    assert design_options(combined)[:3] == ["--mutant", "forget-log", "--rules"]
+    assert design_of(combined).rules(3).quorum(3) == 1
 
 
 def test_a_file_is_never_confused_with_another_module(folder: Path) -> None:
     (folder / "json.py").write_text(RULES)
     with pytest.raises(UsageError, match="another module is called json"):
-        variant_name(None, "json.py:CommitAlone")
+        design_from_options(None, "json.py:CommitAlone")
     with pytest.raises(UsageError, match="there is no file"):
-        variant_name(None, "missing.py:CommitAlone")
+        design_from_options(None, "missing.py:CommitAlone")
 
 
 @pytest.mark.parametrize("model", ["barrier.py:SYSTEM", "barrier:SYSTEM"])

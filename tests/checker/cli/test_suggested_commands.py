@@ -13,6 +13,7 @@ import pytest
 
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.continuations import lifting_text
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.cli.main import parser_of
 from raftproof.common.report.wrapping import wrapped
 from raftproof.judging.threads.program import Program, SimulatedRun
@@ -234,7 +235,7 @@ def test_a_proof_of_changed_rules_suggests_further_steps_for_the_same_rules() ->
 
 def test_no_command_is_suggested_that_cannot_express_the_subject(capsys: Capture) -> None:
     custom_quorums = Bounds(cut=((0, 1),), commit_rule="n")
-    assert not list(suggestions_in(lifting_text(custom_quorums, ["Recovery"], None)))
+    assert not list(suggestions_in(lifting_text(custom_quorums, ["Recovery"], design_of(None))))
     assert not list(suggestions_in(output_of("check --servers 9 --property recovery", capsys)))
 
 

@@ -27,6 +27,7 @@ from raftproof.checking.raft.liveness.forecast import FaultScenario
 from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.checking.raft.mutant_checks import MutantsResult
 from raftproof.checking.raft.notation import RaftLabels
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.walk_runner import RaftSimulation
 from raftproof.checking.report import result_document
 from raftproof.checking.report.fault_tolerance.failure_table import document_of as table_document
@@ -134,7 +135,9 @@ EXAMPLES: dict[type, Example] = {
         lambda table: table_document(table, 1, None),
     ),
     FaultAnswer: Example(
-        lambda: FaultAnswer(FaultScenario(3, LastingFault()), None), {"limit": "interrupted"}, answer_document
+        lambda: FaultAnswer(FaultScenario(3, LastingFault()), design_of(None)),
+        {"limit": "interrupted"},
+        answer_document,
     ),
     InspectionResult: Example(
         lambda: InspectionResult([directory(5, 1)]),

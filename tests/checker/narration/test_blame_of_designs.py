@@ -19,7 +19,7 @@ from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.liveness.changed_rules import ChangedRules
 from raftproof.checking.raft.macro_steps import MacroStepRun
 from raftproof.checking.raft.process import Crash
-from raftproof.checking.raft.rules_loader import variant_named
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.report.counterexample_file import recorded
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.raft_model_narrator import RaftNarrator
@@ -89,7 +89,7 @@ def witness_is_elected(rules: type[Raft]) -> Counterexample:
 
 
 def cause_of(found: Counterexample, rules: type[Raft], bounds: Bounds = BOUNDS) -> Cause:
-    cause = RaftNarrator(bounds, rules).counterexample(found).cause
+    cause = RaftNarrator(bounds, design_of(rules)).counterexample(found).cause
     assert cause is not None
     return cause
 
@@ -127,7 +127,7 @@ def test_the_cause_is_the_step_that_the_design_would_not_take(rules: type[Raft],
 
 
 def test_a_mutant_is_compared_with_the_rules_that_it_is_applied_to() -> None:
-    rules = variant_named(f"vote-for-whoever-asks-first+{__name__}:Bare")
+    rules = design_of(f"vote-for-whoever-asks-first+{__name__}:Bare").rules
     run = new_run(rules)
     run.elect(0, (0, 2))
     run.write(0, (0, 2))
@@ -205,7 +205,7 @@ class WrongFromTheStart(Raft):
 
 def test_a_waived_step_is_not_called_the_cause_of_a_bug_in_the_design_itself() -> None:
     found = witness_is_elected(WrongFromTheStart)
-    narration = RaftNarrator(BOUNDS, WrongFromTheStart).counterexample(found)
+    narration = RaftNarrator(BOUNDS, design_of(WrongFromTheStart)).counterexample(found)
     assert narration.cause is not None
     assert (narration.cause.step, blamed(narration.cause)) == (0, ["WrongFromTheStart.send_append_or_snapshot"])
     assert "cannot tell which rule is wrong" in narration.cause.text
@@ -303,10 +303,10 @@ def test_a_design_with_a_bug_is_not_accused_of_its_intended_changes(monkeypatch:
 
 
 def test_a_class_declares_a_difference_by_new_waivers_or_by_deriving_from_design() -> None:
-    assert differs_on_purpose(Declared, Bare)
-    assert differs_on_purpose(derived(Design), Design)
-    assert not differs_on_purpose(Bare, Raft)
-    assert not differs_on_purpose(TrustsAnyHeartbeat, FlexiRaft)
+    assert differs_on_purpose(Declared, design_of(Bare))
+    assert differs_on_purpose(derived(Design), design_of(Design))
+    assert not differs_on_purpose(Bare, design_of(Raft))
+    assert not differs_on_purpose(TrustsAnyHeartbeat, design_of(FlexiRaft))
 
 
 def test_a_setting_is_shown_with_its_values_if_the_two_steps_read_the_same() -> None:
@@ -334,16 +334,20 @@ def test_an_abstract_base_class_is_not_taken_for_the_design() -> None:
 def test_the_text_the_file_the_page_and_the_explorer_have_the_same_cause() -> None:
     variant = f"{__name__}:DeclaredThatLeads"
     found = witness_is_elected(DeclaredThatLeads)
-    narration = RaftNarrator(BOUNDS, variant).counterexample(found)
-    explorer = RaftExplorer(BOUNDS, variant, focus=LOST)
+    narration = RaftNarrator(BOUNDS, design_of(variant)).counterexample(found)
+    explorer = RaftExplorer(BOUNDS, design_of(variant), focus=LOST)
     live = json.loads(to_json(explorer.page(explorer.address_of(found))))["cause"]
-    assert live == json.loads(to_json(Page(narration)))["cause"] == recorded(found, BOUNDS, variant, "test")["cause"]
+    assert (
+        live
+        == json.loads(to_json(Page(narration)))["cause"]
+        == recorded(found, BOUNDS, design_of(variant), "test")["cause"]
+    )
     assert "DeclaredThatLeads.may_campaign" in live["changed_rules"][0]
     assert live["text"] in counterexample_text(found, narration)
 
 
 def test_the_explorer_finds_the_cause_beyond_its_bounds_and_after_an_outage() -> None:
-    explorer = RaftExplorer(Bounds(terms=1, writes=0), f"{__name__}:DeclaredThatLeads", focus=LOST)
+    explorer = RaftExplorer(Bounds(terms=1, writes=0), design_of(f"{__name__}:DeclaredThatLeads"), focus=LOST)
     found = witness_is_elected(DeclaredThatLeads)
     cause = explorer.page(f"d1.d1.{explorer.address_of(found)}").narration.cause
     assert cause is not None

@@ -11,6 +11,7 @@ from raftproof import ModelError, Process, Send, Step, System, always, check, de
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.raft import MUTANTS, Bounds, raft_system
 from raftproof.checking.raft.liveness.synchrony import liveness_property
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.suite import SUITE
 from raftproof.checking.report.commands.suite import exploration_line
 from raftproof.checking.report.counterexample_file import narrated, recorded
@@ -40,12 +41,12 @@ def unwrapped(text: str) -> str:
 
 def test_every_form_names_the_lost_entry_and_the_cause() -> None:
     found = lost_entry()
-    narration = narrated(found, BOUNDS, WRONG_VOTE)
+    narration = narrated(found, BOUNDS, design_of(WRONG_VOTE))
     rules = narration.cause.changed_rules
     assert rules[0].startswith("Changed rule: VoteForWhoeverAsksFirst.is_log_up_to_date")
     ending = f"Step 8: {LOST} Cause: {CAUSE} {' '.join(line.strip() for line in rules)}"
     assert unwrapped(counterexample_text(found, narration)).endswith(ending)
-    document = recorded(found, BOUNDS, WRONG_VOTE, "test")
+    document = recorded(found, BOUNDS, design_of(WRONG_VOTE), "test")
     page = json.loads(to_json(Page(narration)))
     assert document["summary"] == page["explanation"] == LOST
     assert document["cause"] == page["cause"] == {"step": 7, "text": CAUSE, "changed_rules": rules}
@@ -54,7 +55,7 @@ def test_every_form_names_the_lost_entry_and_the_cause() -> None:
 
 def test_details_are_shown_for_the_forbidden_step_and_on_request_for_all() -> None:
     found = lost_entry()
-    narration = narrated(found, BOUNDS, WRONG_VOTE)
+    narration = narrated(found, BOUNDS, design_of(WRONG_VOTE))
     text = counterexample_text(found, narration)
     assert text.count("receives") == 1
     assert "Raft forbids this\n  8. s1 becomes leader of term 2 after a vote from s2\n\nAt the end" in text
@@ -100,7 +101,7 @@ def test_commands_explain_within_100_columns(command: str, capsys: pytest.Captur
 
 
 def test_an_acknowledged_write_on_too_few_disks_is_named() -> None:
-    explorer = RaftExplorer(BOUNDS, "half-rounded-down")
+    explorer = RaftExplorer(BOUNDS, design_of("half-rounded-down"))
     narration = explorer.page("0i1", is_live=False).narration
     texts = {note.property: note.text for note in narration.steps[-1].notes}
     assert texts["Acknowledged Writes Are Never Lost"] == (
@@ -110,7 +111,7 @@ def test_an_acknowledged_write_on_too_few_disks_is_named() -> None:
 
 def test_a_liveness_violation_shows_the_attempts() -> None:
     mutant = MUTANTS["stickiness-blocks-transfer"]
-    stuck = liveness_property(mutant.bounds, mutant.variant)
+    stuck = liveness_property(mutant.bounds, design_of(mutant.variant))
     text = unwrapped(describe(check(raft_system(mutant.bounds, mutant.variant), [stuck], mode="reference")))
     tried = text.partition("never ends")[2]
     assert tried.count("s0 has an election timeout") == 1

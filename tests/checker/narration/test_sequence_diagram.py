@@ -13,7 +13,7 @@ from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.rules_loader import code_of
+from raftproof.checking.raft.rules_loader import code_of, design_of
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.checking.report.counterexample_file import narrated
 from raftproof.checking.report.model_narrator import Narrator
@@ -34,14 +34,16 @@ def arrows(narration: Narration) -> list[Shape]:
 def test_the_pictures_of_the_readme_are_current() -> None:
     """`pytest --rewrite tests/structure/test_examples.py -k check` renews them."""
     bounds = Bounds(writes=0)  # as in the tutorial
-    problem = RaftCheck(bounds, WRONG_VOTE, ("Leader Completeness",), None, True, code_of(WRONG_VOTE))
-    narration = narrated(problem.check(WHOLE).counterexample, bounds, WRONG_VOTE)
+    problem = RaftCheck(
+        bounds, design_of(WRONG_VOTE), ("Leader Completeness",), None, True, code_of(design_of(WRONG_VOTE))
+    )
+    narration = narrated(problem.check(WHOLE).counterexample, bounds, design_of(WRONG_VOTE))
     for theme in ("light", "dark"):
         assert (ROOT / f"docs/images/counterexample-{theme}.svg").read_text(encoding="utf-8") == svg(narration, theme)
 
 
 def test_the_file_and_the_page_have_the_same_shapes() -> None:
-    narration = narrated(lost_entry(), BOUNDS, WRONG_VOTE)
+    narration = narrated(lost_entry(), BOUNDS, design_of(WRONG_VOTE))
     on_page = json.loads(to_json(Page(narration)))["drawing"]
     for shape in Diagram(narration).shapes():
         assert shape.markup in on_page
@@ -107,7 +109,7 @@ def test_a_lost_message_does_not_arrive() -> None:
 
 
 def test_any_text_is_only_text_and_lines_do_not_overlap() -> None:
-    narration = narrated(lost_entry(), BOUNDS, WRONG_VOTE)
+    narration = narrated(lost_entry(), BOUNDS, design_of(WRONG_VOTE))
     narration.steps[0].text = "</text><script>\0 " + "long " * 50
     texts = list(ElementTree.fromstring(svg(narration)).iter(TEXT))
     assert any("</text><script>" in text.text for text in texts)
@@ -127,6 +129,6 @@ def test_a_file_names_the_property_if_no_step_is_at_fault() -> None:
 
 
 def test_a_file_names_the_property_if_the_title_of_the_note_does_not() -> None:
-    narration = narrated(lost_entry(), BOUNDS, WRONG_VOTE)
+    narration = narrated(lost_entry(), BOUNDS, design_of(WRONG_VOTE))
     narration.steps[-1].notes[0].title = "Raft forbids this"
     assert "Raft forbids this (Leader Completeness)" in shown_text(narration)

@@ -17,6 +17,7 @@ from raftproof.checking.raft.macro_steps import MacroStepRun
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.checking.raft.process import Crash
 from raftproof.checking.raft.properties import property_named
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.raft_model_narrator import RaftNarrator
 
@@ -64,13 +65,17 @@ def new_run(rules: type[Raft]) -> MacroStepRun:
 
 def violation_in(run: MacroStepRun, name: str, rules: type[Raft]) -> Counterexample:
     semantics = run.execution.semantics
-    violation = first_violation(semantics, [property_named(name, run.bounds, rules)], execute(semantics, run.events))
+    violation = first_violation(
+        semantics, [property_named(name, run.bounds, design_of(rules))], execute(semantics, run.events)
+    )
     return counterexample(semantics, name, run.events[: violation.length])
 
 
 def report_of(run: MacroStepRun, name: str, rules: type[Raft]) -> str:
     found = violation_in(run, name, rules)
-    return " ".join(counterexample_text(found, RaftNarrator(run.bounds, rules).counterexample(found)).split())
+    return " ".join(
+        counterexample_text(found, RaftNarrator(run.bounds, design_of(rules)).counterexample(found)).split()
+    )
 
 
 def lost_entry_report(rules: type[Raft]) -> str:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, fields, replace
 from typing import Any
 
 from raftimpl.core.raft import Raft
+from raftimpl.description import describe
 from raftproof.checking.api.exploration import Result
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.result import RaftResult as RaftResultData
@@ -84,6 +85,6 @@ def check_raft(
             raise unknown_name("argument", name, similar, "expected a field of Bounds, such as servers")
     named = known if bounds else changed_bounds
     bounds = replace(bounds or Bounds(), **changed_bounds)
-    problem = new_check(bounds, None if rules is Raft else rules, tuple(properties), named=named)
+    problem = new_check(bounds, describe(rules), tuple(properties), named=named)
     (level,) = run_levels([problem], Resources(SearchLimits(max_states=max_states, max_seconds=max_seconds)))
     return RaftResult(**vars(level.result))

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Literal, cast
 
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD, Description
 from raftproof.checking.engine import GlobalState
 from raftproof.checking.engine.semantics import LocalMove
 from raftproof.checking.explorer.limits import ExplorerLimits
@@ -19,7 +19,6 @@ from raftproof.checking.raft.own_timers import with_drift
 from raftproof.checking.raft.process import Crash, CrashWithin, ModelNode
 from raftproof.checking.raft.properties import property_named
 from raftproof.checking.raft.property_views import leadership
-from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.checking.raft.state_machine import command
 from raftproof.checking.raft.system import BoundsConstraint, HistoryVariables
 from raftproof.checking.report.behaviour import ExecutedEvent
@@ -101,7 +100,7 @@ class RaftExplorer(Explorer):
 
     Args:
         bounds: The cluster, and the bounds from which a search starts.
-        variant: The name of the rules, if they are not Raft's.
+        design: The rules that the servers run.
         focus: The property to report first.
         named: The bounds that also apply while stepping, because the user asked for them.
     """
@@ -109,25 +108,25 @@ class RaftExplorer(Explorer):
     title = "Explore a cluster"
 
     def __init__(
-        self, bounds: Bounds, variant: str | None = None, focus: str | None = None, named: Collection[str] = ()
+        self, bounds: Bounds, design: Description = STANDARD, focus: str | None = None, named: Collection[str] = ()
     ) -> None:
-        self._variant = variant_named(variant)
-        bounds = with_drift(bounds, self._variant)
+        self._design = design
+        bounds = with_drift(bounds, self._design)
         limits = ExplorerLimits(bounds, named)
-        properties = [checked for checked in raft_properties(bounds, self._variant) if checked.name != focus]
-        narrator_footer = RaftNarrator(limits.for_display(), variant, ()).footer
+        properties = [checked for checked in raft_properties(bounds, self._design) if checked.name != focus]
+        narrator_footer = RaftNarrator(limits.for_display(), design, ()).footer
         if focus and focus != RAISED:
-            properties.insert(0, property_named(focus, bounds, self._variant))
+            properties.insert(0, property_named(focus, bounds, self._design))
         if focus in CONTINUING_PROPERTIES:
             properties[0] = only_within(bounds, properties[0])
             narrator_footer += f" {focus} is checked only within the bounds of the file: {bounds.in_brief()}."
-        narrator = RaftNarrator(bounds, variant, properties, bounds_containing=self._bounds_containing)
+        narrator = RaftNarrator(bounds, design, properties, bounds_containing=self._bounds_containing)
         narrator.footer = narrator_footer
-        system = raft_system(limits.for_inputs(), self._variant)
+        system = raft_system(limits.for_inputs(), self._design)
         system = replace(system, constraint=BoundsConstraint(limits.for_constraint()))
         super().__init__(system, properties, narrator)
         self._limits = limits
-        self._rules = bounds.raft(self._variant)
+        self._rules = bounds.raft(self._design)
 
     def semantics_of(self, system: System) -> RaftSemantics:
         return RaftSemantics(system)
@@ -204,7 +203,7 @@ class RaftExplorer(Explorer):
 
     def search_space(self, cursor: Cursor) -> tuple[System, str]:
         bounds = self._search_bounds(cursor.behaviour.state)
-        return raft_system(bounds, self._variant), bounds.in_words()
+        return raft_system(bounds, self._design), bounds.in_words()
 
     def _search_bounds(self, state: GlobalState) -> Bounds:
         term = max(server_of(node).current_term for node in state.processes)
@@ -220,7 +219,7 @@ class RaftExplorer(Explorer):
         return [*examples, *super().suggestions()]
 
     def explain_unreached(self, goal: str) -> str:
-        if self._variant is not Raft or not (goal == TWO_LEADERS or goal.endswith(" is violated")):
+        if not self._design.is_standard or not (goal == TWO_LEADERS or goal.endswith(" is violated")):
             return ""
         return f" A correct Raft never reaches “{goal}”. To explore a faulty one, start the explorer with --mutant."
 

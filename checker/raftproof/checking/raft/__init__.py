@@ -8,8 +8,8 @@ Read `process` first, which runs one server, and then `system`, which joins the 
 - `properties`: the invariants, the refinement of the specification, and reachability. They read states through
   `property_views`. `liveness` has the properties that start their own runs, and `property_selection` finds properties
   by name.
-- Variants of the core's rules: `mutants` contains known bugs, `rules_loader` loads your own, `idle_names` finds their
-  misspelled overrides, and `lineage` finds the design that a variant changes. `kept_fields` chooses the own fields that
+- Variants of the core's rules: `mutants` contains known bugs, and `rules_loader` loads your own. Every module gets them
+  as a `raftimpl.description.Description`, named `design`. `kept_fields` chooses the own fields that
   a search keeps apart, and `interchangeable` finds the servers that a variant treats alike.
 - `stages` takes a check from its bounds to its verdict. Its callers are the `suite` of small explorations with its
   `coverage`, `mutant_checks`, and the table of `fault_tolerance`. `longer_runs` tells which findings exceed the

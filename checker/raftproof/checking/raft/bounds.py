@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 import msgspec
 
 from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
+from raftimpl.description import Description, describe
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.wording import counted
@@ -336,19 +337,20 @@ class Bounds:
         has_names = names_servers(self.election_rule) or names_servers(self.commit_rule)
         return not (self.candidates or self.cut or self.crash_points or has_names)
 
-    def raft(self, variant: type[Raft] = Raft) -> Raft:
+    def raft(self, variant: type[Raft] | Description = Raft) -> Raft:
         """Return an instance of `variant` that is configured for these bounds.
 
         Raises UsageError if the constructor of `variant` rejects the bounds.
         """
         # A running cluster knows no spares in advance. Several are declared, so that they can join in any order.
         spares = self.spares if self.spares > 1 else 0
+        rules = describe(variant).rules
         if self.has_custom_quorums:
-            variant = with_quorums(variant, self.election_rule, self.commit_rule, self.all_servers)
+            rules = with_quorums(rules, self.election_rule, self.commit_rule, self.all_servers)  # type: ignore[arg-type]
         try:
-            return variant(self.servers, self.batch, self.batch_bytes, spares=spares, pre_vote=self.pre_vote)
+            return rules(self.servers, self.batch, self.batch_bytes, spares=spares, pre_vote=self.pre_vote)
         except Exception as error:
-            raise UsageError(f"cannot create {variant.__name__} for {self.as_options()}: {error!r}") from error
+            raise UsageError(f"cannot create {rules.__name__} for {self.as_options()}: {error!r}") from error
 
     def in_words(self, name: Callable[[int], str] = "s{}".format, with_batch: bool = True) -> str:
         """Describe the bounds in words, for the report of a check.

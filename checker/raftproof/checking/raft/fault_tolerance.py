@@ -17,8 +17,8 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from typing import Any, Literal, NamedTuple
 
-from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries
+from raftimpl.description import STANDARD, Description
 from raftproof.checking.engine import Counterexample, ResultData
 from raftproof.checking.engine.abstraction.search import AbstractionSearch
 from raftproof.checking.engine.case_split import WHOLE
@@ -40,7 +40,7 @@ from raftproof.checking.raft.liveness.survivors import (
 from raftproof.checking.raft.properties.invariants import STATE_INVARIANTS
 from raftproof.checking.raft.property_views import entries_committed
 from raftproof.checking.raft.rule_effects import differ
-from raftproof.checking.raft.rules_loader import code_of, needs_full_audit, variant_named
+from raftproof.checking.raft.rules_loader import code_of, needs_full_audit
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.resource_limits import (
@@ -219,7 +219,7 @@ class FailureTable(BaseResult):
 
 def explore_failures(
     sizes: Iterable[int],
-    variant: type[Raft] | str = Raft,
+    design: Description = STANDARD,
     max_seconds: float | None = None,
     progress: Callable[[SearchProgress], None] | None = None,
     runs: Mapping[int, Bounds] = RUNS,
@@ -232,7 +232,7 @@ def explore_failures(
 
     Args:
         sizes: The cluster sizes, each of which gets a row for each setting of PreVote.
-        variant: The rules, or their name for `variant_named`. Workers need the name if the class cannot be pickled.
+        design: The rules that the servers run.
         max_seconds: The time limit. After it or Ctrl-C, unfinished rows are omitted, so every returned row is certain.
         progress: Called a few times per second while a run is explored.
         runs: The bounds of the run before the failures, by cluster size.
@@ -240,7 +240,7 @@ def explore_failures(
         tasks: The workers that compute the cells of a row. By default, this process does.
         on_row: Called with each row as soon as it is finished.
     """
-    builder = RowBuilder(variant, max_seconds, progress, tasks or Tasks())
+    builder = RowBuilder(design, max_seconds, progress, tasks or Tasks())
     limit = None
     try:
         with without_garbage_collection():
@@ -262,7 +262,7 @@ class CellTask(NamedTuple):
     """The situations in which the same servers have failed. Their searches share no state with those of other tasks."""
 
     bounds: Bounds
-    variant: type[Raft] | str
+    design: Description
     failed: tuple[int, ...]
     situations: Counter[Situation]
     limits: SearchLimits
@@ -282,7 +282,7 @@ def search_situations(task: CellTask) -> CellPart:
     """Search for a continuation from each situation of a task. Raises UnfinishedError or AsymmetryError."""
     tick = partial(require_time, Budget(task.limits, None))
     # One for all situations: a state that cannot reach a new write need not be searched again.
-    continuations = Continuations(task.bounds, variant_named(task.variant), tick)
+    continuations = Continuations(task.bounds, task.design, tick)
     lengths: dict[Situation, int] = {}
     examples: dict[bool, CellExample] = {}
     with without_garbage_collection():
@@ -292,7 +292,7 @@ def search_situations(task: CellTask) -> CellPart:
             lengths[situation] = found.length if found else 0
             examples.setdefault(found is not None, CellExample(situation, found))
         if task.verifies_symmetry:
-            system = raft_system(task.bounds, variant_named(task.variant))
+            system = raft_system(task.bounds, task.design)
             continuations.verify_symmetry(Symmetry(system, wanted=True))
     cell = Cell(
         failures=len(task.failed),
@@ -303,7 +303,9 @@ def search_situations(task: CellTask) -> CellPart:
         possible_example=examples.get(True),
         impossible_example=examples.get(False),
     )
-    return CellPart(cell, len(continuations.hopeless), task.variant is not Raft and continuations.differs_from_raft())
+    return CellPart(
+        cell, len(continuations.hopeless), not task.design.is_standard and continuations.differs_from_raft()
+    )
 
 
 def situations_of(reached: Reached, failures: int, bounds: Bounds) -> Iterator[Situation]:
@@ -336,14 +338,13 @@ class RowBuilder:
 
     def __init__(
         self,
-        variant: type[Raft] | str,
+        design: Description,
         max_seconds: float | None,
         progress: Callable[[SearchProgress], None] | None,
         tasks: Tasks,
     ) -> None:
         self._tasks = tasks
-        self._variant = variant
-        self._changed_rules = None if variant_named(variant) is Raft else variant
+        self._design = design
         self._progress = progress
         self.budget = Budget(SearchLimits(max_seconds=max_seconds), None)
         self.rows: list[FailureRow] = []
@@ -380,19 +381,19 @@ class RowBuilder:
         self._note(f"trying all failures of {cluster_text(bounds)}")
         reached = dict.fromkeys(Reached(nodes, entries_committed(history)) for nodes, history in run.configurations())  # type: ignore[arg-type]
         tasks = self._tasks if self._tasks.width > 1 and len(reached) >= MIN_PARALLEL_VECTORS else Tasks()
-        verifies_symmetry = run.uses_symmetry and needs_full_audit(self._changed_rules)
+        verifies_symmetry = run.uses_symmetry and needs_full_audit(self._design)
         parts = self._search(tasks, self._cell_tasks(bounds, reached, verifies_symmetry))
         by_failures: dict[int, list[Cell]] = defaultdict(list)
         for part in parts:
             by_failures[part.cell.failures].append(part.cell)
         cells = tuple(merge_cells(by_failures[failures]) for failures in sorted(by_failures))
         row = FailureRow(bounds, run.states, len(reached), sum(part.hopeless for part in parts), seconds=0, cells=cells)
-        if self._variant is not Raft and not any(part.differs_from_raft for part in parts):
+        if not self._design.is_standard and not any(part.differs_from_raft for part in parts):
             row = replace(row, is_vacuous=not self._differs_from_raft(run, bounds))
         return replace(row, cells=tuple(self._confirm(row, cell, symmetry) for cell in cells))
 
     def _differs_from_raft(self, run: AbstractionSearch, bounds: Bounds) -> bool:
-        changed = NonRaisingServer(bounds.raft(variant_named(self._variant)), bounds)
+        changed = NonRaisingServer(bounds.raft(self._design), bounds)
         standard = NonRaisingServer(bounds.raft(), bounds)
         return any(
             differ(execute_step(changed, node, input), execute_step(standard, node, input))
@@ -402,8 +403,8 @@ class RowBuilder:
     def _check_safety(self, bounds: Bounds) -> ResultData:
         """Check the safety of the run before the failures, in the same way as `raftproof check` does."""
         names = tuple(checked.name for checked in STATE_INVARIANTS)
-        variant = self._changed_rules
-        problem = RaftCheck(bounds, variant, names, mode=None, symmetry=True, code=code_of(variant), traces_code=False)
+        design = self._design
+        problem = RaftCheck(bounds, design, names, mode=None, symmetry=True, code=code_of(design), traces_code=False)
         result = problem.with_any_numbers().check(WHOLE, max_seconds=self._seconds_left, progress=self._progress)
         if result.verdict == "inconclusive":
             require_time(self.budget)
@@ -428,8 +429,8 @@ class RowBuilder:
         return self.budget.remaining_limits().max_seconds
 
     def _system(self, bounds: Bounds) -> System:
-        system = raft_system(bounds, variant_named(self._variant), NonRaisingServer)
-        return replace(system, audit=needs_full_audit(self._changed_rules))
+        system = raft_system(bounds, self._design, NonRaisingServer)
+        return replace(system, audit=needs_full_audit(self._design))
 
     def _run(self, bounds: Bounds, symmetry: bool) -> AbstractionSearch:
         options = SearchOptions(self.budget.remaining_limits(), self._progress, symmetry, merges_only_networks=True)
@@ -448,7 +449,7 @@ class RowBuilder:
         bounds, should_survive = row.bounds, row.should_survive(cell)
         if (cell.impossible_example if should_survive else cell.possible_example) is None:
             return cell
-        continuation_of = cache(Continuations(bounds, variant_named(self._variant), lambda: None).search)
+        continuation_of = cache(Continuations(bounds, self._design, lambda: None).search)
 
         def wrong_example(nodes: Any, committed: Entries) -> CellExample | None:
             for situation in situations_of(Reached(nodes, committed), cell.failures, bounds):
@@ -477,7 +478,7 @@ class RowBuilder:
                     by_failed[failed][situation] += 1
             for failed, situations in by_failed.items():
                 limits = self.budget.remaining_limits()
-                yield CellTask(bounds, self._variant, failed, situations, limits, verifies_symmetry)
+                yield CellTask(bounds, self._design, failed, situations, limits, verifies_symmetry)
 
     def _note(self, text: str) -> None:
         if self._progress:

@@ -12,7 +12,7 @@ from dataclasses import replace
 from itertools import combinations
 
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftproof.checking.engine import Event
 from raftproof.checking.engine.audit.hidden_state import Variables
 from raftproof.checking.engine.execution import TakenEvent
@@ -36,7 +36,7 @@ def with_groups(system: System, groups: Iterable[list[int]]) -> System:
     return replace(system, processes=processes)
 
 
-def interchangeable_servers(bounds: Bounds, rules: type[Raft]) -> list[list[int]]:
+def interchangeable_servers(bounds: Bounds, design: Description) -> list[list[int]]:
     """Divide the servers into groups within which the rules seem to treat them alike.
 
     >>> class LastNeverLeads(Raft):
@@ -45,7 +45,7 @@ def interchangeable_servers(bounds: Bounds, rules: type[Raft]) -> list[list[int]
     >>> interchangeable_servers(Bounds(servers=3), LastNeverLeads)
     [[0, 1], [2]]
     """
-    alike = alike_pairs(bounds, rules)
+    alike = alike_pairs(bounds, design)
     groups: list[list[int]] = []
     for pid in range(bounds.all_servers):
         fitting = next((group for group in groups if all((other, pid) in alike for other in group)), None)
@@ -56,9 +56,9 @@ def interchangeable_servers(bounds: Bounds, rules: type[Raft]) -> list[list[int]
     return groups
 
 
-def alike_pairs(bounds: Bounds, rules: type[Raft]) -> set[Pair]:
+def alike_pairs(bounds: Bounds, design: Description) -> set[Pair]:
     """Return the pairs of servers whose swap has made no difference in any run."""
-    system = raft_system(bounds, rules)
+    system = raft_system(bounds, design)
     variables = Variables(system)
     pairs = combinations(range(bounds.all_servers), 2)
     alike = {(one, other) for one, other in pairs if system.processes[one] is system.processes[other]}

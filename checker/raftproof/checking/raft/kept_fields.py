@@ -12,10 +12,8 @@ from msgspec import Struct
 from msgspec.structs import astuple
 
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
 from raftimpl.design import NamedValues, named_values, own_on_disk
 from raftproof.checking.engine.permutations import Permutation
-from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.own_values import own_names
 from raftproof.checking.raft.process import ModelNode
 from raftproof.checking.raft.symmetry import permute_server
@@ -36,14 +34,6 @@ class KeptFields(core.Value, frozen=True):
 
     state_class: type[core.ServerState]
     values: NamedValues
-
-
-def has_own_fields(bounds: Bounds, rules: type[Raft]) -> bool:
-    """Return whether the servers of a variant start with more fields than the core has."""
-    try:
-        return bool(own_names(type(bounds.raft(rules).start(0))))
-    except Exception:  # the search reports what is wrong with the rules
-        return False
 
 
 def durable_own_fields(node: ModelNode) -> KeptFields | None:

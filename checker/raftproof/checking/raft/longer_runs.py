@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftproof.checking.engine import Counterexample, ResultData, SimulationData
 from raftproof.checking.engine.counterexamples import execute
 from raftproof.checking.engine.semantics import Semantics
@@ -60,7 +60,7 @@ class LongerRun(NamedTuple):
 
 
 def longer_run_of(
-    result: ResultData | SimulationData, requested: Bounds, named: Collection[str], rules: type[Raft]
+    result: ResultData | SimulationData, requested: Bounds, named: Collection[str], design: Description
 ) -> LongerRun | None:
     """Return the counterexample or deviation of a result, if it exceeds one of the `named` fields of `requested`."""
     found = result.counterexample or result.deviation
@@ -70,7 +70,7 @@ def longer_run_of(
     excesses = (
         *excess_counts(bounds, requested, named),
         *excess_settings(bounds, requested, named),
-        *excess_freedoms(found, bounds, requested, named, rules),
+        *excess_freedoms(found, bounds, requested, named, design),
     )
     return LongerRun(found, bounds, excesses) if excesses else None
 
@@ -93,7 +93,7 @@ def excess_settings(bounds: Bounds, requested: Bounds, named: Collection[str]) -
 
 
 def excess_freedoms(
-    found: Counterexample, bounds: Bounds, requested: Bounds, named: Collection[str], rules: type[Raft]
+    found: Counterexample, bounds: Bounds, requested: Bounds, named: Collection[str], design: Description
 ) -> Iterator[Excess]:
     """Yield the named restrictions, `candidates` and `cut`, under which a run is impossible."""
     candidates = {term: server for term, server in requested.candidates.items() if term <= bounds.terms}
@@ -103,6 +103,6 @@ def excess_freedoms(
     ]
     for name, value, excess in restrictions:
         if name in named and value != getattr(bounds, name):
-            restricted = raft_system(replace(bounds, **{name: value}), rules)
+            restricted = raft_system(replace(bounds, **{name: value}), design)
             if execute(Semantics(restricted), found.events) is None:
                 yield excess

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from raftimpl.description import Description, describe
 from raftproof.checking.engine import ResultData
 from raftproof.checking.engine.case_split import WHOLE
 from raftproof.checking.raft.bounds import Bounds
@@ -17,7 +18,7 @@ from raftproof.checking.raft.mutants.catalogue import Mutant, mutant_named
 from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, violated_action
 from raftproof.checking.raft.properties.waivers import waivers_of
-from raftproof.checking.raft.rules_loader import code_of, split_name, variant_named
+from raftproof.checking.raft.rules_loader import code_of, design_of
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.common.resource_limits import INTERRUPTED
 from raftproof.common.tasks import Tasks
@@ -52,7 +53,7 @@ class CheckedMutant(NamedTuple):
     @property
     def is_as_expected(self) -> bool:
         """Whether the results are those that the mutant declares."""
-        if self.mutant.violates and waivers_of(self.mutant.variant):
+        if self.mutant.violates and waivers_of(describe(self.mutant.variant)):
             return self.result.verdict in ("violated", "deviates")
         return is_as_expected(self.mutant, self.result) and violates_expected_action(self.mutant, self.refined)
 
@@ -86,18 +87,17 @@ class MutantTask(NamedTuple):
     The task refers to the rules by name, because a class that combines two variants cannot be pickled.
     """
 
-    variant: str
+    name: str
     only: str | None
     """The name of the property to check; None for all."""
 
     def run(self) -> ResultData:
-        return explore_mutant(mutant_of_variant(self.variant), self.only, workers=1)
+        return explore_mutant(mutant_in_design(design_of(self.name)), self.only, workers=1)
 
 
-def mutant_of_variant(name: str) -> Mutant:
-    """Return the mutant that a variant's name refers to, applied to any custom rules that the name includes."""
-    mutant, _ = split_name(name)
-    return replace(mutant_named(mutant or name), name=name, variant=variant_named(name))
+def mutant_in_design(design: Description) -> Mutant:
+    """Return the mutant that a design names, applied to any custom rules that the design includes."""
+    return replace(mutant_named(design.mutant or ""), name=design.name or "", variant=design.rules)
 
 
 def check_mutants(
@@ -121,7 +121,7 @@ def check_mutants(
 
 def tasks_of(mutant: Mutant) -> list[MutantTask]:
     """Return the explorations of a mutant: one for its property, and one for refinement if that needs its own."""
-    is_declared = mutant.violates and not waivers_of(mutant.variant)
+    is_declared = mutant.violates and not waivers_of(describe(mutant.variant))
     properties = [mutant.violates, REFINEMENT_NAME] if is_declared else [None]
     return [MutantTask(mutant.name, only) for only in dict.fromkeys(properties)]
 
@@ -137,8 +137,8 @@ def explore_mutant(mutant: Mutant, only: str | None, workers: int | None = None)
     names = (only,) if only else tuple(checked.name for checked in raft_properties(mutant.bounds, mutant.variant))
     if only is None and mutant.violates and mutant.violates not in names:
         names += (mutant.violates,)  # a property that is checked only on request
-    code = code_of(mutant.variant)
-    problem = RaftCheck(mutant.bounds, mutant.variant, names, mode=None, symmetry=True, code=code, traces_code=False)
+    design = describe(mutant.variant)
+    problem = RaftCheck(mutant.bounds, design, names, mode=None, symmetry=True, code=code_of(design), traces_code=False)
     return problem.with_any_numbers().check(WHOLE, workers=workers)
 
 

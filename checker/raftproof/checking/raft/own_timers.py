@@ -11,6 +11,7 @@ from msgspec import structs
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftimpl.timed_design import TimedDesign, Timer, TimerExpired, timers_in
 from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.clocks import DEFAULT_DRIFT_PERCENT, TimerChanges, TimerId
@@ -35,28 +36,23 @@ class LateExpiry(TimerExpired, frozen=True, tag=True):
     """
 
 
-def is_timed(rules: type[Raft]) -> bool:
-    """Return whether the rules have timers of their own."""
-    return issubclass(rules, TimedDesign)
-
-
 def drift_of(bounds: Bounds) -> float:
     return DEFAULT_DRIFT_PERCENT if bounds.drift is None else bounds.drift
 
 
-def with_drift(bounds: Bounds, rules: type[Raft]) -> Bounds:
+def with_drift(bounds: Bounds, design: Description) -> Bounds:
     """Return bounds that name the drift if the rules have timers. Raises UsageError for a drift without timers."""
-    if is_timed(rules):
+    if design.is_timed:
         return replace(bounds, drift=drift_of(bounds))
     if bounds.drift is not None:
-        raise UsageError(f"a drift has no effect on {rules.__name__}: expected a subclass of TimedDesign")
+        raise UsageError(f"a drift has no effect on {design.title}: expected a subclass of TimedDesign")
     return bounds
 
 
-def drift_clause(rules: type[Raft], drift: float | None) -> str:
+def drift_clause(design: Description, drift: float | None) -> str:
     """Return the assumption that ends a verdict's claim, or no text if the rules have no timers."""
     percent = DEFAULT_DRIFT_PERCENT if drift is None else drift
-    return f", if {str(DECLARATIONS['drift'].words).format(percent)}" if is_timed(rules) else ""
+    return f", if {str(DECLARATIONS['drift'].words).format(percent)}" if design.is_timed else ""
 
 
 def older_timers(server: core.ServerState) -> list[Timer]:

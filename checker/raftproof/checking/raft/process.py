@@ -9,17 +9,17 @@ the step has no effect, or is Raft's own step for a feature that the bounds leav
 `state_machine` defines what a server has applied, and `requests` chooses and judges the requests that it must refuse.
 """
 
-import dis
 from collections.abc import Iterable, Iterator
 from itertools import islice, product
 from operator import attrgetter
-from types import FunctionType, UnionType
-from typing import Any, Literal, get_args
+from types import UnionType
+from typing import Literal, get_args
 
 from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description import describe
 from raftimpl.design import DesignDisk, disk_after_write, named_values, own_on_disk, with_own
 from raftimpl.timed_design import TimerExpired
 from raftproof.checking.raft.bounds import Bounds
@@ -163,17 +163,18 @@ class RaftProcess:
         self._cut = {link for pair in cut for link in (pair, pair[::-1])}
         self.raft = raft
         self.bounds = bounds
+        self.design = describe(type(raft))
         self._standard = bounds.raft()
         # For Raft's own rules, a forwarded write is like a direct one, and an ignored candidate is like a lost message.
-        self._offers_forwarding = bounds.forwarding or changes_any(raft, *DISPATCH, "handle_client_request")
-        self._offers_stickiness = bounds.pre_vote or changes_any(raft, *DISPATCH, "ignores_candidate")
+        self._offers_forwarding = bounds.forwarding or self.design.changes(*DISPATCH, "handle_client_request")
+        self._offers_stickiness = bounds.pre_vote or self.design.changes(*DISPATCH, "ignores_candidate")
 
     def initial(self, pid: int) -> ModelNode:
         server = self.raft.start(pid)
         require_types(server, core.ServerState)
         server, _ = without_ages(self.raft, server)
         # To find the cause of a violation, a report also tries the rules with a `start` that adds no fields.
-        declared = (name for name in getattr(self.raft, "durable_fields", ()) if hasattr(server, name))
+        declared = (name for name in self.design.durable_fields if hasattr(server, name))
         return ModelNode(server, with_own(core.EMPTY_DISK, named_values(server, declared)))
 
     def inputs(self, node: ModelNode) -> Iterable[ModelInput]:
@@ -311,7 +312,7 @@ class RaftProcess:
             yield from (Crash(commit_index, lost) for commit_index in (0, *saved_commits))
         if self.bounds.crash_points and node.crash_after is None:
             yield from map(CrashWithin, range(1, 2 * self.bounds.servers))
-            if changes_any(self.raft, "step", "order_outputs"):
+            if self.design.changes("step", "order_outputs"):
                 yield CrashWithin(BEFORE_LAST_WRITE)
 
     def _possible_losses(self, node: ModelNode) -> Iterator[int]:
@@ -448,30 +449,6 @@ class ProcessWithRefusals(RaftProcess):
     _idle_outputs = ((),)
 
 
-def has_fixed_members(variant: type[Raft]) -> bool:
-    """Return whether the rules opt out of membership changes, by defining `configuration_after` as `return None`.
-
-    This function inspects the method's bytecode instead of calling the method. A call could not distinguish rules that
-    opt out from rules that refuse every change by mistake, which is a liveness bug that must be reported.
-    """
-
-    def instructions(function: Any) -> list[tuple[str, Any]]:
-        return [(instruction.opname, instruction.argval) for instruction in dis.get_instructions(function)]
-
-    rule = variant.configuration_after
-    return isinstance(rule, FunctionType) and instructions(rule) == instructions(lambda: None)
-
-
-def changes_any(raft: Raft, *rules: str) -> bool:
-    """Return whether one of the named rules comes neither from the core nor from a base class for designs."""
-    return not all(is_ours(getattr(type(raft), rule)) for rule in rules)
-
-
-def is_ours(definition: object) -> bool:
-    """Return whether a class or a rule belongs to the core, or to a base class for designs."""
-    return getattr(definition, "__module__", "").startswith("raftimpl.")
-
-
 def campaign_term(
     before: core.ServerState, term: int, after: core.ServerState, outputs: Iterable[object]
 ) -> int | None:
@@ -521,7 +498,7 @@ def core_step(raft: Raft, server: core.ServerState, input: core.Input) -> core.S
         return raft.step(server, input)
     except core.MalformedInputError:
         message = input.message if isinstance(input, core.Receive) else None
-        is_known = message is None or isinstance(message, (core.Message, *getattr(raft, "messages", ())))
+        is_known = message is None or isinstance(message, (core.Message, *describe(type(raft)).messages))
         if is_known or type(raft) is Raft:  # the standard rules get such a message only for a comparison
             raise
         raise ModelError(

@@ -1,6 +1,6 @@
 """Load user-defined rules: a subclass of `Raft`, specified as "module:Class" or "file.py:Class".
 
-A variant is identified by a mutant's name, by "module:Class" for user-defined rules, or by "mutant+module:Class" for a
+A design is named by a mutant's name, by "module:Class" for user-defined rules, or by "mutant+module:Class" for a
 mutant applied to user-defined rules.
 """
 
@@ -11,27 +11,24 @@ import re
 import shlex
 import sys
 import sysconfig
+from dataclasses import dataclass
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
-from inspect import getmembers, isfunction
 from itertools import accumulate
 from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
 from raftimpl.core.raft import Raft as Raft
+from raftimpl.description import STANDARD, Description, Tool, describe, refusal
 from raftimpl.timers import Timers, timers_of
-from raftproof.checking.engine.semantics import describe
-from raftproof.checking.raft.idle_names import idle_names
+from raftproof.checking.engine.semantics import describe as error_text
 from raftproof.checking.raft.mutants import MUTANTS, mutant_named
 from raftproof.common.errors import UsageError
 from raftproof.common.safe_imports import allow_user_module, is_module_name
 from raftproof.common.wording import find_name
 from raftproof.common.worker_process import PACKAGES, digest_of, source_digest
-
-Variant = str | type[Raft] | None
-"""A set of rules, given by name or as a class. Workers need a name. None stands for the standard rules."""
 
 DIGESTS: dict[ModuleType, str] = {}
 """For each imported module of custom rules, the hash of its source files at the time of the import."""
@@ -66,83 +63,96 @@ def plain_syntax(node: object) -> object:
     return node
 
 
-def needs_full_audit(variant: Variant) -> bool:
+def needs_full_audit(design: Description) -> bool:
     """Return whether rules may be asymmetric in a way that only the audit of all permutations reveals."""
-    return variant is not None or core_digest() != AUDITED_CORE
+    return not design.is_standard or core_digest() != AUDITED_CORE
 
 
-def variant_name(mutant: str | None, rules: str | None) -> str | None:
-    """Return the name for the options --mutant and --rules. Raises UsageError for invalid rules."""
+def design_from_options(mutant: str | None, rules: str | None) -> Description:
+    """Return the design for the options --mutant and --rules, and print its warnings. Raises UsageError for the rules.
+
+    An unknown mutant is reported only when the class is needed, because `torture` has further mutants.
+    """
     if rules is not None:
-        own = import_rules(rules)
-        has_same_methods = all(getattr(own, rule) is method for rule, method in getmembers(Raft, isfunction))
-        if has_same_methods and timers_of(own) is Timers:
+        own = describe(import_rules(rules))
+        if own.changes_nothing:
             print(f"raftproof: warning: {rules} overrides no method of Raft", file=sys.stderr)
-        for warning in idle_names(own):
+        for warning in own.warnings:
             print(f"raftproof: warning: {warning}", file=sys.stderr)
         if "+" in rules and not (rules.startswith(".") or Path(rules).anchor):
             rules = f"./{rules}"  # otherwise the start of the path would be read as a mutant
-    mutant = mutant and (find_name(mutant, MUTANTS) or mutant)  # `torture` has further mutants
-    return "+".join(filter(None, (mutant, rules))) or None
+    mutant = mutant and (find_name(mutant, MUTANTS) or mutant)
+    return Description(ClassFinder(mutant, rules), mutant, rules) if mutant or rules else STANDARD
+
+
+def design_of(rules: str | type[Raft] | Description | None) -> Description:
+    """Return the description of a class, or of the rules with a name. None stands for our own Raft.
+
+    The name leads to the import of a module, so it must never come from a file.
+    """
+    if not isinstance(rules, str):
+        return describe(rules or Raft)
+    mutant, location = split_name(rules)
+    return Description(ClassFinder(mutant, location), mutant, location)
+
+
+@dataclass(frozen=True)
+class ClassFinder:
+    """Finds a class by name, also on a worker. A class that combines a mutant with a design could not be pickled."""
+
+    mutant: str | None
+    location: str | None
+
+    def __call__(self) -> type[Raft]:
+        own = import_rules(self.location) if self.location else Raft
+        broken = mutant_named(self.mutant).variant if self.mutant else Raft
+        if issubclass(own, broken):
+            return own
+        return broken if own is Raft else type(broken.__name__, (broken, own), {"__doc__": broken.__doc__})
+
+
+def require_supported(tool: Tool, design: Description) -> None:
+    """Raise UsageError if a tool cannot run a design."""
+    if reason := refusal(tool, design):
+        raise UsageError(reason)
 
 
 def split_name(name: str | None) -> tuple[str | None, str | None]:
-    """Split the name of a variant into the name of its mutant and the name of its custom rules."""
+    """Split the name of a design into the name of its mutant and the location of its custom rules."""
     parts = re.fullmatch(r"(?:(?P<mutant>[^+./:]+)\+)?(?P<rules>.*:.*)", name or "", re.DOTALL)
     return (parts["mutant"], parts["rules"]) if parts else (name, None)
 
 
-def is_user_defined(variant: Variant) -> bool:
-    """Return whether a variant contains a user's rules, unlike the standard rules and their mutants."""
-    return isinstance(variant, type) or split_name(variant)[1] is not None
+def design_options(design: Description) -> list[str]:
+    """Return the command-line options, --mutant and --rules, that select a design."""
+    options = ["--mutant", design.mutant] if design.mutant else []
+    return [*options, "--rules", design.location] if design.location else options
 
 
-def variant_options(name: str | None) -> list[str]:
-    """Return the command-line options, --mutant and --rules, that select a variant."""
-    mutant, rules = split_name(name)
-    options = ["--mutant", mutant] if mutant else []
-    return [*options, "--rules", rules] if rules else options
-
-
-def command_for(variant: str | None, *words: str) -> str:
-    """Return a command line to suggest: `raftproof` with these words, and the options that select the variant.
+def command_for(design: Description, *words: str) -> str:
+    """Return a command line to suggest: `raftproof` with these words, and the options that select the design.
 
     Without those options, the command would check the unchanged Raft, and could report HOLDS for broken rules.
     """
-    return shlex.join(["raftproof", *words, *variant_options(variant)])
+    return shlex.join(["raftproof", *words, *design_options(design)])
 
 
-def variant_text(name: Variant) -> str:
-    """Return a variant as the end of a list, such as ", mutant forget-log"."""
-    return f", {describe_variant(name)}" if name else ""
+def design_suffix(design: Description) -> str:
+    """Return a design as the end of a list, such as ", mutant forget-log", or no text for our own Raft."""
+    return "" if design.is_standard else f", {design_text(design)}"
 
 
-def describe_variant(name: str | type[Raft]) -> str:
-    if isinstance(name, type):
-        return f"rules {name.__name__}"
-    mutant, rules = split_name(name)
-    return ", ".join(f"{kind} {value}" for kind, value in (("mutant", mutant), ("rules", rules)) if value)
+def design_text(design: Description) -> str:
+    parts = {"mutant": design.mutant, "rules": design.location if design.name else design.title}
+    return ", ".join(f"{kind} {value}" for kind, value in parts.items() if value)
 
 
-def variant_named(name: Variant) -> type[Raft]:
-    """Return the class of a variant. Raises UsageError. It imports a module: never pass it a name from a file."""
-    if isinstance(name, type):
-        return name
-    mutant, rules = split_name(name)
-    own = import_rules(rules) if rules else Raft
-    broken = mutant_named(mutant).variant if mutant else Raft
-    if issubclass(own, broken):
-        return own
-    return broken if own is Raft else type(broken.__name__, (broken, own), {"__doc__": broken.__doc__})
-
-
-def code_of(variant: Variant) -> str:
-    """Return a hash of the code of raftproof and of a variant. Raises UsageError."""
-    _, rules = split_name(None if isinstance(variant, type) else variant)
-    if not rules:
+def code_of(design: Description) -> str:
+    """Return a hash of the code of raftproof and of a design. Raises UsageError."""
+    if not design.location:
         return source_digest()
-    import_rules(rules)
-    _, digest = import_with_digest(locate_rules(rules).module)
+    import_rules(design.location)
+    _, digest = import_with_digest(locate_rules(design.location).module)
     return source_digest() + digest
 
 
@@ -211,7 +221,7 @@ def import_rules(name: str) -> type[Raft]:
             timers(raft, 1, 10)
             return found
     except (Exception, SystemExit) as error:
-        raise UsageError(f"cannot load --rules {name}: {describe(error)}") from error
+        raise UsageError(f"cannot load --rules {name}: {error_text(error)}") from error
     if not isinstance(found, type):
         file = getattr(loaded, "__file__", None)  # it shows if another module of that name was imported
         place = f" (imported from {file})" if file else ""

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from raftimpl.additions import is_own_message
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftimpl.design import term_of
 from raftimpl.timed_design import TimedState, TimerExpired
 from raftproof.checking.engine.permutations import Permutation
@@ -40,7 +41,9 @@ from raftproof.model import FORBID, Deliver, LabelledConstraint, Network, Prohib
 
 
 @checks_arguments
-def raft_system(bounds: Bounds, rules: type[Raft] = Raft, process: type[RaftProcess] = RaftProcess) -> System:
+def raft_system(
+    bounds: Bounds, rules: type[Raft] | Description = Raft, process: type[RaftProcess] = RaftProcess
+) -> System:
     """Return a system for `check` or `simulate`, in which each server runs the real Raft implementation.
 
     Args:

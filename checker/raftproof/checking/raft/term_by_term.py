@@ -40,7 +40,6 @@ from raftproof.checking.raft.symmetry import permute_entries, permute_entry
 from raftproof.checking.raft.system import BoundsConstraint, Committed, Election, permute_raft
 from raftproof.common.wording import counted, listed
 from raftproof.model import FORBID, Clock, LabelledConstraint, Prohibition, Step, System, Voting
-from raftproof.proving.flexible_quorums import overrides
 from raftspec import properties
 from raftspec.quorum import majority
 
@@ -118,7 +117,7 @@ def by_terms(system: System, bounds: Bounds, case: Sequence[int] = (), kept: Col
     The `UNCOUNTED` bounds that are named in `kept` keep their numbers.
     """
     process = cast(RaftProcess, system.processes[0])
-    has_majorities = not (bounds.changes or overrides(type(process.raft), ELECTION_RULES))
+    has_majorities = not (bounds.changes or process.design.changes(*ELECTION_RULES))
     voting = Voting(
         vote_of=lambda node: node.server.voted_for,
         leads=is_leader,

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
+from raftimpl.description import Description
 from raftproof.checking.engine import SimulatedProperty, SimulationData
 from raftproof.checking.engine.simulation.walks import joined, refuse_unless_valid, run_simulation
 from raftproof.checking.raft.bounds import Bounds
@@ -15,7 +16,6 @@ from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
 from raftproof.checking.raft.properties.waivers import Waiver, require_not_waived, waivers_clause, waivers_of
 from raftproof.checking.raft.property_selection import select_properties
-from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.checking.raft.stages.deviations import follow_deviation, has_deviation_to_follow
 from raftproof.checking.raft.stages.headline import with_best_headline
 from raftproof.checking.raft.system import raft_system
@@ -69,7 +69,7 @@ class RaftWalks:
     """The parameters of a simulation. They are names and numbers, so that they can be sent to a worker."""
 
     bounds: Bounds
-    variant: str | None
+    design: Description
     """The name of a mutant or of own rules; None for Raft."""
     only: Sequence[str] | None
     """The names of the properties to check; None for all."""
@@ -80,13 +80,13 @@ class RaftWalks:
     """The names of the bounds that the user has set, which a counterexample must not exceed."""
 
     def properties(self) -> list[Property]:
-        rules = variant_named(self.variant)
-        require_not_waived(self.only or (), rules)
-        return select_properties(raft_properties(self.bounds, rules), self.only)
+        design = self.design
+        require_not_waived(self.only or (), design)
+        return select_properties(raft_properties(self.bounds, design), self.only)
 
     def validate(self, seed: int, walks: int) -> None:
         """Raise UsageError for invalid parameters, before any worker is started."""
-        with_drift(self.bounds, variant_named(self.variant))
+        with_drift(self.bounds, self.design)
         refuse_unless_valid(self.properties(), seed, self.steps, walks)
 
     def run(
@@ -100,7 +100,7 @@ class RaftWalks:
         """Walk. After a deviation, try its continuations, and then walk again without the refinement."""
         budget = Budget(SearchLimits(max_seconds=self.max_seconds), None)
         first = self._run_walks(seed, walks, tasks, progress, recorder)
-        rules = variant_named(self.variant)
+        design = self.design
         names = [checked.name for checked in self.properties() if checked.kind is PropertyKind.ALWAYS]
 
         def walk_again(seconds: float | None) -> SimulationData:
@@ -110,18 +110,18 @@ class RaftWalks:
         def follow(kept: Collection[str]) -> SimulationData:
             result = first
             if has_deviation_to_follow(first):
-                result = follow_deviation(first, rules, names, kept, budget, walk_again, SimulatedProperty)
+                result = follow_deviation(first, design, names, kept, budget, walk_again, SimulatedProperty)
             if result.deviation:  # a simulation counts as violated if it names a walk
                 result = replace(result, walk=None, walk_seed=None, found_after=None)
             return with_best_headline(result, names, SimulatedProperty)
 
         result = follow(kept=())
-        longer_run = longer_run_of(result, self.bounds, self.named, rules)
+        longer_run = longer_run_of(result, self.bounds, self.named, design)
         if longer_run:
             result = follow(self.named)
         longer_run = None if result.verdict == "violated" else longer_run
-        assumption = drift_clause(rules, self.bounds.drift)
-        return RaftSimulation(**vars(result), longer_run=longer_run, waivers=waivers_of(rules), assumption=assumption)
+        assumption = drift_clause(design, self.bounds.drift)
+        return RaftSimulation(**vars(result), longer_run=longer_run, waivers=waivers_of(design), assumption=assumption)
 
     def _run_walks(
         self,
@@ -166,14 +166,14 @@ class RaftWalks:
         recorder: WalkRecorder | None = None,
     ) -> SimulationData:
         return run_simulation(
-            raft_system(self.bounds, variant_named(self.variant)),
+            raft_system(self.bounds, self.design),
             self.properties(),
             seed=seed,
             steps=self.steps,
             walks=1,
             rates=RATES,
             measure=statistics,
-            bounds=with_drift(self.bounds, variant_named(self.variant)).to_dict(),
+            bounds=with_drift(self.bounds, self.design).to_dict(),
             max_seconds=None if deadline is None else max(0.0, deadline - time.time()),
             progress=progress,
             record=recorder,

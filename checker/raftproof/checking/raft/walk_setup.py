@@ -5,7 +5,7 @@ from typing import Any
 
 from raftimpl import trace_encoding
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD, Description
 from raftimpl.timed_design import TimerExpired
 from raftproof.checking.engine import GlobalState
 from raftproof.checking.raft.bounds import Bounds
@@ -82,9 +82,9 @@ def statistics(state: GlobalState) -> dict[str, int]:
 class WalkRecorder:
     """Records the steps of one walk as a trace (docs/reference/traces.md)."""
 
-    def __init__(self, bounds: Bounds, variant: type[Raft] = Raft, source: str = "") -> None:
+    def __init__(self, bounds: Bounds, design: Description = STANDARD, source: str = "") -> None:
         self._names = [RaftLabels().process(pid) for pid in range(bounds.all_servers)]
-        raft = bounds.raft(variant)
+        raft = bounds.raft(design)
         members = self._names[: bounds.servers]
         starts = [trace_encoding.start_record(self._names, raft.start(pid)) for pid in range(bounds.all_servers)]
         self.lines: list[dict[str, Any]] = [trace_encoding.header(members, bounds.network.value, source), *starts]

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from raftimpl import trace_encoding
 from raftimpl.additions import is_own_message
 from raftimpl.core import types as core
+from raftimpl.description import STANDARD, Description
 from raftimpl.design import term_of
 from raftproof.checking.engine import Counterexample, GlobalState
 from raftproof.checking.engine.property_monitor import ARGUMENTS
@@ -31,7 +32,7 @@ from raftproof.checking.raft.process import (
     core_input,
 )
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, refinement, refinement_of
-from raftproof.checking.raft.rules_loader import Variant, variant_named, variant_text
+from raftproof.checking.raft.rules_loader import design_suffix
 from raftproof.checking.raft.system import BoundsConstraint, HistoryVariables
 from raftproof.checking.report.behaviour import Behaviour, ExecutedEvent, SentEnvelope
 from raftproof.checking.report.evidence import EVIDENCE, FaultContext
@@ -63,7 +64,7 @@ MAX_REPLAYED_STEPS = 200
 
 
 class RaftNarrator(Narrator):
-    """Narrates a cluster within some bounds. `variant` names its rules; `properties` replace those of the bounds.
+    """Narrates a cluster within some bounds. The `properties` replace those of the bounds.
 
     If behaviours may leave the bounds, `bounds_containing` returns bounds in which a state can be reached again.
     """
@@ -71,22 +72,20 @@ class RaftNarrator(Narrator):
     def __init__(
         self,
         bounds: Bounds,
-        variant: Variant = None,
+        design: Description = STANDARD,
         properties: Sequence[Property] | None = None,
         ghost: bool = False,
         bounds_containing: Callable[[GlobalState], Bounds] | None = None,
     ) -> None:
-        rules = variant_named(variant)
-        self._variant = variant
-        super().__init__(raft_properties(bounds, rules) if properties is None else properties, LABELS, ghost=ghost)
+        self._design = design
+        super().__init__(raft_properties(bounds, design) if properties is None else properties, LABELS, ghost=ghost)
         self._bounds = bounds
         self._bounds_containing = bounds_containing
         self._latest_blame: tuple[Counterexample, Blame | None] | None = None
-        self._rules = rules
         self._names = [LABELS.process(pid) for pid in range(bounds.all_servers)]
-        self._refinement = refinement_of(bounds, rules)
-        change = (rules.__doc__ or "").partition("\n")[0] if variant else ""
-        self.footer = f"Bounds: {bounds.in_words()}{variant_text(variant)}. {change}"
+        self._refinement = refinement_of(bounds, design)
+        change = "" if design.is_standard else (design.rules.__doc__ or "").partition("\n")[0]
+        self.footer = f"Bounds: {bounds.in_words()}{design_suffix(design)}. {change}"
 
     def counterexample(
         self, found: Counterexample, source: str = "", first_steps: Sequence[tuple[int, Step]] = ()
@@ -98,7 +97,7 @@ class RaftNarrator(Narrator):
             narration = Narrator(labels=LABELS).counterexample(found, source, first_steps)
         if found.violated in CONTINUING_PROPERTIES and found.explanation:
             self._add_stuck_run(narration, found.violated, found.explanation, Behaviour.of(found).transitions)
-        elif self._variant:
+        elif not self._design.is_standard:
             self._add_wrong_rules(narration, found)
         return narration
 
@@ -129,7 +128,7 @@ class RaftNarrator(Narrator):
         """Return the rules to blame. The explorer asks again for every page that follows a violation."""
         if self._latest_blame is None or self._latest_blame[0] != found:
             bounds = self._bounds_containing(found.states[-1]) if self._bounds_containing else self._bounds
-            self._latest_blame = (found, find_blame(RuleExperiments(found, bounds, self._rules, self.invariants)))
+            self._latest_blame = (found, find_blame(RuleExperiments(found, bounds, self._design, self.invariants)))
         return self._latest_blame[1]
 
     def _has_only_wrong_value(self, transition: ExecutedEvent) -> bool:
@@ -143,7 +142,7 @@ class RaftNarrator(Narrator):
         violated = narration.steps[length - 1].notes[0].property if length else ""
         if violated == REFINEMENT_NAME:  # the title names the first forbidden step
             length = next(number for number, step in enumerate(narration.steps, 1) if forbidding_note(step))
-        if self._variant and 0 < length <= MAX_REPLAYED_STEPS and violated not in CONTINUING_PROPERTIES:
+        if not self._design.is_standard and 0 < length <= MAX_REPLAYED_STEPS and violated not in CONTINUING_PROPERTIES:
             self._add_wrong_rules(narration, behaviour.as_counterexample(violated, length))
         for invariant in self.invariants:
             if invariant.name in CONTINUING_PROPERTIES:
@@ -161,12 +160,12 @@ class RaftNarrator(Narrator):
         narration.title = f"{name} is violated: {harm_text(name)} {start}"
         narration.explanation = f"{'Then' if transitions else 'From the start'}, {summary.rstrip('.:')}."
         narration.stuck_run += self._earlier_changes(transitions, explanation)
-        if lifting := lifting_text(self._bounds, [name], self._variant):
+        if lifting := lifting_text(self._bounds, [name], self._design):
             narration.remarks.append(lifting)
 
     def _earlier_changes(self, transitions: Sequence[ExecutedEvent], explanation: str) -> list[str]:
         """Describe the changed rules that acted before the stuck run, which the property's explanation omits."""
-        rules = self._bounds.raft(self._rules)
+        rules = self._bounds.raft(self._design)
         for changed in comparisons_with_designs(rules, self._bounds.raft()):
             lines = self._changes_in(transitions, changed, explanation)
             if lines or any(changed.locate(name) in explanation for name in changed.names):

@@ -9,6 +9,7 @@ import msgspec
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftproof.checking.engine import Counterexample
 from raftproof.checking.engine.counterexamples import counterexample
 from raftproof.checking.engine.execution import MAX_CACHED
@@ -49,13 +50,13 @@ class RuleExperiments:
     """
 
     def __init__(
-        self, found: Counterexample, bounds: Bounds, variant: type[Raft], invariants: Sequence[Property]
+        self, found: Counterexample, bounds: Bounds, design: Description, invariants: Sequence[Property]
     ) -> None:
         self.found = found
         self.bounds = bounds
-        self.rules = bounds.raft(variant)
+        self.rules = bounds.raft(design)
         self.transitions = Behaviour.of(found).transitions
-        self._variant = variant
+        self.design = design
         self._invariants = invariants
         numbered = [NumberedEvent(number, event) for number, event in enumerate(found.events, 1)]
         events = self._violating(RaftProcess(self.rules, bounds), numbered)
@@ -157,7 +158,7 @@ class RuleExperiments:
         return [replace(named[0], function=lambda *step: named[0].function(*step) or self._guard_of(step) != guard)]
 
     def _guard_of(self, step: Sequence[Any]) -> str:
-        return kind_of_deviation(step, self.bounds, self._variant)
+        return kind_of_deviation(step, self.bounds, self.design)
 
     def _invariants_for(self, rules: Raft) -> list[Property]:
         """Return the invariants. One of them restarts servers, and must do that with the rules of the experiment."""

@@ -22,7 +22,8 @@ from typing import NamedTuple
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftproof.checking.raft.lineage import BaseClass, is_declared_design, is_standard, lineage_of
+from raftimpl.description import Description, describe
+from raftimpl.description.lineage import BaseClass, is_ours
 from raftproof.checking.raft.liveness.changed_rules import (
     LABELS,
     ChangedRules,
@@ -81,7 +82,7 @@ def find_blame(experiments: RuleExperiments) -> Blame | None:
     subclass = experiments.rules
     fallback = None
     settings = None
-    for base in lineage_of(type(subclass)):
+    for base in describe(type(subclass)).lineage:
         try:
             layer = Layer(experiments, subclass, base)
         except UsageError:  # the base class is abstract
@@ -94,7 +95,7 @@ def find_blame(experiments: RuleExperiments) -> Blame | None:
             continue
         if settings:
             # The settings may only expose a bug in a class between them and the design. Then both are named.
-            is_within_design = blame.design and waived_names(base.rules) == waived_names(type(experiments.rules))
+            is_within_design = blame.design and waived_names(describe(base.rules)) == waived_names(experiments.design)
             is_suspect = is_within_design and not layer.faulty
             return blame._replace(wrong=blame.wrong + settings.wrong) if is_suspect else settings
         if blame.design and experiments.violates_in_similar_run(layer.restored):
@@ -149,7 +150,7 @@ class Layer:
         if not self._suspects:
             return None
         wrong = sorted(self._effects(), key=lambda rule: (not any(map(self._is_rule, rule.names)), rule.step))
-        is_intended = differs_on_purpose(type(self._subclass), type(self.base_rules))
+        is_intended = differs_on_purpose(describe(type(self._subclass)), describe(type(self.base_rules)))
         unseen = [name for name in self._suspects if not any(name in rule.names for rule in wrong)]
         if unseen and (is_intended or not wrong):
             located = listed([self._needed.locate(name) for name in unseen])
@@ -262,9 +263,9 @@ class Layer:
             yield RuleCall(f"When s{event.pid} restarts after step {number}", partial(step_with, bounds, crash))
 
 
-def differs_on_purpose(rules: type[Raft], base: type[Raft]) -> bool:
+def differs_on_purpose(design: Description, base: Description) -> bool:
     """Return whether a class declares that it differs from a base class: by new waivers, or by being the design."""
-    return not waived_names(rules) <= waived_names(base) or (is_standard(base) and is_declared_design(rules))
+    return not waived_names(design) <= waived_names(base) or (is_ours(base.rules) and design.is_declared)
 
 
 def first_start(pid: int, rules: Raft) -> core.Step:

@@ -19,7 +19,6 @@ from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.properties import on_request, raft_properties
 from raftproof.checking.raft.properties.waivers import require_not_waived
 from raftproof.checking.raft.property_selection import select_properties
-from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.checking.raft.stages.default_bounds import choose_quick_bounds, next_larger_bounds
 from raftproof.checking.raft.stages.pipeline import LevelResult, Resources, plan_levels, run_levels
 from raftproof.checking.raft.stages.raft_check import RaftCheck, new_check
@@ -184,22 +183,22 @@ def refuse_given(options: Mapping[str, object], reason: str) -> None:
 
 def check_suite(options: CheckOptions) -> int:
     """Run the built-in suite, printing each exploration as it ends, and then the verdict. Return the exit code."""
-    require_not_waived(options.only, variant_named(options.variant))
+    require_not_waived(options.only, options.design)
     only = suite_property_names(options.only)
-    suite = select_explorations(only, options.exploration or (), options.variant)
+    suite = select_explorations(only, options.exploration or (), options.design)
     if options.list_only:
         arguments = options.arguments_for("mutant", "rules", "mode_name", "symmetry")
         typer.echo(suite_as_commands(suite, only, options.mode, arguments))
         return SUCCESS
 
     def run(tasks: Tasks) -> Iterator[tuple[Exploration, ResultData | None]]:
-        return run_suite(suite, tasks, options.variant, only, options.mode, options.symmetry, options.limits)
+        return run_suite(suite, tasks, options.design, only, options.mode, options.symmetry, options.limits)
 
     results = watch_suite(suite, run, options)
-    result = with_coverage(results.overall, None, options.variant)
+    result = with_coverage(results.overall, None, options.design)
     code = exit_code(result.conclusion)
-    shown = ReportOptions(options.variant, options.save, options.verbose)
-    report = result_report(result, None, shown, suite_rows(suite, results, options.variant))
+    shown = ReportOptions(options.design, options.save, options.verbose)
+    report = result_report(result, None, shown, suite_rows(suite, results, options.design))
     if result.verdict == "inconclusive" and (undecided := first_narrowed(suite, results)):
         report.add_section(*undecided_bounds_advice(undecided.bounds, options))
     write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
@@ -214,7 +213,7 @@ def watch_suite(
 ) -> SuiteResults:
     # With --json -, stdout has only the document. The stream is chosen now, because Ray redirects stdout.
     write = partial(print, end="", file=sys.stderr if options.json == STDOUT else sys.stdout, flush=True)
-    printer = SuitePrinter(suite, options.verbose, write, options.variant)
+    printer = SuitePrinter(suite, options.verbose, write, options.design)
     with tasks_on(options.workers, options.ray) as tasks:
         printer.start(options.command_with("--servers", "3"))
         try:
@@ -244,17 +243,17 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) 
     if options.symmetry and bounds.is_symmetric and mode != "reference":
         require_few_permutations(bounds, options)
     if not options.graph:
-        largest = new_check(bounds, options.variant, options.only, mode, options.symmetry)
+        largest = new_check(bounds, options.design, options.only, mode, options.symmetry)
         bounds = largest.as_requested(choose_quick_bounds(largest, named, options.only))
-    problem = CheckWithProgress(**vars(new_check(bounds, options.variant, options.only, mode, options.symmetry, named)))
+    problem = CheckWithProgress(**vars(new_check(bounds, options.design, options.only, mode, options.symmetry, named)))
     bounds = problem.bounds
-    rules = variant_named(options.variant)
-    system = raft_system(bounds, rules)
+    design = options.design
+    system = raft_system(bounds, design)
     if mode == "abstraction":  # the engine would refuse only after the bounds are printed
         require_mergeable_states(system, ())
     graph_line = None
     if options.graph:  # first, so that the user need not wait for the check to learn that the graph is too large
-        known = (*raft_properties(bounds, rules), *on_request(bounds, rules))
+        known = (*raft_properties(bounds, design), *on_request(bounds, design))
         properties = [checked for checked in known if checked.name in problem.properties]
         graph_line = save_graph(options.graph, system, properties, options, RaftLabels())
 
@@ -289,7 +288,7 @@ def watch_levels(plan: Sequence[RaftCheck], options: CheckOptions) -> list[Level
         is_distributed = options.ray is not None
         resources = Resources(options.limits, tasks, options.workers, options.cases, options.checkpoint, is_distributed)
         levels = run_levels(
-            plan, resources, LevelPrinter(echo if len(plan) > 1 else None, plan[-1].bounds, options.variant)
+            plan, resources, LevelPrinter(echo if len(plan) > 1 else None, plan[-1].bounds, options.design)
         )
     echo()
     return levels

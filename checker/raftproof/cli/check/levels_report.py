@@ -8,6 +8,7 @@ from typing import Any
 
 import typer
 
+from raftimpl.description import Description
 from raftproof.checking.engine import Mode, ResultData
 from raftproof.checking.engine.case_split import Case
 from raftproof.checking.raft.bounds import MAX_COUNT, UNCOUNTED, Bounds
@@ -45,10 +46,10 @@ class CheckWithProgress(RaftCheck):
 class LevelPrinter(CheckObserver):
     """Shows the progress of a check on stderr. With `echo`, it also prints a line for each level."""
 
-    def __init__(self, echo: Callable[[str], None] | None, last_bounds: Bounds, variant: str | None) -> None:
+    def __init__(self, echo: Callable[[str], None] | None, last_bounds: Bounds, design: Description) -> None:
         self._echo = echo
         self._last_bounds = last_bounds
-        self._variant = variant
+        self._design = design
 
     def searching(self) -> AbstractContextManager[ShowProgress | None]:
         return progress_on_stderr("check")
@@ -60,7 +61,7 @@ class LevelPrinter(CheckObserver):
         if self._echo:
             self._echo(level_line(level))
             if level.result.verdict == "deviates" and level.bounds != self._last_bounds:
-                self._echo(deviation_notice(level.result, self._variant))
+                self._echo(deviation_notice(level.result, self._design))
 
 
 def levels_report(
@@ -68,7 +69,7 @@ def levels_report(
 ) -> Report:
     """Return the report of the last level that was checked. If it holds, suggest the `larger` bounds to try next."""
     last = levels[-1]
-    shown = ReportOptions(options.variant, options.save, options.verbose, requested_words(problem))
+    shown = ReportOptions(options.design, options.save, options.verbose, requested_words(problem))
     requested = problem.as_requested
     report = result_report(last.result, last.bounds if last.result.narrowings else requested(last.bounds), shown)
     largest = next((level for level in reversed(levels) if level.result.conclusion.is_positive), None)

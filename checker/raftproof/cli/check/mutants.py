@@ -7,9 +7,9 @@ from pathlib import Path
 
 import typer
 
-from raftproof.checking.raft.mutant_checks import CheckedMutant, MutantsResult, check_mutants, mutant_of_variant
+from raftproof.checking.raft.mutant_checks import CheckedMutant, MutantsResult, check_mutants, mutant_in_design
 from raftproof.checking.raft.mutants import MUTANTS, Mutant, mutant_named
-from raftproof.checking.raft.rules_loader import code_of, variant_name
+from raftproof.checking.raft.rules_loader import code_of, design_from_options, design_of
 from raftproof.checking.report.commands.mutants import mutant_document, mutant_list, mutants_text, result_summary
 from raftproof.checking.report.commands.raft_check import recorded_and_saved
 from raftproof.cli import options as o
@@ -57,13 +57,13 @@ def mutants(
       raftproof mutants commit-old-terms --save found
     """
     wanted = dict.fromkeys(names or MUTANTS)
-    chosen = [mutant_of_variant(variant_name(mutant_named(name).name, rules) or name) for name in wanted]
+    chosen = [mutant_in_design(design_from_options(mutant_named(name).name, rules)) for name in wanted]
     if list_only:
         typer.echo(mutant_list(chosen))
         return SUCCESS
     require_writable(json)
     require_directory(save, "--save")
-    with tasks_on(workers, ray, partial(code_of, rules)) as tasks:
+    with tasks_on(workers, ray, partial(code_of, design_of(rules))) as tasks:
         rows = check_with_progress(chosen, tasks)
     checked = {row.mutant.name for row in rows}
     unchecked = [mutant.name for mutant in chosen if mutant.name not in checked]
@@ -73,7 +73,7 @@ def mutants(
     for row in rows:
         counterexample = None
         if row.result.counterexample:
-            saved = recorded_and_saved(row.result.counterexample, row.bounds, row.mutant.name, save)
+            saved = recorded_and_saved(row.result.counterexample, row.bounds, design_of(row.mutant.name), save)
             counterexample = saved.document
         documents.append(mutant_document(row, counterexample))
     write_document("mutants", {**conclusion.to_dict(), "rows": documents, "unchecked": unchecked}, json)

@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
+from raftimpl.description import Description
 from raftproof.checking.engine import MODES, Mode
-from raftproof.checking.raft.rules_loader import variant_name, variant_named
+from raftproof.checking.raft.rules_loader import design_from_options
 from raftproof.cli import options as o
 from raftproof.cli.check.cluster_options import BoundOptionsWithAny, bound_defaults
 from raftproof.common.errors import known_name
@@ -92,8 +93,8 @@ class CheckOptions(BoundOptionsWithAny):
     )
 
     @cached_property
-    def variant(self) -> str | None:
-        return variant_name(self.mutant, self.rules)
+    def design(self) -> Description:
+        return design_from_options(self.mutant, self.rules)
 
     @property
     def only(self) -> Sequence[str]:
@@ -114,8 +115,7 @@ class CheckOptions(BoundOptionsWithAny):
 
     def validate(self) -> None:
         """Raise UsageError for an invalid value, before anything is printed and any worker starts."""
-        variant_named(self.variant)
-        _ = self.mode, self.limits  # computing them validates them
+        _ = self.design.rules, self.mode, self.limits  # computing them validates them
         require_writable(self.json)
         require_directory(self.save, "--save")
         require_valid_workers(self.workers)

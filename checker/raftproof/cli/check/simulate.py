@@ -12,7 +12,7 @@ import typer
 
 from raftproof.checking.engine.simulation.walks import SimulationData, run_simulation
 from raftproof.checking.raft.property_selection import select_properties
-from raftproof.checking.raft.rules_loader import code_of, variant_name, variant_named, variant_text
+from raftproof.checking.raft.rules_loader import code_of, design_from_options, design_suffix
 from raftproof.checking.raft.walk_runner import RaftWalks
 from raftproof.checking.raft.walk_setup import SHARES, WalkRecorder, budgets
 from raftproof.checking.report.commands.raft_check import ReportOptions, result_report
@@ -109,23 +109,22 @@ def simulate(options: SimulateOptions) -> int:
         return code
     if options.settings:
         raise UsageError("--set needs a user-defined model: give the model's file")
-    variant = variant_name(options.mutant, options.rules)
-    variant_class = variant_named(variant)
+    design = design_from_options(options.mutant, options.rules)
     bounds = options.parse_bounds(**budgets(options.steps))
-    simulation = RaftWalks(bounds, variant, options.only, options.steps, options.max_seconds, (*options.named_bounds,))
+    simulation = RaftWalks(bounds, design, options.only, options.steps, options.max_seconds, (*options.named_bounds,))
     simulation.validate(seed, walks)
 
-    source = f"raftproof {__version__} simulate, seed {seed}{variant_text(variant)}"
-    recorder = WalkRecorder(bounds, variant_class, source) if options.trace else None
+    source = f"raftproof {__version__} simulate, seed {seed}{design_suffix(design)}"
+    recorder = WalkRecorder(bounds, design, source) if options.trace else None
     with (
         progress_on_stderr("simulate", walk_progress) as progress,
-        tasks_on(options.workers, options.ray, partial(code_of, options.rules)) as tasks,
+        tasks_on(options.workers, options.ray, partial(code_of, design)) as tasks,
     ):
         result = simulation.run(seed, walks, tasks, progress, recorder)
     code = exit_code(result.conclusion)
     if recorder and options.trace:
         write_file(options.trace, json_lines(recorder.lines))
-    print_report(result_report(result, bounds, ReportOptions(variant, options.save, options.verbose)), options.json)
+    print_report(result_report(result, bounds, ReportOptions(design, options.save, options.verbose)), options.json)
     return code
 
 

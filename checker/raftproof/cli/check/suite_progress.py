@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable, Sequence
 from itertools import cycle
 
+from raftimpl.description import Description
 from raftproof.checking.engine import ResultData
 from raftproof.checking.raft.suite import Exploration
 from raftproof.checking.raft.suite.results import without_difference_property
@@ -25,10 +26,10 @@ class SuitePrinter:
     """Prints each exploration when it ends. As in pytest, a passing one gets only a mark, unless `verbose`."""
 
     def __init__(
-        self, suite: Sequence[Exploration], verbose: bool, write: Callable[[str], None], variant: str | None
+        self, suite: Sequence[Exploration], verbose: bool, write: Callable[[str], None], design: Description
     ) -> None:
         self._suite = suite
-        self._variant = variant
+        self._design = design
         self._has_shown_deviation = False
         self._write = write
         self._has_line_for_each = verbose or len(suite) <= MAX_LINES_FOR_EXPLORATIONS
@@ -67,7 +68,7 @@ class SuitePrinter:
             goes_on = self._finished < len(self._suite)
             if result is not None and result.deviation and goes_on and not self._has_shown_deviation:
                 self._has_shown_deviation = True
-                self._write(deviation_notice(result, self._variant) + "\n")
+                self._write(deviation_notice(result, self._design) + "\n")
             return
         self._finished += 1
         self._write("✓" if self._marks_in_line else "  ✓")

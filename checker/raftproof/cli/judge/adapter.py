@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from raftimpl.timers import Timers, timers_of
-from raftproof.checking.raft.rules_loader import variant_name, variant_named, variant_options
+from raftimpl.description import Tool
+from raftproof.checking.raft.rules_loader import design_from_options, design_options, require_supported
 from raftproof.cli import options as o
 from raftproof.cli.check.cluster_options import parse_network
 from raftproof.cli.exit_codes import USAGE_ERROR, exit_code
@@ -22,7 +22,6 @@ from raftproof.common.safe_imports import interpreter_command
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.baseline.file_format import read_baseline
 from raftproof.judging.adapter.child_process import RESPONSE_TIMEOUT_S
-from raftproof.judging.adapter.reference.server import require_judgeable
 from raftproof.judging.adapter.suite.plan import METHODS
 from raftproof.judging.adapter.tapes.corpus import CORPUS_NAME, read_corpus, write_corpus
 from raftproof.judging.api.adapter import AdapterJudgement, judge_adapter, replay_schedule, write_baseline
@@ -201,11 +200,9 @@ def adapter_command(command: str | None, rules: str | None) -> str:
         raise UsageError("expected either the COMMAND that starts an adapter, or --rules FILE.py:CLASS")
     if command is not None:
         return command
-    variant = variant_name(None, rules)
-    judged = variant_named(variant)
-    require_judgeable(judged)
-    if (timers := timers_of(judged)) is not Timers:
-        print(
-            f"raftproof: warning: the judge does not run {timers.__name__}, but raftproof check does", file=sys.stderr
-        )
-    return shlex.join(interpreter_command("-m", REFERENCE_ADAPTER, *variant_options(variant)))
+    design = design_from_options(None, rules)
+    require_supported(Tool.REFERENCE_ADAPTER, design)
+    if design.changes_timers:
+        timers = design.timers.__name__
+        print(f"raftproof: warning: the judge does not run {timers}, but raftproof check does", file=sys.stderr)
+    return shlex.join(interpreter_command("-m", REFERENCE_ADAPTER, *design_options(design)))

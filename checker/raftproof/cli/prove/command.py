@@ -11,7 +11,7 @@ from typing import NamedTuple
 import typer
 
 from raftimpl.core.raft import Raft
-from raftproof.checking.raft.rules_loader import code_of, variant_name, variant_named
+from raftproof.checking.raft.rules_loader import code_of, design_from_options, design_of
 from raftproof.checking.raft.suite import SUITE
 from raftproof.cli import options as o
 from raftproof.cli.exit_codes import SUCCESS, exit_code
@@ -84,7 +84,7 @@ class QuorumRules(NamedTuple):
 
     def applied_to(self, variant: str | None) -> type[Raft]:
         """Return the `Raft` subclass named `variant`, changed to use these quorum rules. Raises UsageError."""
-        return with_quorum_rules(variant_named(variant), *self) if self.are_given else variant_named(variant)
+        return with_quorum_rules(design_of(variant).rules, *self) if self.are_given else design_of(variant).rules
 
 
 @dataclass(frozen=True)
@@ -179,8 +179,8 @@ def prove(options: ProveOptions) -> int:
         typer.echo(name_list(options.verbose))
         return SUCCESS
     rule_options = options.arguments_for("mutant", "rules")
-    variant = variant_name(options.mutant, options.rules)
-    specification = specification_of(variant_named(variant))
+    variant = design_from_options(options.mutant, options.rules).name
+    specification = specification_of(design_of(variant).rules)
     design = specification if specification.base else None
     subject = resolve_name(options.subject, rule_options, specification)
     refuse_ignored(subject, options, specification)
@@ -246,7 +246,7 @@ def run_on_workers(reporter: Reporter, options: ProveOptions) -> Report:
             with redirect_stdout(stdout if needs_original_stdout else sys.stdout):
                 print_text("\n".join(lines), options.json)
 
-    with tasks_on(options.workers, options.ray, partial(code_of, reporter.run.variant)) as tasks:
+    with tasks_on(options.workers, options.ray, partial(code_of, design_of(reporter.run.variant))) as tasks:
         run_stages(reporter, tasks, show)
     return reporter.ending()
 
@@ -263,7 +263,7 @@ def run_stages(reporter: Reporter, tasks: Tasks, show: Callable[[list[str]], Non
         with interruptible_z3():
             show(reporter.opening_lines())
             reads_rules = any(isinstance(stage, RulesStage) for stage in run.stages)
-            suspects = find_suspects(run.variant, tasks) if run.variant and reads_rules else []
+            suspects = find_suspects(design_of(run.variant), tasks) if run.variant and reads_rules else []
             for stage in run.stages:
                 if isinstance(stage, RulesStage):
                     stage.suspects = suspects

@@ -3,6 +3,7 @@
 from collections.abc import Collection
 from functools import partial
 
+from raftimpl.description import Description
 from raftproof.checking.raft.process import Crash
 from raftproof.checking.raft.suite import SUITE
 from raftproof.checking.raft.suite.rule_comparison import Clues, compare_rules
@@ -12,10 +13,10 @@ from raftproof.proving.liveness import theorems as liveness
 from raftproof.proving.liveness.views import Restart
 
 
-def find_suspects(variant: str, tasks: Tasks) -> list[str]:
+def find_suspects(design: Description, tasks: Tasks) -> list[str]:
     """Return the theorems about code and liveness that changed rules are most likely to break, likeliest first."""
     tours = [exploration for exploration in SUITE if exploration.tour]
-    ((_, clues),) = tasks.completed(partial(compare_rules, variant), [tours], 1)
+    ((_, clues),) = tasks.completed(partial(compare_rules, design), [tours], 1)
     return suspects_from(clues.values()) if clues else []
 
 

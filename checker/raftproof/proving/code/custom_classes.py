@@ -14,8 +14,8 @@ from typing import Any, get_args
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description.quorums import trial_rules
 from raftproof.common.argument_checks import signature_of
-from raftproof.proving.flexible_quorums import trial_rules
 
 MESSAGES: tuple[type, ...] = get_args(core.Message)
 

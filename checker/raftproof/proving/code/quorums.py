@@ -12,10 +12,7 @@ from functools import reduce
 from typing import Any
 
 from raftimpl.core.raft import Raft
-from raftproof.common.errors import UsageError
-from raftproof.proving.code.custom_classes import trial_options
-from raftproof.proving.code.spec_state import MAJORITIES, VOTER_COUNT, Quorums, larger
-from raftproof.proving.flexible_quorums import (
+from raftimpl.description.quorums import (
     COMMIT_RULES,
     FlexibleQuorums,
     flexible_quorums,
@@ -23,6 +20,9 @@ from raftproof.proving.flexible_quorums import (
     quorums_in,
     trial_clusters,
 )
+from raftproof.common.errors import UsageError
+from raftproof.proving.code.custom_classes import trial_options
+from raftproof.proving.code.spec_state import MAJORITIES, VOTER_COUNT, Quorums, larger
 from raftproof.proving.interpreter.calls import Interpreter
 from raftproof.proving.interpreter.path import SYMBOL, Effort, path
 from raftproof.proving.interpreter.source_checks import class_member, definition_of, inside

@@ -6,8 +6,8 @@ from itertools import product
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description.quorums import trial_rules
 from raftproof.proving.code.custom_classes import trial_options
-from raftproof.proving.flexible_quorums import trial_rules
 
 CLUSTER_SIZES = (3, 2, 4, 5)
 ROUNDS = 3

@@ -13,7 +13,7 @@ from raftproof import FORBID, Property, Result, Step, System
 from raftproof.checking.engine.case_split import Case, CaseSplit
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties
-from raftproof.checking.raft.rules_loader import code_of
+from raftproof.checking.raft.rules_loader import code_of, design_of
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.common.resource_limits import INTERRUPTED, OUT_OF_MEMORY, Limit, LimitKind, SearchLimits
 from raftproof.common.tasks import Tasks
@@ -95,7 +95,14 @@ def test_random_systems(system: System, properties: list[Property]) -> None:
 
 
 def check_of(bounds: Bounds, variant: str | None = None, mode: Any = "bfs") -> RaftCheck:
-    return RaftCheck(bounds, variant, tuple(p.name for p in raft_properties(bounds)), mode, True, code_of(variant))
+    return RaftCheck(
+        bounds,
+        design_of(variant),
+        tuple(p.name for p in raft_properties(bounds)),
+        mode,
+        True,
+        code_of(design_of(variant)),
+    )
 
 
 BOUNDS = {

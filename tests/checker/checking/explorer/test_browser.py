@@ -15,6 +15,7 @@ from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 from raftproof.checking.explorer.behaviour_cache import MAX_SHOWN_ENTRIES
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.report.counterexample_file import narrated
 from raftproof.cli.main import main
 from raftproof.judging.adapter.reference import ReferenceAdapter
@@ -319,7 +320,9 @@ def test_play_replaces_a_leader_that_is_down_and_commits_a_write(page: Page) -> 
 
 
 def test_an_embedded_report_can_be_stepped_through_without_disturbing_its_parent(page: Page, tmp_path: Path) -> None:
-    (tmp_path / "report.html").write_text(html(ReportPage(narrated(lost_entry(), BOUNDS, WRONG_VOTE))), "utf-8")
+    (tmp_path / "report.html").write_text(
+        html(ReportPage(narrated(lost_entry(), BOUNDS, design_of(WRONG_VOTE)))), "utf-8"
+    )
     frame = '<iframe src="report.html?theme=dark#7" width="360" height="620"></iframe>'
     (tmp_path / "parent.html").write_text(f'<div style="height: 2000px"></div>{frame}')
     page.goto((tmp_path / "parent.html").as_uri())

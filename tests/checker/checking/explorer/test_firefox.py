@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 from websockets.sync.client import ClientConnection, connect
 
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.report.counterexample_file import narrated
 from raftproof.narration.html_page import Page, html
 from tests.checker.checking.explorer.servers import served
@@ -128,7 +129,7 @@ def test_the_explorer_and_a_report_work_in_firefox(tab: Tab, tmp_path: Path) -> 
         tab.find("#announcement", "After step 4")
 
     report = tmp_path / "report.html"
-    report.write_text(html(Page(narrated(lost_entry(), BOUNDS, WRONG_VOTE))), "utf-8")
+    report.write_text(html(Page(narrated(lost_entry(), BOUNDS, design_of(WRONG_VOTE)))), "utf-8")
     tab.command("navigate", url=report.as_uri(), wait="complete")
     tab.find("h1", "Step 8 breaks Leader Completeness")
     tab.assert_drawn("report")

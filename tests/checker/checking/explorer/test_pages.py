@@ -16,6 +16,7 @@ from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.explorer.url_replay import Cursor
 from raftproof.checking.raft import MUTANTS, Bounds
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.cli.main import main
 from raftproof.common.errors import FormatError, UsageError
 from raftproof.judging.report.narrators import traces as recordings
@@ -54,7 +55,7 @@ def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
     counts = dict.fromkeys(["writes", "crashes", "reads", "heartbeats", "compactions", "transfers", "changes"], 2)
     for seed in range(4):
         bounds = Bounds(**counts, terms=4, spares=1, forwarding=True, crash_points=seed == 1, pre_vote=seed == 2)
-        explorer = RaftExplorer(bounds, mutant)
+        explorer = RaftExplorer(bounds, design_of(mutant))
         page = explorer.page(random_walk(explorer, seed, 70).address)
         assert all(step.text for step in page.narration.steps)
         assert mutant or not any(step.notes for step in (*page.narration.steps, *page.options.values()))
@@ -103,7 +104,7 @@ def test_an_error_names_the_mistake_in_a_condition(condition: str, error: str) -
 
 
 def test_a_named_condition_can_be_joined_with_a_comparison() -> None:
-    explorer = RaftExplorer(Bounds(terms=2, writes=0), "half-rounded-down")
+    explorer = RaftExplorer(Bounds(terms=2, writes=0), design_of("half-rounded-down"))
     address = goal_search.find(explorer, "", "two leaders and s0.term > 1").address
     states = explorer.page(address).narration.final_states()
     terms = [state.term for state in states if state.role == "leader"]

@@ -11,6 +11,7 @@ from raftproof.checking.explorer.goal_search import find
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.raft import Bounds
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.report import counterexample_file
 from raftproof.cli.check.explorer.pages import counterexample_page
 from raftproof.common.errors import UsageError
@@ -63,7 +64,9 @@ def test_terms_writes_crashes_and_heartbeats_are_unlimited() -> None:
 
 def test_a_saved_counterexample_can_be_continued_beyond_its_bounds(tmp_path: Path) -> None:
     bounds = Bounds(writes=0, candidates={1: 0, 2: 1})
-    (tmp_path / "saved.json").write_text(json_text(counterexample_file.recorded(lost_entry(), bounds, WRONG_VOTE, "")))
+    (tmp_path / "saved.json").write_text(
+        json_text(counterexample_file.recorded(lost_entry(), bounds, design_of(WRONG_VOTE), ""))
+    )
     page, explorer = counterexample_page(tmp_path / "saved.json", None, None, is_live=True)
     for text in ("s1 is asked by a client to write w1", "s0 crashes", "s2 starts an election for term 3"):
         page = take(explorer, page, text)
@@ -155,7 +158,7 @@ def test_a_long_behaviour_needs_no_more_work_per_step(monkeypatch: pytest.Monkey
 
 
 def test_a_design_delivers_its_own_messages_and_shows_its_own_fields() -> None:
-    explorer = RaftExplorer(BOUNDS, "tests.support.fortification:Fortification")
+    explorer = RaftExplorer(BOUNDS, design_of("tests.support.fortification:Fortification"))
     page = take(explorer, explorer.page("0i1.m0.m2"), "Fortify")
     assert {"supports": "s0", "supporters": "{}"} in [state.own for state in page.narration.final_states()]
     assert committed(play(explorer, ".".join(page.ids), 150, commits=2)) >= 2

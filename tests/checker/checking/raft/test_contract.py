@@ -9,6 +9,7 @@ from raftproof import check
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.mutants.contract import without
 from raftproof.checking.raft.properties import property_named
+from raftproof.checking.raft.rules_loader import design_of
 from tests.checker.proving.liveness.stuck_rules import AnswersTheNextRound, SaysNoConflict
 from tests.support.sizes import sized
 
@@ -137,7 +138,7 @@ TIMER = "Election Timer Is Reset Correctly"
     ids=lambda value: getattr(value, "__name__", ""),
 )
 def test_a_breach_violates_its_property_and_raft_does_not(variant: type[Raft], name: str, bounds: Bounds) -> None:
-    found = check(raft_system(bounds, variant), [property_named(name, bounds, variant)]).counterexample
+    found = check(raft_system(bounds, variant), [property_named(name, bounds, design_of(variant))]).counterexample
     assert found is not None
     assert found.violated == name
     assert check(raft_system(bounds), [property_named(name, bounds)]).verdict == "holds"
@@ -150,7 +151,7 @@ def test_a_leaders_first_entry_is_not_mistaken_for_a_vote() -> None:
         def has_vote_for(self, state, candidate):
             return True
 
-    properties = [property_named(name, TWO, VotesTwice) for name in (TIMER, "Election Safety")]
+    properties = [property_named(name, TWO, design_of(VotesTwice)) for name in (TIMER, "Election Safety")]
     found = check(raft_system(TWO, VotesTwice), properties, mode="reference").counterexample
     assert found is not None
     assert found.violated == "Election Safety"

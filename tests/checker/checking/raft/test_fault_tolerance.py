@@ -51,6 +51,7 @@ from raftproof.checking.raft.mutants import (
     PreVoteKeepsTerm,
     StaysWithDeadLeader,
 )
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.report.fault_tolerance.failure_table import example_blocks, fault_tolerance_text
 from raftproof.cli.main import main
 from raftproof.common.report.model import render
@@ -125,11 +126,11 @@ def test_each_row_is_printed_before_the_next_one_begins(
 @pytest.mark.slow
 def test_workers_compute_the_same_row(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RowBuilder, "_confirm", lambda _, row, cell, symmetry: cell)  # it searches in this process
-    [alone] = explore_failures([3], HalfRoundedDown, runs=SMALL).rows
+    [alone] = explore_failures([3], design_of(HalfRoundedDown), runs=SMALL).rows
     monkeypatch.setattr("raftproof.checking.raft.fault_tolerance.MIN_PARALLEL_VECTORS", 0)
     monkeypatch.delattr(Continuations, "search")  # so that only a worker can search
     with tasks_on(2) as tasks:
-        [parallel] = explore_failures([3], "half-rounded-down", runs=SMALL, tasks=tasks).rows
+        [parallel] = explore_failures([3], design_of("half-rounded-down"), runs=SMALL, tasks=tasks).rows
     assert (parallel.cells, parallel.hopeless) == (alone.cells, alone.hopeless)
 
 
@@ -173,7 +174,7 @@ class AllElectAndCommit(Raft):
     ids=lambda value: value.__name__ if isinstance(value, type) else "",
 )
 def test_other_rules_give_another_table(variant: type[Raft], differing: dict[int, list[str]]) -> None:
-    table = explore_failures((1, 2, 3), variant, runs=SMALL)
+    table = explore_failures((1, 2, 3), design_of(variant), runs=SMALL)
     assert table.limit is None
     assert answers(table) == {servers: RIGHT[servers] for servers in SMALL} | differing
     assert table.verdict == "violated"
@@ -188,7 +189,7 @@ def test_other_rules_give_another_table(variant: type[Raft], differing: dict[int
 @pytest.mark.slow
 @pytest.mark.parametrize(("variant", "answer"), sized([(Raft, "yes")], plus=[(LearnerRefusesVote, "some")]))
 def test_any_majority_continues_after_membership_changes(variant: type[Raft], answer: str) -> None:
-    table = explore_failures((1, 2), variant, runs=runs_with_changes(2))
+    table = explore_failures((1, 2), design_of(variant), runs=runs_with_changes(2))
     assert table.limit is None
     assert answers(table) == {1: ["yes", "yes"], 2: ["yes", answer, "yes"]}
     assert table.verdict == ("holds" if answer == "yes" else "violated")
@@ -198,7 +199,9 @@ def test_any_majority_continues_after_membership_changes(variant: type[Raft], an
 
 @pytest.mark.slow
 def test_a_leader_that_commits_nothing_is_found() -> None:
-    table = explore_failures((1, 2), CommitScanStops, runs={n: Bounds(servers=n, terms=2, writes=0) for n in (1, 2)})
+    table = explore_failures(
+        (1, 2), design_of(CommitScanStops), runs={n: Bounds(servers=n, terms=2, writes=0) for n in (1, 2)}
+    )
     assert answers(table) == {1: ["yes", "no"], 2: ["some", "no", "no"]}
 
 
@@ -207,7 +210,9 @@ def test_a_leader_that_commits_nothing_is_found() -> None:
     ("variant", "answer"), sized([(Raft, "yes")], plus=[(PreVoteKeepsTerm, "some"), (StaysWithDeadLeader, "some")])
 )
 def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type[Raft], answer: str) -> None:
-    table = explore_failures((1, 2, 3), variant, runs={**SMALL, 3: Bounds(terms=2, writes=0)}, pre_votes=[True])
+    table = explore_failures(
+        (1, 2, 3), design_of(variant), runs={**SMALL, 3: Bounds(terms=2, writes=0)}, pre_votes=[True]
+    )
     assert answers(table)[3] == ["yes", answer, "no", "no"]
 
 
@@ -230,7 +235,7 @@ class SecondIsStubbornLater(FirstIsStubbornLater):
 @pytest.mark.slow
 @pytest.mark.parametrize("variant", [FirstIsStubbornLater, SecondIsStubbornLater])
 def test_symmetry_hides_no_server_that_differs_only_after_the_failure(variant: type[Raft]) -> None:
-    assert explore_failures([2], variant, runs={2: Bounds(servers=2, terms=2, writes=0)}).wrong_cells
+    assert explore_failures([2], design_of(variant), runs={2: Bounds(servers=2, terms=2, writes=0)}).wrong_cells
 
 
 class SinglesOutThree(Raft):
@@ -246,7 +251,7 @@ class SinglesOutThree(Raft):
 @pytest.mark.slow
 def test_the_run_of_five_servers_is_audited_under_all_permutations() -> None:
     with pytest.raises(AsymmetryError):
-        RowBuilder(SinglesOutThree, None, None, Tasks())._run(RUNS[5], symmetry=True)
+        RowBuilder(design_of(SinglesOutThree), None, None, Tasks())._run(RUNS[5], symmetry=True)
 
 
 class AlwaysVotesForTheFirst(Raft):
@@ -258,7 +263,7 @@ class AlwaysVotesForTheFirst(Raft):
 
 @pytest.mark.slow
 def test_rules_that_are_unsafe_and_asymmetric_get_a_verdict() -> None:
-    table = explore_failures([3], AlwaysVotesForTheFirst, runs={3: Bounds(servers=3, terms=2, writes=0)})
+    table = explore_failures([3], design_of(AlwaysVotesForTheFirst), runs={3: Bounds(servers=3, terms=2, writes=0)})
     assert table.verdict == "violated"
 
 
@@ -269,9 +274,9 @@ class GrantsNoPreVote(Raft):
 
 def test_the_table_uses_pre_vote_too_and_is_vacuous_if_the_changed_rule_never_runs() -> None:
     runs = {2: Bounds(servers=2, terms=1, writes=0)}
-    both = explore_failures([2], GrantsNoPreVote, runs=runs)
+    both = explore_failures([2], design_of(GrantsNoPreVote), runs=runs)
     assert [wrong.row.bounds.pre_vote for wrong in both.wrong_cells] == [True]
-    assert explore_failures([2], GrantsNoPreVote, runs=runs, pre_votes=[False]).verdict == "vacuous"
+    assert explore_failures([2], design_of(GrantsNoPreVote), runs=runs, pre_votes=[False]).verdict == "vacuous"
 
 
 class NoCheckQuorum(Timers):
@@ -382,15 +387,15 @@ class RaisesWithoutPeers(Raft):
 )
 def test_a_single_server_does_not_take_over_the_headline(rules: type[Raft], start: str, end: str) -> None:
     runs = {servers: Bounds(servers=servers, terms=1, writes=0) for servers in (1, 2)}
-    table = explore_failures([1, 2], rules, runs=runs, pre_votes=[False])
-    verdict = " ".join(fault_tolerance_text(table, [1, 2], None, verbose=True).split("\n\n")[0].split())
+    table = explore_failures([1, 2], design_of(rules), runs=runs, pre_votes=[False])
+    verdict = " ".join(fault_tolerance_text(table, [1, 2], design_of(None), verbose=True).split("\n\n")[0].split())
     assert verdict.startswith(f"VIOLATED: {start}")
     assert verdict.endswith(end)
 
 
 def test_an_exception_of_a_single_server_does_not_hide_the_larger_clusters() -> None:
     runs = {servers: Bounds(servers=servers, terms=1, writes=0) for servers in (1, 2)}
-    table = explore_failures([1, 2], RaisesWithoutPeers, runs=runs, pre_votes=[False])
+    table = explore_failures([1, 2], design_of(RaisesWithoutPeers), runs=runs, pre_votes=[False])
     assert (table.verdict, answers(table)) == ("inconclusive", {2: RIGHT[2]})
     assert table.limit.startswith("with 1 server, a server raised AssertionError")
 
@@ -400,15 +405,17 @@ def test_a_safety_violation_stands_if_its_row_cannot_be_finished(monkeypatch: py
         raise UnfinishedError("max_seconds=1")
 
     monkeypatch.setattr(RowBuilder, "_row", out_of_time)
-    table = explore_failures([2], NeedsTwoVotesButForgetsItsOwn, runs={2: Bounds(servers=2, terms=1, writes=0)})
+    table = explore_failures(
+        [2], design_of(NeedsTwoVotesButForgetsItsOwn), runs={2: Bounds(servers=2, terms=1, writes=0)}
+    )
     for verbose in (False, True):
-        assert fault_tolerance_text(table, [2], None, verbose).startswith("VIOLATED: Election Safety")
+        assert fault_tolerance_text(table, [2], design_of(None), verbose).startswith("VIOLATED: Election Safety")
 
 
 @pytest.mark.slow
 def test_messages_in_flight_are_lost() -> None:
     """Where a leader commits alone, a single survivor goes on only if it leads: the votes of the others are lost."""
-    table = explore_failures((1, 2, 3), OneCommits, runs=SMALL)
+    table = explore_failures((1, 2, 3), design_of(OneCommits), runs=SMALL)
     reached = {processes for processes, _ in reachable_vectors(raft_system(SMALL[3], OneCommits))}
     roles = [node.server.role for nodes in reached for node in nodes]  # type: ignore[attr-defined]
     cell = table.rows[-1].cells[2]
@@ -450,7 +457,7 @@ def replay(situation: Situation, found: Counterexample, variant: type[Raft]) -> 
 @pytest.mark.slow
 def test_every_yes_is_a_behaviour_of_the_core() -> None:
     bounds = Bounds(servers=3, terms=1, writes=1)
-    continuations = Continuations(bounds, Raft, lambda: None)
+    continuations = Continuations(bounds, design_of(Raft), lambda: None)
     possible = 0
     for situation in situations(bounds):
         found = continuations.search(situation)
@@ -473,7 +480,7 @@ def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raf
             return situation[pid]
 
     goal = always_step("No New Write", lambda before, input, step: not reaches_goal(step))
-    continuations = Continuations(bounds, variant, lambda: None)
+    continuations = Continuations(bounds, design_of(variant), lambda: None)
     for situation in list(situations(bounds, variant))[::9]:
         processes = [From(process.raft, bounds)] * bounds.servers
         result = check(System(processes, constraint=OneNewWrite()), [goal], mode="abstraction", symmetry=False)
@@ -489,7 +496,7 @@ def test_the_shortcuts_change_no_answer(variant: type[Raft], pre_vote: bool, mon
     starts = list(situations(bounds, variant))
 
     def search_all() -> list[bool]:
-        continuations = Continuations(bounds, variant, lambda: None)
+        continuations = Continuations(bounds, design_of(variant), lambda: None)
         return [continuations.search(situation) is not None for situation in starts]
 
     expected = search_all()
@@ -506,7 +513,7 @@ def test_the_order_of_the_search_changes_no_answer(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(
         "raftproof.checking.raft.liveness.survivors.order_of", lambda state, successor: -successor.event.pid
     )
-    continuations = Continuations(bounds, Raft, lambda: None)
+    continuations = Continuations(bounds, design_of(Raft), lambda: None)
     for situation in situations(bounds):
         assert (continuations.search(situation) is not None) == (FAILED not in situation)
 
@@ -516,7 +523,7 @@ def test_successors_of_a_hopeless_state_are_hopeless(monkeypatch: pytest.MonkeyP
     """So a search that meets such a state need not go on there."""
     monkeypatch.setattr("raftproof.checking.raft.liveness.survivors.MAX_ESTIMATED_STEPS", 0)
     for variant in (Raft, AllElect):
-        continuations = Continuations(SMALL[2], variant, lambda: None)
+        continuations = Continuations(SMALL[2], design_of(variant), lambda: None)
         for situation in situations(SMALL[2], variant):
             continuations.search(situation)
         assert len(continuations.hopeless) > 100
@@ -568,7 +575,7 @@ def test_an_unforeseen_error_is_no_answer() -> None:
                 raise ValueError("a bug")
             return super().appended_log(state, entry)
 
-    table = explore_failures((1, 2), Breaks, runs=SMALL)
+    table = explore_failures((1, 2), design_of(Breaks), runs=SMALL)
     assert answers(table) == {1: RIGHT[1]}
     assert table.limit == "a server raised ValueError: a bug"
     assert table.verdict == "inconclusive"
@@ -583,9 +590,9 @@ def test_an_unforeseen_error_after_the_failure_is_no_answer() -> None:
             return super().appended_log(state, entry)
 
     situation = tuple(Survivor(Raft(2), SMALL[2]).initial(pid) for pid in range(2))
-    continuations = Continuations(SMALL[2], BreaksLater, lambda: None)
+    continuations = Continuations(SMALL[2], design_of(BreaksLater), lambda: None)
     assert continuations.search(situation) is not None
-    table = explore_failures((1, 2), BreaksLater, runs=SMALL)
+    table = explore_failures((1, 2), design_of(BreaksLater), runs=SMALL)
     assert answers(table) == {1: RIGHT[1]}
     assert table.limit == "a server raised ValueError: a bug"
 
@@ -618,7 +625,7 @@ def test_the_time_also_ends_a_long_search(monkeypatch: pytest.MonkeyPatch) -> No
 
     situation = tuple(Survivor(Raft(3), SMALL[3]).initial(pid) for pid in range(3))
     with pytest.raises(UnfinishedError, match="no time"):
-        Continuations(SMALL[3], Never, over).search(situation)
+        Continuations(SMALL[3], design_of(Never), over).search(situation)
 
 
 def test_choices_of_those_that_fail() -> None:

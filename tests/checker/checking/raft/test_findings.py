@@ -17,6 +17,7 @@ from raftproof.checking.raft.coverage.tours import FIXED
 from raftproof.checking.raft.macro_steps import MacroStepRun
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.checking.raft.properties import property_named
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.fewer_features import with_fewest_features
 from raftproof.checking.raft.stages.headline import FIGURE_3, with_best_headline
 from raftproof.checking.raft.suite import SUITE
@@ -60,7 +61,7 @@ def test_the_properties_of_the_paper_are_preferred_in_its_order() -> None:
 @pytest.mark.slow
 def test_a_counterexample_from_a_script_loses_the_features_that_it_does_not_need() -> None:
     script = next(part for part in SUITE if part.name == "script: voter")
-    run = SuiteRun(f"{__name__}:CutsTooMuch", (), None, symmetry=True, has_gaps=False)
+    run = SuiteRun(design_of(f"{__name__}:CutsTooMuch"), (), None, symmetry=True, has_gaps=False)
     result = run.problem_of(script, ()).check(())
     found, bounds = result.counterexample, Bounds.from_dict(result.bounds)
     assert found.length <= 22
@@ -77,7 +78,7 @@ def test_a_feature_that_the_violation_needs_is_kept() -> None:
     run.give(0, core.CheckQuorum())
     found = counterexample(run.execution.semantics, "One Vote per Term", run.events)
     result = replace_field(blank_result("tour", complete=False), counterexample=found, bounds=FIXED.to_dict())
-    simpler = with_fewest_features(result, rules, Budget(SearchLimits(), None))
+    simpler = with_fewest_features(result, design_of(rules), Budget(SearchLimits(), None))
     assert (simpler.bounds["quorum_timeouts"], simpler.bounds["pre_vote"]) == (1, False)
     assert simpler.counterexample.length == 4
 
@@ -92,4 +93,4 @@ def test_the_steps_of_a_spare_server_go_with_the_membership_changes() -> None:
     found = counterexample(run.execution.semantics, "One Vote per Term", run.events)
     found = replace_field(found, events=tuple(events))
     result = replace_field(blank_result("tour", complete=False), counterexample=found, bounds=bounds.to_dict())
-    assert with_fewest_features(result, rules, Budget(SearchLimits(), None)).bounds["changes"] == 0
+    assert with_fewest_features(result, design_of(rules), Budget(SearchLimits(), None)).bounds["changes"] == 0

@@ -5,11 +5,12 @@ from itertools import product
 import pytest
 
 from raftimpl.core.raft import Raft
+from raftimpl.description.quorums import FlexibleQuorums, flexible_quorums
 from raftproof import check
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.checking.raft.properties import on_request, safety
-from raftproof.proving.flexible_quorums import FlexibleQuorums, flexible_quorums
+from raftproof.checking.raft.rules_loader import design_of
 from raftspec.quorum import majority
 from tests.checker.proving.code import safe_rules, wrong_extensions
 from tests.support.sizes import sized
@@ -29,7 +30,7 @@ from tests.support.sizes import sized
 )
 def test_an_exploration(variant: type[Raft], servers: int, verdict: str) -> None:
     bounds = Bounds(servers=servers, terms=1, writes=0, reads=1, candidates={1: 0})
-    properties = (*safety(bounds, variant), *(on_request(bounds, variant) if verdict == "holds" else ()))
+    properties = (*safety(bounds, variant), *(on_request(bounds, design_of(variant)) if verdict == "holds" else ()))
     assert check(raft_system(bounds, variant), properties).verdict == verdict
 
 

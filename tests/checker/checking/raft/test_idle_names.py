@@ -6,10 +6,10 @@ from examples.designs.flexiraft import FlexiRaft
 from examples.designs.lease_reads import LeaseReads
 from examples.designs.witness import Witness
 from raftimpl.core.raft import Raft
+from raftimpl.description.idle_names import idle_names
 from raftimpl.design import Design
-from raftproof.checking.raft.idle_names import idle_names
 from raftproof.checking.raft.mutants import MUTANTS
-from raftproof.checking.raft.rules_loader import variant_name
+from raftproof.checking.raft.rules_loader import design_from_options
 
 
 class Typo(Raft):
@@ -38,7 +38,7 @@ def test_a_declaration_that_nothing_reads_is_named(base, name, ending):
 
 
 def test_loading_a_misspelled_override_prints_a_warning(capsys):
-    variant_name(None, f"{__name__}:Typo")
+    design_from_options(None, f"{__name__}:Typo")
     assert "no method uses it: did you mean leader_commit_index?" in capsys.readouterr().err
 
 

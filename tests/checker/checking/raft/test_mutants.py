@@ -14,6 +14,7 @@ from raftproof.checking.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.checking.raft.mutant_checks import explore_mutant, is_as_expected
 from raftproof.checking.raft.properties import property_named
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.suite import SUITE
 from raftproof.checking.report.counterexample_file import load, recorded, replay
 from raftproof.cli.main import main
@@ -157,7 +158,9 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     found = result.counterexample
     assert found is not None
     file = tmp_path / "counterexample.json"
-    file.write_bytes(msgspec.json.encode(recorded(found, Bounds.from_dict(result.bounds), mutant.name, "test")))
+    file.write_bytes(
+        msgspec.json.encode(recorded(found, Bounds.from_dict(result.bounds), design_of(mutant.name), "test"))
+    )
     assert main(["replay", str(file)]) == (5 if mutant.violates == "Refines the Specification" else 1)
     out = capsys.readouterr().out
     if mutant.violates in CONTINUING_PROPERTIES:
@@ -171,7 +174,7 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     again = replay(load(file))
     assert again.violated == mutant.violates
     assert again.found == found
-    file.write_bytes(msgspec.json.encode(recorded(found, Bounds.from_dict(result.bounds), None, "test")))
+    file.write_bytes(msgspec.json.encode(recorded(found, Bounds.from_dict(result.bounds), design_of(None), "test")))
     assert replay(load(file)).violated is None, "the correct rules do not follow it into a violation"
     assert main(["replay", str(file)]) in {0, 3}
     assert found.length == SHORTEST[mutant.name]
@@ -190,7 +193,7 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     ids=name_of,
 )
 def test_bfs_mode_finds_the_shortest(mutant: Mutant) -> None:
-    chosen = [property_named(mutant.violates, mutant.bounds, mutant.variant)]
+    chosen = [property_named(mutant.violates, mutant.bounds, design_of(mutant.variant))]
     found = check(raft_system(mutant.bounds, mutant.variant), chosen, mode="bfs").counterexample
     assert found is not None
     assert (found.violated, found.length) == (mutant.violates, SHORTEST[mutant.name])

@@ -12,6 +12,7 @@ from raftproof import always, check, check_raft
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.narrow_process import NarrowProcess, OmittedInputError
 from raftproof.checking.raft.properties import safety
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.raft_check import new_check
 from tests.support.sizes import sized
 
@@ -21,7 +22,7 @@ REPLICA = 2
 
 def search(rules: type[Raft], *names: str, **bounds):
     """Search exhaustively, without the random runs that follow a deviation."""
-    return new_check(Bounds(**TWO | bounds), rules, names).search(())
+    return new_check(Bounds(**TWO | bounds), design_of(rules), names).search(())
 
 
 class Reader(core.ServerState, frozen=True):
@@ -144,7 +145,7 @@ NEVER_NOTED = always("Nothing is noted", lambda node: not node.server.has_noted,
 def test_the_state_after_an_input_that_raft_would_not_need_is_explored(name: str) -> None:
     more, is_noted = FORMERLY_OMITTED[name]
     bounds, rules = Bounds(**TWO | more), noting(is_noted)
-    assert new_check(bounds, rules, [NEVER_NOTED]).search(()).verdict == "violated"
+    assert new_check(bounds, design_of(rules), [NEVER_NOTED]).search(()).verdict == "violated"
     assert check(raft_system(bounds, rules), [NEVER_NOTED], mode="reference").verdict == "violated"
 
 

@@ -24,6 +24,7 @@ from raftproof.checking.raft.liveness.timed_cluster import ModelDriver
 from raftproof.checking.raft.macro_steps import MacroStepRun
 from raftproof.checking.raft.own_timers import TimerStarted
 from raftproof.checking.raft.process import Crash
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.raft_check import new_check
 from raftproof.checking.raft.stages.waived_steps import needed_waivers
 from raftproof.checking.raft.suite.explorations import WITH_OWN_TIMERS
@@ -83,7 +84,7 @@ def is_read_stale(script: MacroStepRun) -> bool:
 
 def search(rules: type[Raft], bounds: Bounds) -> ResultData:
     """Search exhaustively, without the random runs that follow waived steps."""
-    return new_check(bounds, rules, [READS]).search(())
+    return new_check(bounds, design_of(rules), [READS]).search(())
 
 
 def test_a_lease_answers_a_read_without_any_message_until_it_expires() -> None:
@@ -143,15 +144,15 @@ def test_the_search_accepts_a_right_lease_that_is_really_used() -> None:
 
 @pytest.mark.slow
 def test_the_suite_has_explorations_for_timers_only_if_the_rules_have_any() -> None:
-    assert select_explorations((), variant=EXAMPLE)[: len(WITH_OWN_TIMERS)] == list(WITH_OWN_TIMERS)
-    assert WITH_OWN_TIMERS[0] not in select_explorations((), variant="never-persist-vote")
+    assert select_explorations((), design=design_of(EXAMPLE))[: len(WITH_OWN_TIMERS)] == list(WITH_OWN_TIMERS)
+    assert WITH_OWN_TIMERS[0] not in select_explorations((), design=design_of("never-persist-vote"))
 
 
 def test_the_search_by_terms_is_not_used_because_it_reorders_time() -> None:
     assert new_check(Bounds()).route.by_terms
-    assert not new_check(Bounds(), LeaseReads).route.by_terms
+    assert not new_check(Bounds(), design_of(LeaseReads)).route.by_terms
     with pytest.raises(UsageError, match="a design that has timers"):
-        new_check(Bounds(crashes="any"), LeaseReads)
+        new_check(Bounds(crashes="any"), design_of(LeaseReads))
 
 
 @pytest.mark.parametrize("command", ["check", "simulate"])
@@ -182,7 +183,7 @@ def test_a_report_shows_the_timers() -> None:
     script = with_lease(LeaseReads)
     script.elect(1, (1, 2))
     found = counterexample(script.execution.semantics, READS, script.events)
-    steps = counterexample_file.narrated(found, ROOMY, EXAMPLE).steps
+    steps = counterexample_file.narrated(found, ROOMY, design_of(EXAMPLE)).steps
     texts = " ".join(step.text for step in steps)
     assert "it starts its timer lease(1)" in texts
     assert "sees its timer promise expire" in texts
@@ -190,7 +191,7 @@ def test_a_report_shows_the_timers() -> None:
 
 
 def test_the_explorer_offers_an_expiry_only_when_the_clocks_allow_it() -> None:
-    explorer = RaftExplorer(ROOMY, EXAMPLE)
+    explorer = RaftExplorer(ROOMY, design_of(EXAMPLE))
     page = explorer.page(explorer.address(with_lease(LeaseReads).events))
     expiries = [step.text for step in page.options.values() if "expire" in step.text]
     assert expiries == ["sees its timer lease(1) expire"]  # and not the promise of s1, which is running too
@@ -206,7 +207,7 @@ def test_a_simulation_names_the_drift(capsys: pytest.CaptureFixture[str]) -> Non
 def test_the_table_of_failures_refuses_timers_that_it_would_not_run(capsys: pytest.CaptureFixture[str]) -> None:
     code, _, error = run(["fault-tolerance", "--rules", EXAMPLE], capsys)
     assert code == 2
-    assert "cannot run the timers of LeaseReads" in error
+    assert "fault tolerance of LeaseReads, because it has its own timers" in error
 
 
 def test_the_liveness_checks_let_the_timers_expire() -> None:

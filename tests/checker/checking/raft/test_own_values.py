@@ -22,6 +22,7 @@ from raftproof.checking.raft.liveness.timed_cluster import TimedState
 from raftproof.checking.raft.macro_steps import MacroStepRun
 from raftproof.checking.raft.process import Crash, CrashWithin
 from raftproof.checking.raft.properties import safety
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.symmetry import permute_server
 from raftproof.checking.report import counterexample_file
 from raftproof.common.errors import ModelError
@@ -129,7 +130,7 @@ def test_a_report_names_the_own_field_that_a_crash_loses(rules: str, forgets: bo
     run = after_election(globals()[rules])
     run.give(1, Crash())
     found = counterexample(run.execution.semantics, properties.ELECTION_SAFETY.name, run.events)
-    crash = counterexample_file.narrated(found, run.bounds, f"tests.support.fortification:{rules}").steps[-1]
+    crash = counterexample_file.narrated(found, run.bounds, design_of(f"tests.support.fortification:{rules}")).steps[-1]
     assert crash.text.endswith("; it forgets supports=s0") is forgets
 
 
@@ -362,13 +363,13 @@ def test_saved_counterexample_shows_and_replays_own_messages(tmp_path: Path) -> 
     name = properties.REFINES_THE_SPECIFICATION.name
     checked = [one for one in raft_properties(SMALL) if one.name == name]
     found = check(raft_system(SMALL, CommitsOnSupport), checked, mode="reference").counterexample
-    narration = counterexample_file.narrated(found, SMALL, rules)
+    narration = counterexample_file.narrated(found, SMALL, design_of(rules))
     assert "Fortify(term=1, leader=s0)" in [message.text for message in narration.messages]
     assert narration.steps[3].changes[-1] == "supports: none → s0"
     assert narration.final_states()[1].own == {"supports": "s0", "supporters": "{}"}
 
     path = tmp_path / "found.json"
-    path.write_text(json.dumps(counterexample_file.recorded(found, SMALL, rules, "0")))
+    path.write_text(json.dumps(counterexample_file.recorded(found, SMALL, design_of(rules), "0")))
     saved = counterexample_file.load(path)
     replayed = counterexample_file.replay(saved, rules)
     assert (replayed.violated, list(replayed.found.events)) == (name, list(found.events))

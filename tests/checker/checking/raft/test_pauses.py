@@ -22,6 +22,7 @@ from raftproof.checking.raft.liveness.timed_cluster import TimedState as Cluster
 from raftproof.checking.raft.macro_steps import MacroStepRun
 from raftproof.checking.raft.own_timers import LateExpiry
 from raftproof.checking.raft.process import Resume
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.raft_check import new_check
 from raftproof.checking.raft.system import BoundsConstraint
 from raftproof.checking.report import counterexample_file
@@ -83,7 +84,7 @@ def test_a_pause_extends_only_a_lease_that_consists_of_several_timers(rules, ver
 @pytest.mark.slow
 def test_a_paused_step_keeps_the_contract_and_the_symmetry() -> None:
     bounds = Bounds(servers=sized(2, 3), terms=1, writes=0, heartbeats=1)
-    result = new_check(bounds, RenewedLease).search(())
+    result = new_check(bounds, design_of(RenewedLease)).search(())
     assert (result.verdict, result.symmetry) == ("holds", True)
 
 
@@ -95,7 +96,7 @@ def test_a_pause_is_narrated_saved_and_replayed(tmp_path) -> None:
     assert run.give(0, Resume(), (0, 1))
     name = f"{__file__}:RenewedLease"
     found = counterexample(run.execution.semantics, "Election Safety", run.events)
-    document = counterexample_file.recorded(found, TWO_LEADERS, name, "0")
+    document = counterexample_file.recorded(found, TWO_LEADERS, design_of(name), "0")
     texts = [event["text"] for event in document["events"]]
     assert any("is paused when its timer lease runs out" in text for text in texts)
     assert any("resumes after its pause" in text for text in texts)

@@ -8,7 +8,7 @@ import pytest
 from raftproof import Result
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.bounds import DECLARATIONS
-from raftproof.checking.raft.rules_loader import code_of
+from raftproof.checking.raft.rules_loader import code_of, design_of
 from raftproof.checking.raft.suite import SAMPLED, SUITE
 from raftproof.checking.raft.suite.sampling import SampledCheck, draw_bounds
 from raftproof.checking.raft.suite.selection import select_explorations
@@ -30,9 +30,9 @@ The drift is an assumption of the verdict, and therefore the same in all runs.
 
 def sample(variant: str | None, seeds: range = SEEDS, **limits: int) -> Result:
     part = SAMPLED[0]
-    return SampledCheck(part.bounds, variant, part.properties, None, False, code_of(variant), seeds=seeds).check(
-        (), **limits
-    )
+    return SampledCheck(
+        part.bounds, design_of(variant), part.properties, None, False, code_of(design_of(variant)), seeds=seeds
+    ).check((), **limits)
 
 
 def test_the_suite_draws_every_value_of_every_bound() -> None:
@@ -46,7 +46,7 @@ def test_the_suite_draws_every_value_of_every_bound() -> None:
 @pytest.mark.slow
 def test_only_changed_rules_get_sampled_runs_and_they_come_last() -> None:
     assert select_explorations(()) == list(SUITE)
-    assert select_explorations((), variant="half-rounded-down") == [*SUITE, *SAMPLED]
+    assert select_explorations((), design=design_of("half-rounded-down")) == [*SUITE, *SAMPLED]
 
 
 @pytest.mark.slow
@@ -69,7 +69,7 @@ def test_a_sampled_liveness_violation_is_shrunk_and_replays() -> None:
     result = sample(variant)
     found = result.counterexample
     assert (found.violated, found.length <= 40) == ("Liveness Under Synchrony", True)
-    saved = recorded(found, Bounds.from_dict(result.bounds), variant, "test")
+    saved = recorded(found, Bounds.from_dict(result.bounds), design_of(variant), "test")
     assert replay(msgspec.convert(saved, Recorded), variant).violated == found.violated
 
 

@@ -17,6 +17,7 @@ from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.interchangeable import interchangeable_servers, with_groups
 from raftproof.checking.raft.kept_fields import every_own_field
 from raftproof.checking.raft.properties.refinement import refinement_of
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.raft_check import new_check
 from raftproof.checking.raft.suite.explorations import FOR_DESIGNS, SAMPLED, SUITE
 from raftproof.checking.raft.suite.ordering import likely_explorations
@@ -89,7 +90,7 @@ class Pledging(Design):
 
 
 def search(bounds: Bounds, rules: type[Raft], name: str = "Election Safety", **options: Any) -> ResultData:
-    return new_check(bounds, rules, [name], **options).search(WHOLE, workers=1)
+    return new_check(bounds, design_of(rules), [name], **options).search(WHOLE, workers=1)
 
 
 @pytest.mark.slow
@@ -102,7 +103,7 @@ def search(bounds: Bounds, rules: type[Raft], name: str = "Election Safety", **o
     ),
 )
 def test_both_searches_reach_every_real_vector(rules: type[Raft], bounds: Bounds, finer_key: Any) -> None:
-    system = with_groups(raft_system(bounds, rules), interchangeable_servers(bounds, rules))
+    system = with_groups(raft_system(bounds, rules), interchangeable_servers(bounds, design_of(rules)))
     real = reachable_vectors(system)
     assert abstract_vectors(system, finer_key=finer_key) >= real
     sorted_by_terms = abstract_vectors(by_terms(system, bounds), finer_key=finer_key)
@@ -190,7 +191,7 @@ def test_a_server_may_request_votes_in_the_step_in_which_it_wins(rules: type[Raf
     before, timeout = process.initial(0), core.ElectionTimeout()
     step = process.step(before, timeout)
     assert step.state.server.role is core.Role.LEADER
-    assert refinement_of(TWO, rules).holds(before, timeout, step) == is_allowed
+    assert refinement_of(TWO, design_of(rules)).holds(before, timeout, step) == is_allowed
 
 
 class CountsHeartbeatsOnDisk(Design):
@@ -205,7 +206,9 @@ class CountsHeartbeatsOnDisk(Design):
 
 @pytest.mark.slow
 def test_a_durable_counter_of_unlimited_events_ends_the_search_by_terms() -> None:
-    problem = new_check(Bounds(servers=1, terms=1, writes=0, heartbeats=1), CountsHeartbeatsOnDisk, ["Election Safety"])
+    problem = new_check(
+        Bounds(servers=1, terms=1, writes=0, heartbeats=1), design_of(CountsHeartbeatsOnDisk), ["Election Safety"]
+    )
     result = problem.search(WHOLE, max_states=500)
     assert (result.verdict, result.by_epochs) == ("holds", False)
     assert "without end" in result.clock_failure.text
@@ -230,7 +233,7 @@ def test_a_leader_may_rely_on_every_own_message() -> None:
     ],
 )
 def test_short_runs_find_the_interchangeable_servers(rules: type[Raft], servers: int, groups: list[list[int]]) -> None:
-    assert interchangeable_servers(Bounds(servers, writes=0), rules) == groups
+    assert interchangeable_servers(Bounds(servers, writes=0), design_of(rules)) == groups
 
 
 @pytest.mark.slow
@@ -251,7 +254,7 @@ class OneServerForgetsItsVote(Raft):
 @pytest.mark.slow
 def test_a_difference_that_the_short_runs_miss_is_not_hidden() -> None:
     bounds = Bounds(terms=1, writes=0, crashes=1)
-    assert interchangeable_servers(bounds, OneServerForgetsItsVote) == [[0, 1, 2]]
+    assert interchangeable_servers(bounds, design_of(OneServerForgetsItsVote)) == [[0, 1, 2]]
     assert search(bounds, OneServerForgetsItsVote).verdict == "violated"
 
 
@@ -283,7 +286,7 @@ class OwnQuorums(Raft):
 
 @pytest.mark.parametrize(("rules", "more"), [(OnlyWaives, FOR_DESIGNS), (OwnQuorums, FOR_DESIGNS), (Pledging, ())])
 def test_the_suite_goes_further_for_waivers_and_own_quorums(rules: type[Raft], more: Any) -> None:
-    assert select_explorations((), variant=rules) == [*SUITE, *more, *SAMPLED]
+    assert select_explorations((), design=design_of(rules)) == [*SUITE, *more, *SAMPLED]
 
 
 def test_the_explorations_for_designs_run_first_unless_a_step_is_already_forbidden() -> None:

@@ -14,7 +14,7 @@ from raftproof.checking.raft.coverage.features import FEATURES, PAIRS
 from raftproof.checking.raft.coverage.situations import OF_ROLES, REASONS, count_situations, situations_of
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.macro_steps import MacroStepRun
-from raftproof.checking.raft.rules_loader import code_of
+from raftproof.checking.raft.rules_loader import code_of, design_of
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.checking.raft.suite.explorations import SUITE, Exploration, pairs_within
 from raftproof.checking.raft.system import LIMITED_BY
@@ -30,7 +30,9 @@ NOT_FEATURES = {
 
 
 def explored(bounds: Bounds, variant: str | None = None, tour: str | None = None) -> Result:
-    return RaftCheck(bounds, variant, (), None, True, code_of(variant), False, tour).check((), workers=1)
+    return RaftCheck(bounds, design_of(variant), (), None, True, code_of(design_of(variant)), False, tour).check(
+        (), workers=1
+    )
 
 
 @cache

@@ -18,7 +18,7 @@ from raftproof.checking.engine.interface import SearchOptions
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from raftproof.checking.raft.property_views import log_of
-from raftproof.checking.raft.rules_loader import AUDITED_CORE, code_of, core_digest, plain_syntax, variant_named
+from raftproof.checking.raft.rules_loader import AUDITED_CORE, code_of, core_digest, design_of, plain_syntax
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.checking.raft.symmetry import permute_entries, permute_node
 from raftproof.checking.raft.term_by_term import by_terms
@@ -31,16 +31,18 @@ NO_WRITE = Bounds(writes=0)
 
 
 def problem_of(bounds: Bounds, variant: str | None = None, *names: str) -> RaftCheck:
-    names = names or tuple(checked.name for checked in raft_properties(bounds, variant_named(variant)))
-    return RaftCheck(bounds, variant, names, None, True, code_of(variant), traces_code=False).with_any_numbers()
+    names = names or tuple(checked.name for checked in raft_properties(bounds, design_of(variant).rules))
+    return RaftCheck(
+        bounds, design_of(variant), names, None, True, code_of(design_of(variant)), traces_code=False
+    ).with_any_numbers()
 
 
 def assert_replays(result: Result, variant: str) -> None:
     """The counterexample must be a behaviour within the exact bounds, with the history in real time."""
     bounds = Bounds.from_dict(result.bounds)
     found = result.counterexample
-    semantics = Semantics(raft_system(bounds, variant_named(variant)))
-    violated = [checked for checked in safety(bounds, variant_named(variant)) if checked.name == found.violated]
+    semantics = Semantics(raft_system(bounds, design_of(variant).rules))
+    violated = [checked for checked in safety(bounds, design_of(variant).rules) if checked.name == found.violated]
     assert first_violation(semantics, violated, execute(semantics, found.events)) == (found.length, found.violated)
 
 

@@ -14,6 +14,7 @@ from raftproof import Result
 from raftproof.checking.engine.case_split import Case, CaseSplit
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.coverage.result import with_coverage
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.pipeline import LevelResult, plan_levels, result_without_statistics
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.checking.report.commands.levels import level_words
@@ -30,7 +31,7 @@ THREE_LEVELS = "check --servers 2 --terms 1 --crashes 0"
 
 
 def problem_within(bounds: Bounds) -> RaftCheck:
-    return RaftCheck(bounds, None, (), None, True, "")
+    return RaftCheck(bounds, design_of(None), (), None, True, "")
 
 
 def verdicts(document: dict[str, Any]) -> list[str]:
@@ -102,7 +103,7 @@ def test_a_level_without_the_requested_property_is_skipped() -> None:
 def test_only_a_search_by_terms_covers_any_number_of_crashes(by_epochs: bool, crashes: int, words: str) -> None:
     bounds = Bounds(crashes=crashes)
     result = replace(
-        with_coverage(result_without_statistics(bounds, INTERRUPTED, 0), bounds, None), by_epochs=by_epochs
+        with_coverage(result_without_statistics(bounds, INTERRUPTED, 0), bounds, design_of(None)), by_epochs=by_epochs
     )
     assert level_words(LevelResult(bounds, result)).endswith(f", {words} crashes")
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from raftproof import Bounds, check_raft
-from raftproof.checking.raft.rules_loader import variant_named
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages import deviations
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.common.resource_limits import INTERRUPTED, LimitError
@@ -162,7 +162,7 @@ def test_a_situation_counts_only_within_the_named_bounds(
 
 
 def test_python_answers_for_keywords_and_for_every_field_of_bounds() -> None:
-    rules = variant_named("longer:Forgetful")
+    rules = design_of("longer:Forgetful").rules
     small: dict[str, Any] = {"servers": 2, "terms": 2, "writes": 0}
     only = ["Leader Completeness"]
     for result in (
@@ -177,7 +177,7 @@ def test_python_answers_for_keywords_and_for_every_field_of_bounds() -> None:
 
 
 def test_python_leaves_the_other_keywords_open() -> None:
-    rules = variant_named("read-without-confirming")
+    rules = design_of("read-without-confirming").rules
     small: dict[str, Any] = {"writes": 0, "reads": 1, "candidates": {1: 0}}
     assert check_raft(rules=rules, **small).verdict == "violated"
     assert check_raft(rules=rules, terms=1, **small).verdict == "deviates"

@@ -13,6 +13,7 @@ from raftimpl.core.raft import Raft
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.liveness.recovery import RECOVERY
 from raftproof.checking.raft.process import Crash
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.deviations import KnownDeviation
 from raftproof.checking.raft.stages.raft_check import new_check
 from raftproof.checking.raft.suite import SUITE, Exploration
@@ -48,18 +49,20 @@ def rules_that_fail(failure: Any) -> type[Raft]:
 
 def test_answers_decide_the_order_even_if_only_step_is_overridden() -> None:
     suite = [PLAIN, WITH_PRE_VOTE]
-    clues = compare_rules(rules_that_fail(lambda: 1 / 0), suite)
+    clues = compare_rules(design_of(rules_that_fail(lambda: 1 / 0)), suite)
     assert [found.has_violation for found in clues.values()] == [False, True]
     assert likely_explorations(suite, clues)[0] == WITH_PRE_VOTE
 
 
 def test_the_alarm_for_a_rule_that_hangs_ends_only_the_comparisons() -> None:
-    clues = compare_rules(rules_that_fail(lambda: signal.raise_signal(signal.SIGPROF)), [WITH_PRE_VOTE, PLAIN])
+    clues = compare_rules(
+        design_of(rules_that_fail(lambda: signal.raise_signal(signal.SIGPROF))), [WITH_PRE_VOTE, PLAIN]
+    )
     assert clues[PLAIN.name] == Clues()
 
 
 def test_custom_fields_are_no_difference() -> None:
-    clues = compare_rules(HeartbeatsNameReadsById, [PLAIN])[PLAIN.name]
+    clues = compare_rules(design_of(HeartbeatsNameReadsById), [PLAIN])[PLAIN.name]
     assert clues.reaching
     assert not clues.differences
 
@@ -88,7 +91,9 @@ def test_every_exploration_runs_exactly_once(loses_worker: bool) -> None:
         def completed(self, *_: Any, **__: Any) -> Iterator[Any]:
             yield None, None if loses_worker else clues
 
-    waves = plan_waves(SUITE, FakeComparisons(), SuiteRun("forget-log", (), None, True), Budget(SearchLimits(), None))
+    waves = plan_waves(
+        SUITE, FakeComparisons(), SuiteRun(design_of("forget-log"), (), None, True), Budget(SearchLimits(), None)
+    )
     order = [position for wave in waves for position in wave]
     assert order[:3] == [0, 1, 2 if loses_worker else 70]
     assert sorted(order) == list(range(len(SUITE)))
@@ -96,12 +101,12 @@ def test_every_exploration_runs_exactly_once(loses_worker: bool) -> None:
 
 def test_an_early_exploration_excuses_only_those_of_later_regular_waves() -> None:
     known = KnownDeviation("a kind", 3)
-    run = SuiteRun("forget-log", (), None, True, deviations={20: known})
+    run = SuiteRun(design_of("forget-log"), (), None, True, deviations={20: known})
     assert [run.deviations_known_at(position) for position in (5, 21, 100)] == [[], [], [known]]
 
 
 def test_the_reported_violation_does_not_depend_on_which_worker_is_faster() -> None:
-    started_first = new_check(PLAIN.bounds, "half-rounded-down", ["election-safety"]).check(())
+    started_first = new_check(PLAIN.bounds, design_of("half-rounded-down"), ["election-safety"]).check(())
     running = iter([(PLAIN, replace(started_first)), (WITH_PRE_VOTE, started_first)])
     assert collect_results([PLAIN, WITH_PRE_VOTE], running, lambda *_: None).overall is started_first
 

@@ -9,6 +9,7 @@ from raftproof import check_raft
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.checking.raft.properties.reachability import ESSENTIAL_SITUATIONS
 from raftproof.checking.raft.properties.waivers import NAMES, SEEN_BY_CLIENTS, waivers_of
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.common.errors import UsageError
 from raftproof.model.properties import RAISED
 from tests.checker.cli.test_cli import run
@@ -82,7 +83,7 @@ def test_a_design_that_does_nothing_is_vacuous_whatever_it_waives(rule):
 @pytest.mark.parametrize("name", [*SEEN_BY_CLIENTS, *ESSENTIAL_SITUATIONS, "linearizable-reads"])
 def test_what_clients_see_cannot_be_waived(name):
     with pytest.raises(UsageError, match="cannot waive"):
-        waivers_of(waiving({name: "a test"}))
+        waivers_of(design_of(waiving({name: "a test"})))
 
 
 @pytest.mark.parametrize(

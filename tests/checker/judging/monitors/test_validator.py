@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import msgspec
 import pytest
 
-from raftproof.checking.raft.rules_loader import variant_named
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.monitors.validator import StepValidator
@@ -42,7 +42,7 @@ def outcome(validator: StepValidator, steps: Sequence[TraceStep]) -> tuple[int, 
 )
 def test_both_validators_reject_the_same_step(mutant: str) -> None:
     for seed in range(30):
-        run = random_run(ReferenceAdapter(variant_named(mutant)), ClusterSetup(spares=("4",), seed=seed), 300)
+        run = random_run(ReferenceAdapter(design_of(mutant).rules), ClusterSetup(spares=("4",), seed=seed), 300)
         fast = StepValidator(run.support.header, only_safety=True)
         full = StepValidator(run.support.header)
         checked, reason = outcome(fast, run.record.steps)

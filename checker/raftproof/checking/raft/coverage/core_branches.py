@@ -18,13 +18,15 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raftimpl.core import flow, members, raft
 from raftimpl.core.raft import Raft
+from raftimpl.description import Description
+from raftimpl.description.lineage import is_ours
 from raftimpl.timed_design import TimerExpired
 from raftproof.checking.engine.result import Arc, Covered
 from raftproof.checking.engine.semantics import execute_step
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.situations import duplicates_among, situations_of
 from raftproof.checking.raft.own_timers import TimerStarted
-from raftproof.checking.raft.process import ModelNode, RaftProcess, at_rest, has_fixed_members, is_ours
+from raftproof.checking.raft.process import ModelNode, RaftProcess, at_rest
 from raftproof.checking.raft.rule_effects import differ
 from raftproof.model import Property, Step, sometimes
 
@@ -106,7 +108,7 @@ def without_choices(step: Any) -> object:
 
 
 def covered_by(
-    bounds: Bounds, variant: type[Raft], is_exhaustive: bool, traces: bool, steps: Iterable[tuple[int, Any, Any]]
+    bounds: Bounds, design: Description, is_exhaustive: bool, traces: bool, steps: Iterable[tuple[int, Any, Any]]
 ) -> Covered:
     """Return the situations of steps, given as (pid, node, input), and with `traces` also their arcs.
 
@@ -115,42 +117,31 @@ def covered_by(
     inputs = defaultdict(list)
     for _, node, input in steps:
         inputs[node].append(input)
-    process = RaftProcess(bounds.raft(variant), bounds)
+    process = RaftProcess(bounds.raft(design), bounds)
     # A tour never continues after a duplicate, so it would not see the harm that the duplicate does.
     duplicates = duplicates_among(process, inputs) if is_exhaustive else ()
     if traces or not is_exhaustive:  # the tours reach all their situations, so other explorations save the time
         for node, given in inputs.items():
             given += process.ignored_inputs(node)
-    arcs = arcs_of(bounds, variant, inputs) if traces else ()
+    arcs = arcs_of(bounds, design, inputs) if traces else ()
     return frozenset((*arcs, *duplicates, *situations_of(bounds, inputs, is_exhaustive)))
 
 
-def arcs_of(bounds: Bounds, variant: type[Raft], inputs: Mapping[ModelNode, Iterable[Any]]) -> Covered:
+def arcs_of(bounds: Bounds, design: Description, inputs: Mapping[ModelNode, Iterable[Any]]) -> Covered:
     """Return the arcs that nodes take with their inputs, and the overridden rules that they call."""
-    process = RaftProcess(bounds.raft(variant), bounds)
-    calls = record_calls(process.raft, overridden_rules(variant))
-    files = source_files(variant)
+    process = RaftProcess(bounds.raft(design), bounds)
+    calls = record_calls(process.raft, design.changed_rules)
+    files = source_files(design)
     with new_measurement(files.values()) as measurement:
         with measurement.collect():
-            bounds.raft(variant)
+            bounds.raft(design)
             process.raft.start(0)
             reached = {getattr(process.step(node, input), "state", node) for node in inputs for input in inputs[node]}
-        if uncalled_rules(calls, variant):  # a rule may run only to refuse a request, in a state that no step leaves
+        if uncalled_rules(calls, design):  # a rule may run only to refuse a request, in a state that no step leaves
             for node in reached - inputs.keys():
                 process.ignored_inputs(node)
         data = measurement.get_data()
         return frozenset((module, *arc) for module, file in files.items() for arc in data.arcs(file) or ()) | calls
-
-
-def overridden_rules(variant: type[Raft]) -> list[str]:
-    """Return the names of the rules that a variant overrides, apart from opting out of membership changes.
-
-    The overrides in `Design` do not count, because they only carry the variant's own fields and messages.
-    """
-    declarations = ("__init__", "configuration_after") if has_fixed_members(variant) else ("__init__",)
-    base = next(cls for cls in variant.__mro__ if is_ours(cls))
-    rules = inspect.getmembers(base, inspect.isfunction)
-    return [name for name, rule in rules if name not in declarations and getattr(variant, name) is not rule]
 
 
 def record_calls(rules: Raft, names: Iterable[str]) -> set[str]:
@@ -165,16 +156,16 @@ def record_calls(rules: Raft, names: Iterable[str]) -> set[str]:
     return calls
 
 
-def uncalled_rules(covered: Collection[Arc | str], variant: type[Raft]) -> list[str]:
+def uncalled_rules(covered: Collection[Arc | str], design: Description) -> list[str]:
     """Return the names of the overridden rules that no covered step has called."""
-    return [name for name in overridden_rules(variant) if CALLED + name not in covered]
+    return [name for name in design.changed_rules if CALLED + name not in covered]
 
 
-def coverage_of(arcs: Iterable[Arc], variant: type[Raft], bounds: Bounds | None = None) -> Coverage:
+def coverage_of(arcs: Iterable[Arc], design: Description, bounds: Bounds | None = None) -> Coverage:
     """Return the coverage of the core and of a variant's own rules. Options within `bounds` are not suggested."""
     gaps: list[UncoveredRule] = []
     summaries = []
-    for file, rule, report in reports_of_rules(arcs, variant):
+    for file, rule, report in reports_of_rules(arcs, design):
         summaries.append(report["summary"])
         if not report["executed_lines"]:
             gaps.append(
@@ -204,15 +195,15 @@ def missing_branches(file: str, report: dict[str, Any]) -> Iterator[tuple[int, s
             yield line, source + linecache.getline(file, line)
 
 
-def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple[str, str, dict[str, Any]]]:
+def reports_of_rules(arcs: Iterable[Arc], design: Description) -> Iterator[tuple[str, str, dict[str, Any]]]:
     """Yield the file, name and coverage report of each rule in use. An overridden rule's name includes its class."""
-    classes = {cls.__name__ for cls in variant.__mro__}
-    for module, file in source_files(variant).items():
+    classes = {cls.__name__ for cls in design.rules.__mro__}
+    for module, file in source_files(design).items():
         taken = [(source, target) for name, source, target in arcs if name == module]
         reports = reports_of_core(file, frozenset(taken)) if module in CORE else reports_of_functions(file, taken)
         for name, report in reports.items():
             owner, _, rule = name.rpartition(".")
-            current = getattr(variant, rule, None)
+            current = getattr(design.rules, rule, None)
             is_replaced = getattr(current, "__qualname__", name) != name and not is_ours(current)
             is_in_use = report["executed_lines"] or (report["missing_lines"] and not is_replaced)
             if rule and is_in_use and (module in CORE or owner in classes):
@@ -240,10 +231,10 @@ def reports_of_functions(file: str, taken: list[tuple[int, int]], *excluded: str
     return dict(of_file["functions"])
 
 
-def source_files(variant: type[Raft]) -> dict[str, str]:
+def source_files(design: Description) -> dict[str, str]:
     """Return the files of a variant, its bases and the core, by module. Workers may have them in other directories."""
     files = {name: str(Path(inspect.getfile(module)).resolve()) for name, module in CORE.items()}
-    for cls in (cls for cls in variant.__mro__ if not is_ours(cls)):
+    for cls in (cls for cls in design.rules.__mro__ if not is_ours(cls)):
         with suppress(TypeError, OSError):  # a class without a source file
             file = Path(inspect.getsourcefile(cls) or "")
             if file.is_file():

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from raftimpl.core.raft import Raft
-from raftimpl.timers import Timers, timers_of
+from raftimpl.description import STANDARD, Description
+from raftimpl.timers import Timers
 from raftproof.checking.engine import ResultData, SimulationData
 from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, Coverage, coverage_of, options_for, uncalled_rules
@@ -18,7 +19,6 @@ from raftproof.checking.raft.longer_runs import LongerRun
 from raftproof.checking.raft.own_timers import drift_clause
 from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.waivers import waivers_clause, waivers_of
-from raftproof.checking.raft.rules_loader import Variant, variant_named
 from raftproof.common.verdict import Verdict
 from raftproof.common.wording import counted, listed
 from raftproof.model import PropertyKind
@@ -41,8 +41,8 @@ UNMODELLED_TIMING_RULES = ("is_leaderless", "live_leader", "on_contradiction")
 class RaftResult(ResultData):
     """The result of `check_raft`: a `Result` that also says what was not checked."""
 
-    variant: Variant = None
-    """The changed rules that were checked, or None for the standard rules."""
+    design: Description = STANDARD
+    """The description of the rules that were checked."""
 
     coverage: Coverage | None = None
     """How many of the core's rules ran, and which rules and branches did not. None if the search stopped early."""
@@ -57,16 +57,21 @@ class RaftResult(ResultData):
     """A violation or a deviation that needs more than the bounds that you gave. It does not decide the verdict."""
 
     @property
+    def variant(self) -> str | type[Raft] | None:
+        """The changed rules that were checked, as a class or by name, or None for the standard rules."""
+        return None if self.design.is_standard else self.design.name or self.design.rules
+
+    @property
     def waivers(self) -> dict[str, str]:
         """The guards, properties and situations that the design has waived, each with its reason."""
-        return dict(waivers_of(variant_named(self.variant)))
+        return dict(waivers_of(self.design))
 
     @property
     def _claim(self) -> str:
         claim = super()._claim
         if LEADER_STABILITY in checked_names(self) and not (self.has_tour or self.sampled_runs or self.counts):
             claim = f"no property is violated within the bounds, where {LEADER_STABILITY} is sampled"
-        assumption = drift_clause(variant_named(self.variant), self.bounds.get("drift"))
+        assumption = drift_clause(self.design, self.bounds.get("drift"))
         unrun = f"; but some changed code never ran, in {listed(self._partly_run)}" if self._partly_run else ""
         return waivers_clause(self.waivers) + claim + assumption + unrun
 
@@ -75,7 +80,7 @@ class RaftResult(ResultData):
         """The names of the design's methods and functions of which some code never ran, and so was not checked."""
         if self.coverage is None:
             return ()
-        timers = timers_of(variant_named(self.variant))
+        timers = self.design.timers
         idle = UNMODELLED_TIMING_RULES + (() if RECOVERY in checked_names(self) else TIMING_RULES_OF_FAULTS)
         changed = (f"{timers.__name__}.{name}" for name in idle if getattr(timers, name) is not getattr(Timers, name))
         return (*dict.fromkeys(gap.rule for gap in self.coverage.gaps if gap.is_own), *changed)
@@ -109,14 +114,13 @@ class RaftResult(ResultData):
         return super()._vacuity
 
 
-def with_coverage(result: ResultData, bounds: Bounds | None, variant: Variant) -> RaftResult:
+def with_coverage(result: ResultData, bounds: Bounds | None, design: Description) -> RaftResult:
     """Add to the result of a whole check what it has left out. `bounds` is None for the suite."""
-    rules = variant_named(variant)
     coverage = None
     unchecked: dict[str, str] = {}
     if result.complete and result.arcs:  # after an early end, a rule that never ran would mean nothing
-        coverage = coverage_of(result.arcs, rules, bounds)
-        unchecked = dict(find_unchecked_rules(result, bounds, rules))
+        coverage = coverage_of(result.arcs, design, bounds)
+        unchecked = dict(find_unchecked_rules(result, bounds, design))
     result = replace(
         result,
         unused=None,  # the coverage of the source says more than the unused inputs
@@ -125,18 +129,18 @@ def with_coverage(result: ResultData, bounds: Bounds | None, variant: Variant) -
     )
     return RaftResult(
         **vars(result),
-        variant=variant,
+        design=design,
         coverage=coverage,
-        not_covered=uncovered_parts(result, bounds, variant),
+        not_covered=uncovered_parts(result, bounds, design),
         unchecked_rules=tuple(unchecked),
     )
 
 
-def find_unchecked_rules(result: ResultData, bounds: Bounds | None, rules: type[Raft]) -> Iterator[tuple[str, str]]:
+def find_unchecked_rules(result: ResultData, bounds: Bounds | None, design: Description) -> Iterator[tuple[str, str]]:
     """Yield each overridden rule that never ran, with the options that would run it, or "" if none are known."""
-    for name in uncalled_rules(result.covered, rules):
+    for name in uncalled_rules(result.covered, design):
         yield name, options_for(name, bounds)
-    if timers_of(rules) is not Timers and {*checked_names(result)}.isdisjoint(TIMED_PROPERTIES):
+    if design.changes_timers and {*checked_names(result)}.isdisjoint(TIMED_PROPERTIES):
         yield "timers", "--property recovery"
 
 
@@ -159,11 +163,11 @@ def checked_names(result: ResultData | SimulationData) -> list[str]:
     return [checked.name for checked in result.properties]
 
 
-def uncovered_parts(result: ResultData | SimulationData, bounds: Bounds | None, variant: Variant) -> tuple[str, ...]:
+def uncovered_parts(result: ResultData | SimulationData, bounds: Bounds | None, design: Description) -> tuple[str, ...]:
     """Return the properties and features that a result says nothing about, starting with the most important."""
     checked = set(checked_names(result))
     with_majorities = replace(bounds, election_rule=None, commit_rule=None) if bounds else Bounds()
-    available = raft_properties(with_majorities, variant_named(variant))
+    available = raft_properties(with_majorities, design)
     skipped = [known for known in available if known.kind is PropertyKind.ALWAYS and known.name not in checked]
     parts = [counted(len(skipped), "other safety property", "other safety properties")] if skipped else []
     if checked.isdisjoint(CONTINUING_PROPERTIES):

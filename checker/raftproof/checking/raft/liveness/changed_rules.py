@@ -16,11 +16,11 @@ from typing import Any, NamedTuple, cast
 
 from msgspec.structs import asdict
 
+from raftimpl import description
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.design import Design, own_in_write
 from raftproof.checking.engine.semantics import describe
-from raftproof.checking.raft.lineage import lineage_of
 from raftproof.checking.raft.notation import BOOKKEEPING, RaftLabels
 from raftproof.checking.raft.own_timers import TimerStarted, started_in
 from raftproof.checking.raft.own_values import without_custom_fields
@@ -175,7 +175,7 @@ def comparisons_with_designs(rules: Raft, standard: Raft) -> Iterator[ChangedRul
     """Yield the differences of the rules from each design that they are derived from, the nearest first."""
     if type(standard) is not Raft:  # the bounds have replaced the quorum rules, which no base class would know
         return
-    for base in lineage_of(type(rules)):
+    for base in description.describe(type(rules)).lineage:
         if base.design_name and not base.may_be_mixin:
             design = copy(rules)  # with the same settings
             design.__class__ = base.rules

@@ -7,8 +7,9 @@ must say so, because a reader would otherwise take "holds" as a statement about 
 from collections.abc import Collection
 from typing import Any
 
+from raftimpl.description import Description
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.rules_loader import Variant, command_for
+from raftproof.checking.raft.rules_loader import command_for
 from raftproof.common.wording import listed
 from raftspec import properties
 
@@ -34,7 +35,7 @@ def lifted_restrictions(bounds: Bounds, checked: Collection[str]) -> dict[str, A
     return {"properties": names, "bounds": lifted} if names and lifted else None
 
 
-def lifting_text(bounds: Bounds, checked: Collection[str], variant: Variant) -> str:
+def lifting_text(bounds: Bounds, checked: Collection[str], design: Description) -> str:
     """Return the lifted restrictions in words, or an empty text."""
     lifted = lifted_restrictions(bounds, checked)
     if lifted is None:
@@ -46,8 +47,8 @@ def lifting_text(bounds: Bounds, checked: Collection[str], variant: Variant) -> 
         f"the restrictions of {options} end when the cluster must recover."
     )
     # `fault-tolerance` has no option for custom quorums, and needs the name of the rules.
-    if not bounds.cut or bounds.has_custom_quorums or isinstance(variant, type):
+    if not bounds.cut or bounds.has_custom_quorums or not (design.name or design.is_standard):
         return text
     links = ",".join(f"s{one}-s{other}" for one, other in bounds.cut)
     words = ["--servers", str(bounds.all_servers), "--cut", links, *(["--pre-vote"] if bounds.pre_vote else [])]
-    return f"{text} For links that stay cut, run:\n{command_for(variant, 'fault-tolerance', *words)}"
+    return f"{text} For links that stay cut, run:\n{command_for(design, 'fault-tolerance', *words)}"

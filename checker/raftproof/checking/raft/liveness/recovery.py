@@ -8,7 +8,7 @@ from collections.abc import Collection, Hashable
 from functools import cached_property, partial
 
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.failed_recovery import explain_failed_recovery
 from raftproof.checking.raft.liveness.recovery_survey import Measurement, RecoverySurvey, kind_of_state
@@ -17,7 +17,6 @@ from raftproof.checking.raft.membership import has_majorities, members_in
 from raftproof.checking.raft.property_views import entries_committed
 from raftproof.checking.raft.state_machine import whole
 from raftproof.model import Property, always
-from raftproof.proving.flexible_quorums import flexible_quorums
 from raftspec import properties
 
 RECOVERY = properties.RECOVERY.name
@@ -32,10 +31,10 @@ RANDOM_FAULTS_WITH_CHANGES = 4
 class RecoveryMonitor:
     """Tries the first state of each kind, and accepts later states of a kind that has recovered."""
 
-    def __init__(self, bounds: Bounds, variant: type[Raft]) -> None:
+    def __init__(self, bounds: Bounds, design: Description) -> None:
         self._bounds = bounds
-        self._variant = variant
-        flexible = flexible_quorums(variant)
+        self._design = design
+        flexible = design.quorums
         self._elects = flexible.elects if flexible else has_majorities
         self._recovered: set[Hashable] = set()
         self._failures: dict[tuple[Servers, core.Entries], Measurement] = {}
@@ -43,7 +42,7 @@ class RecoveryMonitor:
     @cached_property
     def survey(self) -> RecoverySurvey:
         random_faults = RANDOM_FAULTS_WITH_CHANGES if self._bounds.changes else RANDOM_FAULTS
-        return RecoverySurvey(self._bounds.raft(self._variant), random_faults)
+        return RecoverySurvey(self._bounds.raft(self._design), random_faults)
 
     def _is_quorum(
         self, servers: Servers, committed: core.Entries, group: Collection[int], down: frozenset[int]
@@ -73,7 +72,7 @@ class RecoveryMonitor:
         fault = failure.trial.fault
         groups = fault.connected_groups(len(servers))
         quorum = max((group for group in groups if self._is_quorum(servers, committed, group, fault.down)), key=len)
-        return explain_failed_recovery(failure, quorum, self._bounds.raft(self._variant), self._bounds.raft())
+        return explain_failed_recovery(failure, quorum, self._bounds.raft(self._design), self._bounds.raft())
 
     def as_property(self) -> Property:
         """Return the property. Check it without symmetry, because the draws depend on the order of the servers."""

@@ -18,6 +18,7 @@ from typing import NamedTuple
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftimpl.timers import TimerState
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.bounds import Bounds
@@ -165,9 +166,9 @@ def first_loss(driver: ModelDriver, start: Servers) -> str | None:
     return None
 
 
-def stability_property(bounds: Bounds, variant: type[Raft]) -> Property:
+def stability_property(bounds: Bounds, design: Description) -> Property:
     """Return the property. Like Recovery, it tries one state of each kind, and must be checked without symmetry."""
-    get_driver = cache(lambda: ModelDriver(bounds.raft(variant)))  # most checks only list the property
+    get_driver = cache(lambda: ModelDriver(bounds.raft(design)))  # most checks only list the property
     stable: set[Hashable] = set()
 
     def is_stable(servers: Servers, _: object) -> bool:

@@ -13,8 +13,8 @@ from functools import cache
 from itertools import combinations, islice
 
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
 from raftimpl.core.types import RaftError, Role
+from raftimpl.description import Description
 from raftproof.checking.engine import Counterexample
 from raftproof.checking.engine.audit.symmetry_check import Call, Orbits
 from raftproof.checking.engine.result import Event, GlobalState
@@ -22,7 +22,7 @@ from raftproof.checking.engine.semantics import Semantics, Successor, describe, 
 from raftproof.checking.engine.symmetry import Symmetry
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.membership import has_majorities, members_in
-from raftproof.checking.raft.process import DISPATCH, HearsLeader, ModelInput, ModelNode, RaftProcess, changes_any
+from raftproof.checking.raft.process import DISPATCH, HearsLeader, ModelInput, ModelNode, RaftProcess
 from raftproof.checking.raft.property_views import log_of
 from raftproof.checking.raft.rule_effects import differ
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Step, System, Value
@@ -67,7 +67,7 @@ class NonRaisingServer(RaftProcess):
 
     def inputs(self, node: ModelNode) -> Iterable[ModelInput]:
         # Raft's rules only ignore a candidate, which is like losing its message, and leads to no other situation.
-        is_needed = changes_any(self.raft, *DISPATCH)
+        is_needed = self.design.changes(*DISPATCH)
         return (input for input in super().inputs(node) if is_needed or input != HearsLeader())
 
     def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
@@ -111,8 +111,8 @@ class Continuations:
     `tick` is called regularly; it may raise UnfinishedError.
     """
 
-    def __init__(self, bounds: Bounds, variant: type[Raft], tick: Callable[[], None]) -> None:
-        survivor = Survivor(bounds.raft(variant), bounds)
+    def __init__(self, bounds: Bounds, design: Description, tick: Callable[[], None]) -> None:
+        survivor = Survivor(bounds.raft(design), bounds)
         self._semantics = Semantics(System([survivor] * bounds.all_servers, constraint=OneNewWrite()))
         self._standard = Survivor(bounds.raft(), bounds)
         self._tick = tick

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD, Description
 from raftimpl.timed_design import Timer, TimerExpired, timers_in
 from raftproof.checking.engine.disposal import weakly_bound
 from raftproof.checking.engine.semantics import describe
@@ -28,8 +29,8 @@ from raftproof.checking.raft.liveness.stuck_runs import TakenStep, explain_stuck
 from raftproof.checking.raft.macro_steps import MAX_TIMEOUTS
 from raftproof.checking.raft.membership import changed, members_in
 from raftproof.checking.raft.notation import RaftLabels
-from raftproof.checking.raft.own_timers import is_timed, started_in
-from raftproof.checking.raft.process import ModelNode, RaftProcess, at_rest, core_input, has_fixed_members
+from raftproof.checking.raft.own_timers import started_in
+from raftproof.checking.raft.process import ModelNode, RaftProcess, at_rest, core_input
 from raftproof.checking.raft.state_machine import whole
 from raftproof.common.errors import ModelError
 from raftproof.model import Deliver, Property, always
@@ -82,9 +83,9 @@ class StepResult(NamedTuple):
     outputs: tuple[core.Output, ...]
 
 
-def liveness_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+def liveness_property(bounds: Bounds, design: Description = STANDARD) -> Property:
     """Return the property that the cluster recovers from every state, once the network is synchronous."""
-    rules = bounds.raft(variant)
+    rules = bounds.raft(design)
     cluster = SynchronousCluster(bounds, rules)
 
     def explain(nodes: Nodes, _: None) -> str | None:
@@ -141,8 +142,8 @@ class SynchronousCluster:
     def __init__(self, bounds: Bounds, rules: Raft) -> None:
         self._bounds = bounds
         self._process = RaftProcess(rules, bounds)
-        self._has_fixed_members = has_fixed_members(type(rules))
-        self._is_timed = is_timed(type(rules))
+        self._has_fixed_members = self._process.design.has_fixed_members
+        self._is_timed = self._process.design.is_timed
         self._shared = cache(lambda value: value)  # caches compare one object with itself much faster than two
         self._step = cache(weakly_bound(self._execute))
         self._take: Callable[[ModelNode, Any, bool], StepResult] = self._step

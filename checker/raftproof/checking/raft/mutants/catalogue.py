@@ -97,6 +97,7 @@ def mutant(
 
     def add(variant: type[Raft]) -> type[Raft]:
         name = re.sub("(?<!^)(?=[A-Z])", "-", variant.__name__).lower()
+        variant.is_mutant = True  # type: ignore[attr-defined]  # a mixin, and never the design in a lineage
         MUTANTS[name] = Mutant(name, variant, violates.name if violates else None, bounds, source, action, invisible)
         return variant
 

@@ -14,6 +14,7 @@ The properties that are checked only on request are in `raftproof.checking.raft.
 """
 
 from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD, Description, describe
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.recovery import RecoveryMonitor
 from raftproof.checking.raft.liveness.stability import stability_property
@@ -31,7 +32,6 @@ from raftproof.checking.raft.properties.refinement import refines
 from raftproof.checking.raft.properties.waivers import MAJORITY_STORAGE, waived_names
 from raftproof.common.errors import known_name
 from raftproof.model import Property
-from raftproof.proving.flexible_quorums import flexible_quorums
 from raftspec import properties
 
 DEFAULT = Bounds()
@@ -44,7 +44,7 @@ ABOUT_MAJORITIES = {
 """The properties that count majorities themselves, and would therefore reject custom quorums that are safe."""
 
 
-def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple[Property, ...]:
+def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | Description | None = None) -> tuple[Property, ...]:
     """Return the safety properties of a Raft cluster.
 
     The properties check three things: Raft keeps its guarantees to users, the implementation refines the
@@ -64,9 +64,12 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple
         >>> [checked.name for checked in safety(Bounds(servers=5))][:3]
         ['Election Safety', 'Log Matching', 'Leader Completeness']
     """
-    waived = waived_names(variant)
+    design = describe(variant or Raft)
+    waived = waived_names(design)
+    if variant is None:
+        waived |= {properties.DERIVED_STATE_FOLLOWS_THE_LOG.name}
     kept = []
-    for checked in without_waivers(bounds, variant):
+    for checked in without_waivers(bounds, design):
         if checked.name == properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name and MAJORITY_STORAGE in waived:
             kept.append(acknowledged_writes_stay_on_a_disk())
         elif checked.name not in waived:
@@ -74,33 +77,33 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | None = None) -> tuple
     return tuple(kept)
 
 
-def without_waivers(bounds: Bounds, variant: type[Raft] | None) -> list[Property]:
+def without_waivers(bounds: Bounds, design: Description) -> list[Property]:
     """Return the safety properties, including those that `variant` waives. Only its waived guards stay waived."""
-    quorums = flexible_quorums(variant or Raft)
+    quorums = design.quorums
     every = (
         *STATE_INVARIANTS,
         *CORE_INVARIANTS,
         acknowledged_writes_are_never_lost(bounds, quorums),
-        refines(bounds.servers, bounds.spares, quorums, waived_names(variant)),
+        refines(bounds.servers, bounds.spares, quorums, waived_names(design)),
         *contract_properties(bounds),
-        *([derived_state_property(bounds, variant)] if variant else []),
+        derived_state_property(bounds, design),
     )
     return [checked for checked in every if not (bounds.has_custom_quorums and checked.name in ABOUT_MAJORITIES)]
 
 
-def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
+def on_request(bounds: Bounds, design: Description = STANDARD) -> tuple[Property, ...]:
     """Return the liveness properties, which are checked only on request because they start a run from every state.
 
     In those runs, the links of `bounds.cut` heal and any server may campaign: see `continuations`.
     """
-    recovery = RecoveryMonitor(bounds, variant).as_property()
-    every = (liveness_property(bounds, variant), recovery, stability_property(bounds, variant))
-    return tuple(checked for checked in every if checked.name not in waived_names(variant))
+    recovery = RecoveryMonitor(bounds, design).as_property()
+    every = (liveness_property(bounds, design), recovery, stability_property(bounds, design))
+    return tuple(checked for checked in every if checked.name not in waived_names(design))
 
 
-def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+def property_named(name: str, bounds: Bounds, design: Description = STANDARD) -> Property:
     """Return a safety property, or one that is checked only on request. Raises UsageError."""
-    known = {checked.name: checked for checked in (*safety(bounds, variant), *on_request(bounds, variant))}
+    known = {checked.name: checked for checked in (*safety(bounds, design), *on_request(bounds, design))}
     return known[known_name("property", name, known)]
 
 
@@ -108,7 +111,7 @@ SAFETY = safety(DEFAULT, Raft)
 """The safety properties of a cluster within the default bounds."""
 
 
-def raft_properties(bounds: Bounds, variant: type[Raft] | None = None) -> tuple[Property, ...]:
+def raft_properties(bounds: Bounds, variant: type[Raft] | Description | None = None) -> tuple[Property, ...]:
     """Return the safety and reachability properties to check for a Raft cluster.
 
     A reachability property confirms that the check covers a particular situation, such as a server restarting after
@@ -132,4 +135,4 @@ def raft_properties(bounds: Bounds, variant: type[Raft] | None = None) -> tuple[
         for checked in safety(bounds, variant)
         if bounds.reads or checked.name != properties.LINEARIZABLE_READS.name
     ]
-    return (*checked, *situations(bounds, waived_names(variant)))
+    return (*checked, *situations(bounds, waived_names(describe(variant or Raft))))

@@ -24,6 +24,7 @@ from msgspec.structs import asdict, replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD, Description
 from raftimpl.design import NamedValues, own_on_disk, with_own
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.bounds import Bounds
@@ -55,9 +56,9 @@ SAMPLE_LOGS = (
 """Sample logs of s0. A custom field counts as derived from the log if `start` gives it different values for them."""
 
 
-def derived_state_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+def derived_state_property(bounds: Bounds, design: Description = STANDARD) -> Property:
     """Return the invariant that restarting a server would not change the facts that the rules derive from its log."""
-    return derived_state_property_for(bounds, lambda: bounds.raft(variant))
+    return derived_state_property_for(bounds, lambda: bounds.raft(design))
 
 
 def derived_state_property_for(bounds: Bounds, create_rules: Callable[[], Raft]) -> Property:

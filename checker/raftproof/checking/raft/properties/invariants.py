@@ -13,6 +13,7 @@ from typing import Any
 from raftimpl.core import types as core
 from raftimpl.core.checks import INVARIANTS, one_vote_per_term, persist_first, terms_never_go_back
 from raftimpl.core.types import Step as CoreStep
+from raftimpl.description.quorums import FlexibleQuorums
 from raftimpl.design import DesignDisk, own_on_disk
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.membership import members_in
@@ -29,7 +30,6 @@ from raftproof.checking.raft.property_views import (
 from raftproof.checking.raft.system import Committed, Election, ModelRead
 from raftproof.model import Deliver, Property, Scope, always, always_step
 from raftproof.model.properties import Predicate, View
-from raftproof.proving.flexible_quorums import FlexibleQuorums
 from raftspec import properties
 from raftspec.quorum import majority
 

@@ -13,6 +13,7 @@ from functools import cache
 from typing import Any
 
 from raftimpl.core import types as core
+from raftimpl.description.quorums import FlexibleQuorums
 from raftproof.oracle.actions import (
     ACTIONS,
     WITHOUT_GHOSTS,
@@ -21,7 +22,6 @@ from raftproof.oracle.actions import (
     StepViolation,
     raise_violation,
 )
-from raftproof.proving.flexible_quorums import FlexibleQuorums
 from raftspec.logic.evaluator import FormulaEvaluator, Universe
 from raftspec.universe import Entry, VoterSets, cluster
 

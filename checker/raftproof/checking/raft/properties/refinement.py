@@ -24,7 +24,8 @@ import msgspec
 
 from raftimpl import trace_encoding
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
+from raftimpl.description import Description
+from raftimpl.description.quorums import FlexibleQuorums
 from raftimpl.design import term_of, with_own
 from raftproof.checking.engine import Counterexample
 from raftproof.checking.raft.bounds import Bounds
@@ -49,7 +50,6 @@ from raftproof.oracle.actions import ActionEvaluator, OnDeviation, StepViolation
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server_state import AppliedConfiguration, SpecServer
 from raftproof.oracle.trace_format import RequestVote, TraceConfiguration, TraceState, TraceStep
-from raftproof.proving.flexible_quorums import FlexibleQuorums, flexible_quorums
 from raftspec import properties
 
 REFINEMENT_NAME = properties.REFINES_THE_SPECIFICATION.name
@@ -444,9 +444,9 @@ def refinement(
     return Refinement(servers, spares, quorums, waived)
 
 
-def refinement_of(bounds: Bounds, rules: type[Raft]) -> Refinement:
+def refinement_of(bounds: Bounds, design: Description) -> Refinement:
     """Return the validator for the steps of some rules, which knows their quorums and their waivers."""
-    return refinement(bounds.servers, bounds.spares, flexible_quorums(rules), waived_names(rules))
+    return refinement(bounds.servers, bounds.spares, design.quorums, waived_names(design))
 
 
 def refines(

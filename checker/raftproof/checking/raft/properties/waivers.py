@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping, Sized
 from functools import cache
 from typing import NamedTuple
 
-from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftproof.checking.raft.properties.reachability import ESSENTIAL_SITUATIONS, SITUATIONS
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.wording import counted, find_name, spelling_key
@@ -42,11 +42,11 @@ class Waiver(NamedTuple):
     reason: str
 
 
-def waivers_of(rules: type[Raft]) -> tuple[Waiver, ...]:
+def waivers_of(design: Description) -> tuple[Waiver, ...]:
     """Return the waivers of a class, in its order. Raises UsageError for one that is invalid or not allowed."""
-    declared = getattr(rules, "waivers", {})
+    declared = design.waivers
     if not isinstance(declared, Mapping):
-        raise UsageError(f"invalid {rules.__name__}.waivers: expected a dict from each name to its reason")
+        raise UsageError(f"invalid {design.title}.waivers: expected a dict from each name to its reason")
     waivers = [Waiver(waivable_name(str(name)), reason) for name, reason in declared.items()]
     for name, reason in waivers:
         if not isinstance(reason, str) or not reason.strip():
@@ -54,8 +54,8 @@ def waivers_of(rules: type[Raft]) -> tuple[Waiver, ...]:
     return tuple(waivers)
 
 
-def waived_names(rules: type[Raft] | None) -> frozenset[str]:
-    return frozenset(waiver.name for waiver in waivers_of(rules or Raft))
+def waived_names(design: Description) -> frozenset[str]:
+    return frozenset(waiver.name for waiver in waivers_of(design))
 
 
 @cache
@@ -87,12 +87,12 @@ def is_waived(violation: StepViolation, waived: Collection[str]) -> bool:
     return not {*map(spelling_key, names)}.isdisjoint(map(spelling_key, waived))
 
 
-def require_not_waived(names: Collection[object], rules: type[Raft]) -> None:
+def require_not_waived(names: Collection[object], design: Description) -> None:
     """Raise UsageError if a user asks for a property that the design has waived, since nothing would be checked."""
-    reasons = dict(waivers_of(rules))
+    reasons = dict(waivers_of(design))
     for name in names:
         if isinstance(name, str) and (waived := find_name(name, reasons)):
-            raise UsageError(f"cannot check {waived}, which {rules.__name__} waives: {reasons[waived]}")
+            raise UsageError(f"cannot check {waived}, which {design.title} waives: {reasons[waived]}")
 
 
 def waivers_clause(waivers: Sized) -> str:

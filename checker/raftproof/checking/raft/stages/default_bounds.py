@@ -73,7 +73,7 @@ def choose_quick_bounds(problem: RaftCheck, named: Collection[str], only: Sequen
     all their bounds, because a missed bug is worse than a long check, and the levels find most bugs early.
     """
     full = problem.bounds
-    if problem.variant or full.has_custom_quorums or set(CHOSEN) <= set(named):
+    if not problem.design.is_standard or full.has_custom_quorums or set(CHOSEN) <= set(named):
         return full
     choices = [bounds for bounds in alternatives_to(full, named) if has_properties(bounds, only)]
     fewest = min(count_idle_options(bounds) for bounds in choices)

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
-from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftproof.checking.engine import Counterexample, Event, ResultData, SimulationData
 from raftproof.checking.engine.counterexamples import counterexample, execute, explained
 from raftproof.checking.engine.execution import MAX_CACHED, TakenEvent
@@ -84,18 +84,18 @@ def is_deviation(found: Counterexample | None) -> bool:
     return found is not None and found.violated == REFINEMENT_NAME
 
 
-def kind_of_deviation(step: Sequence[Any], bounds: Bounds, rules: type[Raft]) -> str:
+def kind_of_deviation(step: Sequence[Any], bounds: Bounds, design: Description) -> str:
     """Return the name of a forbidden step's false guard, or else of its action and its wrong effect."""
-    violation = refinement_of(bounds, rules).violation(*step)
+    violation = refinement_of(bounds, design).violation(*step)
     assert violation is not None
     return guard_name(violation)
 
 
-def known_deviation(found: Counterexample, bounds: Bounds, rules: type[Raft]) -> KnownDeviation:
-    return KnownDeviation(kind_of_deviation(last_step(found), bounds, rules), bounds.servers)
+def known_deviation(found: Counterexample, bounds: Bounds, design: Description) -> KnownDeviation:
+    return KnownDeviation(kind_of_deviation(last_step(found), bounds, design), bounds.servers)
 
 
-def tolerating(checked: Property, known: Collection[KnownDeviation], bounds: Bounds, rules: type[Raft]) -> Property:
+def tolerating(checked: Property, known: Collection[KnownDeviation], bounds: Bounds, design: Description) -> Property:
     """Make the refinement property ignore the deviations that are known for this cluster size.
 
     Other properties are returned unchanged.
@@ -105,7 +105,7 @@ def tolerating(checked: Property, known: Collection[KnownDeviation], bounds: Bou
         return checked
 
     def is_allowed_or_known(*step: Any) -> bool:
-        return checked.function(*step) or kind_of_deviation(step, bounds, rules) in kinds
+        return checked.function(*step) or kind_of_deviation(step, bounds, design) in kinds
 
     return replace(checked, function=is_allowed_or_known)
 
@@ -118,14 +118,14 @@ def enlarged(bounds: Bounds, kept: Collection[str]) -> Bounds:
     return replace(bounds, **{name: value for name, value in larger.items() if name not in kept})
 
 
-def tightened(bounds: Bounds, variant: type[Raft], events: Sequence[Event]) -> Bounds:
+def tightened(bounds: Bounds, design: Description, events: Sequence[Event]) -> Bounds:
     """Return bounds with the least counts that still contain a behaviour."""
     for name in (*MORE_EVENTS, *MORE_IF_ANY):
         for count in range(getattr(bounds, name)):
             fewer: dict[str, Any] = {name: count}
             with suppress(UsageError):  # some flags need at least one event
                 smaller = replace(bounds, **fewer)
-                if execute(Semantics(raft_system(smaller, variant)), events) is not None:
+                if execute(Semantics(raft_system(smaller, design)), events) is not None:
                     bounds = smaller
                     break
     return bounds
@@ -139,7 +139,7 @@ def has_deviation_to_follow(result: ResultData | SimulationData) -> bool:
 
 def follow_deviation[R: (ResultData, SimulationData)](
     first: R,
-    variant: type[Raft],
+    design: Description,
     names: Collection[str],
     kept: Collection[str],
     budget: Budget,
@@ -153,7 +153,7 @@ def follow_deviation[R: (ResultData, SimulationData)](
 
     Args:
         first: The result whose counterexample is the deviation.
-        variant: The rules that have deviated.
+        design: The rules that have deviated.
         names: The names of the checked properties.
         kept: The names of the bounds that the continuations must not exceed.
         budget: The time and the memory for everything that remains.
@@ -163,7 +163,7 @@ def follow_deviation[R: (ResultData, SimulationData)](
     deviation = first.counterexample
     assert deviation is not None
     try:
-        found = consequence_of(deviation, Bounds.from_dict(first.bounds), variant, names, kept, budget)
+        found = consequence_of(deviation, Bounds.from_dict(first.bounds), design, names, kept, budget)
     except (LimitError, KeyboardInterrupt) as error:
         limit = error.limit if isinstance(error, LimitError) else INTERRUPTED
         return replace(first, counterexample=None, deviation=deviation, limit=limit, properties=())
@@ -187,7 +187,7 @@ def in_remaining_time[R: (ResultData, SimulationData)](search: Callable[[float |
 def consequence_of(
     deviation: Counterexample,
     bounds: Bounds,
-    variant: type[Raft],
+    design: Description,
     names: Collection[str],
     kept: Collection[str],
     budget: Budget,
@@ -197,10 +197,10 @@ def consequence_of(
     The result is shrunk, and is the same in every run. None proves nothing.
     """
     larger = enlarged(bounds, kept)
-    semantics = Semantics(raft_system(larger, variant), MAX_CACHED)
-    searches = [(Monitor(harms(bounds, larger, variant, names)), CONTINUATIONS, LEADERSHIPS)]
-    if (wants_all(bounds, variant, names) or LIVENESS in names) and LIVENESS not in waived_names(variant):
-        searches.append((Monitor([liveness_property(larger, variant)]), LIVENESS_CONTINUATIONS, 0))
+    semantics = Semantics(raft_system(larger, design), MAX_CACHED)
+    searches = [(Monitor(harms(bounds, larger, design, names)), CONTINUATIONS, LEADERSHIPS)]
+    if (wants_all(bounds, design, names) or LIVENESS in names) and LIVENESS not in waived_names(design):
+        searches.append((Monitor([liveness_property(larger, design)]), LIVENESS_CONTINUATIONS, 0))
     for monitor, count, leaderships in searches:
         for seed in range(count):
             budget.require_within_limits(0, 0, 0, count - seed)
@@ -209,22 +209,22 @@ def consequence_of(
             if run.violated:
                 shortest = shrink_behaviour(semantics, monitor.properties, run.violated, run.events)
                 found = counterexample(semantics, run.violated, run.events if shortest is None else shortest)
-                return Consequence(explained(found, monitor.properties), tightened(larger, variant, found.events))
+                return Consequence(explained(found, monitor.properties), tightened(larger, design, found.events))
     return None
 
 
-def wants_all(bounds: Bounds, variant: type[Raft], names: Collection[str]) -> bool:
+def wants_all(bounds: Bounds, design: Description, names: Collection[str]) -> bool:
     """Return whether `names` include every safety property that applies within the bounds."""
-    of_bounds = raft_properties(bounds, variant)
+    of_bounds = raft_properties(bounds, design)
     return all(checked.name in names for checked in of_bounds if checked.kind is PropertyKind.ALWAYS)
 
 
-def harms(bounds: Bounds, larger: Bounds, variant: type[Raft], names: Collection[str]) -> list[Property]:
+def harms(bounds: Bounds, larger: Bounds, design: Description, names: Collection[str]) -> list[Property]:
     """Return the properties that continuations check within `larger`, for a check of `names` within `bounds`."""
     # A clause of the contract or a stale configuration would also end the search before any harm is done.
     skipped = {REFINEMENT_NAME, DERIVED_STATE_FOLLOWS_THE_LOG.name, *(clause.name for clause in CLAUSES)}
-    is_complete = wants_all(bounds, variant, names)  # the larger bounds have reads, and so one more property
-    wanted = (checked for checked in safety(larger, variant) if is_complete or checked.name in names)
+    is_complete = wants_all(bounds, design, names)  # the larger bounds have reads, and so one more property
+    wanted = (checked for checked in safety(larger, design) if is_complete or checked.name in names)
     return [checked for checked in wanted if checked.name not in skipped]
 
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftproof.checking.engine import Counterexample, Event, ResultData
 from raftproof.checking.engine.counterexamples import counterexample, explained
 from raftproof.checking.engine.execution import MAX_CACHED
@@ -43,7 +43,7 @@ VARIATIONS = 60
 """How many random variations of a counterexample are tried in each smaller set of bounds."""
 
 
-def with_fewest_features(result: ResultData, rules: type[Raft], budget: Budget) -> ResultData:
+def with_fewest_features(result: ResultData, design: Description, budget: Budget) -> ResultData:
     """Return the result of a script with a simpler counterexample or deviation, and the least bounds that contain it.
 
     A limit or Ctrl-C ends the search with the simplest one so far.
@@ -54,8 +54,8 @@ def with_fewest_features(result: ResultData, rules: type[Raft], budget: Budget) 
     best = Consequence(found, Bounds.from_dict(result.bounds))
     with suppress(LimitError, KeyboardInterrupt):
         for name in () if result.limit else FEATURES:
-            best = same_finding_within(switched_off(name, best.bounds), best, found.length, rules, budget) or best
-    bounds = tightened(best.bounds, rules, best.counterexample.events).to_dict()
+            best = same_finding_within(switched_off(name, best.bounds), best, found.length, design, budget) or best
+    bounds = tightened(best.bounds, design, best.counterexample.events).to_dict()
     if result.counterexample:
         return replace(result, counterexample=best.counterexample, bounds=bounds, depth=best.counterexample.length)
     return replace(result, deviation=best.counterexample, bounds=bounds)
@@ -69,21 +69,21 @@ def switched_off(feature: str, bounds: Bounds) -> Bounds:
 
 
 def same_finding_within(
-    bounds: Bounds, known: Consequence, max_steps: int, rules: type[Raft], budget: Budget
+    bounds: Bounds, known: Consequence, max_steps: int, design: Description, budget: Budget
 ) -> Consequence | None:
     """Search for the `known` finding within smaller bounds. None proves nothing. Raises LimitError."""
     found = known.counterexample
     if bounds == known.bounds:
         return None
     try:
-        semantics = Semantics(raft_system(bounds, rules), MAX_CACHED)
+        semantics = Semantics(raft_system(bounds, design), MAX_CACHED)
     except UsageError:  # the rules insist on the feature
         return None
-    properties = [] if found.error else [property_named(found.violated, bounds, rules)]
+    properties = [] if found.error else [property_named(found.violated, bounds, design)]
     for events in variations(found, semantics, bounds, properties, budget):
         if shortest := shrink_behaviour(semantics, properties, found.violated, events):
             other = Consequence(explained(counterexample(semantics, found.violated, shortest), properties), bounds)
-            if len(shortest) <= max_steps and is_same_finding(other, known, rules):
+            if len(shortest) <= max_steps and is_same_finding(other, known, design):
                 return other
     return None
 
@@ -115,8 +115,8 @@ def substitute(event: Event, bounds: Bounds) -> Event:
     return event
 
 
-def is_same_finding(one: Consequence, other: Consequence, rules: type[Raft]) -> bool:
+def is_same_finding(one: Consequence, other: Consequence, design: Description) -> bool:
     """Return whether two violations of a property raise the same exception, or deviate in the same way, if at all."""
     if is_deviation(one.counterexample):
-        return known_deviation(*one, rules) == known_deviation(*other, rules)
+        return known_deviation(*one, design) == known_deviation(*other, design)
     return one.counterexample.error == other.counterexample.error

@@ -37,7 +37,6 @@ from raftproof.checking.engine.result import blank_result
 from raftproof.checking.raft.bounds import ANY, Bounds
 from raftproof.checking.raft.coverage.result import RaftResult, with_coverage
 from raftproof.checking.raft.longer_runs import LongerRun, longer_run_of
-from raftproof.checking.raft.rules_loader import variant_named
 from raftproof.checking.raft.stages.levels import smaller_levels
 from raftproof.checking.raft.stages.raft_check import RaftCheck, bounds_containing
 from raftproof.common.capacity import default_memory
@@ -142,7 +141,7 @@ def run_levels(
         if previous is not None and (previous.deviation or previous.limit) and not is_last:
             continue  # no larger level can hold, so all that remains is to search the full bounds for a violation
         result = explore(problem, is_last)
-        if found := longer_run_of(result, problem.bounds, problem.named, variant_named(problem.variant)):
+        if found := longer_run_of(result, problem.bounds, problem.named, problem.design):
             longer_run = found
             if result.limit == INTERRUPTED:
                 result = result_without_statistics(problem.bounds, INTERRUPTED, result.seconds)
@@ -152,7 +151,7 @@ def run_levels(
         if previous is not None and previous.deviation and not (result.counterexample or result.deviation):
             bounds = bounds_containing(previous.deviation, problem)
             result = replace(result, deviation=previous.deviation, bounds=bounds.to_dict())
-        covered = with_coverage(result, problem.bounds, problem.variant)
+        covered = with_coverage(result, problem.bounds, problem.design)
         levels.append(LevelResult(problem.bounds, as_answer(covered, plan[-1], longer_run)))
         observer.on_level(levels[-1])
         # Unlike time, depth is not used up: larger bounds may have a violation within the same number of steps.

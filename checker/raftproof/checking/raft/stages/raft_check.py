@@ -10,8 +10,7 @@ from dataclasses import asdict, dataclass, replace
 from functools import partial
 from typing import Any, NamedTuple
 
-from raftimpl.core.raft import Raft
-from raftimpl.timers import Timers, timers_of
+from raftimpl.description import STANDARD, Description
 from raftproof.checking.engine import Counterexample, Mode, PropertyResult, ResultData
 from raftproof.checking.engine.case_split import Case
 from raftproof.checking.engine.interface import SearchOptions
@@ -23,19 +22,19 @@ from raftproof.checking.raft.bounds import ANY, UNCOUNTED, Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, covered_by, differs_from_raft
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.interchangeable import interchangeable_servers, with_groups
-from raftproof.checking.raft.kept_fields import every_own_field, has_own_fields
+from raftproof.checking.raft.kept_fields import every_own_field
 from raftproof.checking.raft.liveness.continuations import TIMED_PROPERTIES
 from raftproof.checking.raft.liveness.recovery import RECOVERY, RecoveryMonitor
 from raftproof.checking.raft.narrow_process import NarrowProcess, OmittedInputError
-from raftproof.checking.raft.own_timers import is_timed, with_drift
-from raftproof.checking.raft.process import ProcessWithRefusals, RaftProcess, has_fixed_members
+from raftproof.checking.raft.own_timers import with_drift
+from raftproof.checking.raft.process import ProcessWithRefusals, RaftProcess
 from raftproof.checking.raft.properties import on_request, raft_properties
 from raftproof.checking.raft.properties.reachability import COMMITTED_SOMEWHERE, reachability_of_changes
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
 from raftproof.checking.raft.properties.user_defined import with_core_classes
 from raftproof.checking.raft.properties.waivers import require_not_waived, waived_names, waivers_of
 from raftproof.checking.raft.property_selection import select_properties
-from raftproof.checking.raft.rules_loader import Variant, code_of, is_user_defined, needs_full_audit, variant_named
+from raftproof.checking.raft.rules_loader import code_of, needs_full_audit
 from raftproof.checking.raft.stages.cases import CaseConstraint, case_name, smaller_cases
 from raftproof.checking.raft.stages.deviations import (
     KnownDeviation,
@@ -84,7 +83,7 @@ class RaftCheck:
     """The description of a check, as plain values that can be sent to a worker. It implements `Splittable`.
 
     Attributes:
-        variant: The rules under test, usually as a name for `variant_named`. None stands for the standard rules.
+        design: The rules under test.
         properties: The names of the properties.
         mode: The search that the user has chosen, if any.
         code: The hash of the variant's code, from `code_of`. It ensures that workers and checkpoints use the same code.
@@ -106,7 +105,7 @@ class RaftCheck:
     """
 
     bounds: Bounds
-    variant: Variant
+    design: Description
     properties: tuple[str, ...]
     mode: Mode | None
     symmetry: bool
@@ -134,7 +133,7 @@ class RaftCheck:
         # That search reorders steps and keeps another history, which a user's predicate could notice.
         is_free = self.may_go_by_terms and not (self.mode or self.tour or self.custom_properties)
         # Sorting the steps by term would also lose their order in time, on which a design's timers depend.
-        if is_free and suits_terms(self.bounds, self.properties) and not is_timed(variant_named(self.variant)):
+        if is_free and suits_terms(self.bounds, self.properties) and not self.design.is_timed:
             return Route(by_terms=True, widest=without_counts(self.bounds, self.kept))
         return Route(by_terms=False, widest=self.bounds)
 
@@ -165,23 +164,23 @@ class RaftCheck:
         """Explore up to the first violation or deviation. The sampled runs of the suite replace this method."""
         return search_case(self, case, options)
 
-    def rules(self) -> type[Raft]:
-        """Return the class of the rules. Raises UsageError if their code differs from the hash in `code`."""
-        if self.code != code_of(self.variant):
-            raise UsageError(f"the code of {self.variant} has changed, or is different on {socket.gethostname()}")
-        return variant_named(self.variant)
+    def verified_design(self) -> Description:
+        """Return the design. Raises UsageError if its code differs from the hash in `code`."""
+        if self.code != code_of(self.design):
+            raise UsageError(f"the code of {self.design.name} has changed, or is different on {socket.gethostname()}")
+        return self.design
 
     def system(self, case: Case, process: type[RaftProcess] = RaftProcess) -> System:
         if any(checked.over == "step" for checked in self.custom_properties):
             process = ProcessWithRefusals
-        whole = raft_system(self.bounds, variant_named(self.variant), process)
-        whole = replace(whole, audit=needs_full_audit(self.variant))
+        whole = raft_system(self.bounds, self.design, process)
+        whole = replace(whole, audit=needs_full_audit(self.design))
         return replace(whole, constraint=CaseConstraint(self.bounds, case)) if case else whole
 
 
 def new_check(
     bounds: Bounds,
-    variant: Variant = None,
+    design: Description = STANDARD,
     only: Sequence[str | Property] = (),
     mode: Mode | None = None,
     symmetry: bool = True,
@@ -194,10 +193,9 @@ def new_check(
     property, and for a bound of "any" that the check cannot cover. `named` lists the bounds that the user has set.
     """
     unlimited = bounds.unlimited
-    rules = variant_named(variant)
-    require_not_waived(only, rules)
-    bounds = with_drift(bounds.with_numbers(), rules)
-    available = [*raft_properties(bounds, rules), *(on_request(bounds, rules) if only else ())]
+    require_not_waived(only, design)
+    bounds = with_drift(bounds.with_numbers(), design)
+    available = [*raft_properties(bounds, design), *(on_request(bounds, design) if only else ())]
     own = tuple(checked for checked in only if isinstance(checked, Property))
     for checked in own:
         # The later stages and the reports recognize a built-in property by its name.
@@ -207,10 +205,10 @@ def new_check(
                 "string; otherwise, give your property another name"
             )
     names = [checked.name for checked in select_properties(available, only)]
-    if variant:
+    if not design.is_standard:
         names.append(DIFFERS)
-    code = code_of(variant)
-    problem = RaftCheck(bounds, variant, tuple(names), mode, symmetry, code, custom_properties=own, unlimited=unlimited)
+    code = code_of(design)
+    problem = RaftCheck(bounds, design, tuple(names), mode, symmetry, code, custom_properties=own, unlimited=unlimited)
     if unlimited and not problem.route.by_terms:
         raise refusal_of_any(problem)
     return replace(problem, named=tuple(sorted({*named} - {*unlimited})))
@@ -223,7 +221,7 @@ def refusal_of_any(problem: RaftCheck) -> UsageError:
         obstacles.insert(0, f"{problem.mode} mode")
     if problem.custom_properties:
         obstacles.insert(0, "a user-defined property")
-    if is_timed(variant_named(problem.variant)):
+    if problem.design.is_timed:
         obstacles.insert(0, "a design that has timers")
     events = listed([UNCOUNTED[name][1] for name in problem.unlimited])
     return UsageError(
@@ -245,8 +243,10 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
 
     result = first = problem.search(case, **options)
     if has_deviation_to_follow(first):
-        rules = variant_named(problem.variant)
-        result = follow_deviation(first, rules, problem.properties, problem.kept, budget, search_others, PropertyResult)
+        design = problem.design
+        result = follow_deviation(
+            first, design, problem.properties, problem.kept, budget, search_others, PropertyResult
+        )
         refinement = [
             replace(checked, verdict="deviates") for checked in first.properties if checked.name == REFINEMENT_NAME
         ]
@@ -261,12 +261,14 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
         rest = tuple(checked for checked in result.properties if checked.name != REFINEMENT_NAME)
         result = replace(result, properties=rest, warning=None if result.counterexample else IGNORED_DEVIATIONS)
     if problem.tour:
-        result = with_fewest_features(result, variant_named(problem.variant), budget)
+        result = with_fewest_features(result, problem.design, budget)
     if result.complete and not result.counterexample and needed_waivers(result, problem.bounds.servers):
         Budget(SearchLimits(), options.get("progress")).note("continuing the waived steps with random runs")
         starts = waived_steps(problem, case, result, options, budget)
-        result = follow_waived_steps(result, starts, problem.bounds, problem.rules(), problem.properties, budget)
-    return with_best_headline(result, {*problem.properties} - waived_names(problem.rules()), PropertyResult)
+        result = follow_waived_steps(
+            result, starts, problem.bounds, problem.verified_design(), problem.properties, budget
+        )
+    return with_best_headline(result, {*problem.properties} - waived_names(problem.verified_design()), PropertyResult)
 
 
 def waived_steps(
@@ -275,7 +277,7 @@ def waived_steps(
     """Yield a behaviour for each waiver that the search of `result` has needed. Raises LimitError."""
     for needed in needed_waivers(result, problem.bounds.servers):
         if needed not in problem.followed_waivers:
-            checked = without_waiver(needed.kind, problem.bounds, problem.rules())
+            checked = without_waiver(needed.kind, problem.bounds, problem.verified_design())
             remaining = options | {"max_seconds": budget.remaining_limits().max_seconds}
             found = search_for(replace(problem, traces_code=False), [checked], case, remaining)
             if found.limit:
@@ -290,11 +292,11 @@ def waived_steps(
 
 def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> ResultData:
     """Explore one case up to its first violation or deviation, and note the waivers that it needs."""
-    bounds, rules = problem.bounds, problem.rules()
-    recovery = RecoveryMonitor(bounds, rules)
+    bounds, design = problem.bounds, problem.verified_design()
+    recovery = RecoveryMonitor(bounds, design)
     properties = properties_of(problem, recovery)
-    is_watched = problem.follows_waivers and not problem.keeps_to_named and waivers_of(rules)
-    watch = WaiverWatch(bounds, rules) if is_watched else None
+    is_watched = problem.follows_waivers and not problem.keeps_to_named and waivers_of(design)
+    watch = WaiverWatch(bounds, design) if is_watched else None
     result = search_for(problem, [*properties, *(watch.properties if watch else ())], case, options)
     if any(checked.name == RECOVERY for checked in properties):
         result = replace(result, counts=asdict(recovery.survey.counts))
@@ -307,13 +309,13 @@ def search_for(problem: RaftCheck, properties: Sequence[Property], case: Case, o
     If the rules turn out to treat even those servers differently, the search starts again without symmetry. It also
     starts again, with more inputs, if the rules turn out to need those that `NarrowProcess` omits.
     """
-    bounds, rules, route = problem.bounds, problem.rules(), problem.route
+    bounds, design, route = problem.bounds, problem.verified_design(), problem.route
     options = {
         "mode": problem.mode,
         "bounds": bounds.to_dict(),
-        "measure_coverage": partial(covered_by, bounds, rules, problem.tour is None, problem.traces_code),
+        "measure_coverage": partial(covered_by, bounds, design, problem.tour is None, problem.traces_code),
         "tour": TOURS[problem.tour].for_engine() if problem.tour else None,
-        "finer_key": every_own_field if is_user_defined(problem.variant) and has_own_fields(bounds, rules) else None,
+        "finer_key": every_own_field if problem.design.is_user_defined and design.own_fields else None,
         **options,
     }
 
@@ -326,7 +328,7 @@ def search_for(problem: RaftCheck, properties: Sequence[Property], case: Case, o
     def search_in(system: System, options: dict[str, Any]) -> ResultData:
         if route.by_terms:
             return search_by_terms(problem, route.widest, case, system, properties, options)
-        if is_timed(rules) and may_order_timers(problem, system, properties):
+        if design.is_timed and may_order_timers(problem, system, properties):
             return search_by_order_of_timers(bounds, case, system, properties, options)
         return run_check(system, properties, **options)
 
@@ -334,7 +336,7 @@ def search_for(problem: RaftCheck, properties: Sequence[Property], case: Case, o
         return search(symmetry=False, **options)
     uses_symmetry = problem.symmetry and bounds.is_symmetric and not problem.tour
     try:
-        groups = interchangeable_servers(bounds, rules) if uses_symmetry and is_user_defined(problem.variant) else []
+        groups = interchangeable_servers(bounds, design) if uses_symmetry and problem.design.is_user_defined else []
     except KeyboardInterrupt:  # as in a search, this is also how a worker ends a rule that never returns
         return replace(blank_result(mode="", complete=False), limit=INTERRUPTED, bounds=bounds.to_dict())
     with suppress(AsymmetryError):
@@ -348,16 +350,16 @@ def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Propert
 
     If the rules do not support membership changes, the search is not required to reach situations that involve them.
     """
-    bounds, rules = problem.bounds, variant_named(problem.variant)
-    runs_own_timers = any(name in TIMED_PROPERTIES for name in problem.properties) and timers_of(rules) is not Timers
+    bounds, design = problem.bounds, problem.design
+    runs_own_timers = any(name in TIMED_PROPERTIES for name in problem.properties) and design.changes_timers
     known = [
-        *(tolerating(checked, problem.known_deviations, bounds, rules) for checked in raft_properties(bounds, rules)),
-        *(recovery.as_property() if checked.name == RECOVERY else checked for checked in on_request(bounds, rules)),
+        *(tolerating(checked, problem.known_deviations, bounds, design) for checked in raft_properties(bounds, design)),
+        *(recovery.as_property() if checked.name == RECOVERY else checked for checked in on_request(bounds, design)),
         differs_from_raft(bounds, runs_own_timers),
     ]
-    wanted = set(problem.properties) - waived_names(rules)
+    wanted = set(problem.properties) - waived_names(design)
     wanted |= {weaker.property.name for name, weaker in COMMITTED_SOMEWHERE.items() if name in problem.properties}
-    if has_fixed_members(rules):
+    if design.has_fixed_members:
         wanted -= {situation.property.name for situation in reachability_of_changes(bounds.servers)}
     own = (with_core_classes(checked) if checked.over == "step" else checked for checked in problem.custom_properties)
     return [*own, *(checked for checked in known if checked.name in wanted)]
@@ -422,6 +424,6 @@ def bounds_containing(found: Counterexample, problem: RaftCheck) -> Bounds:
     widest = problem.route.widest
     if widest == problem.bounds:
         return problem.bounds
-    needed = tightened(widest, variant_named(problem.variant), found.events)
+    needed = tightened(widest, problem.design, found.events)
     counts: dict[str, Any] = {name: max(getattr(problem.bounds, name), getattr(needed, name)) for name in UNCOUNTED}
     return replace(problem.bounds, **counts)

@@ -14,7 +14,7 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
-from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftimpl.design import term_of
 from raftproof.checking.engine import Counterexample, PropertyResult, ResultData
 from raftproof.checking.engine.counterexamples import counterexample, explained
@@ -58,23 +58,23 @@ MORE_TERMS = 8
 """How many more terms the reigns need than the continuations of a deviation."""
 
 
-def waived_properties(bounds: Bounds, rules: type[Raft]) -> dict[str, Property]:
+def waived_properties(bounds: Bounds, design: Description) -> dict[str, Property]:
     """Return each safety property that the rules have waived, apart from the refinement, by the name of its waiver."""
-    by_name = {checked.name: checked for checked in without_waivers(bounds, rules) if checked.name != REFINEMENT_NAME}
+    by_name = {checked.name: checked for checked in without_waivers(bounds, design) if checked.name != REFINEMENT_NAME}
     if on_a_majority := by_name.get(ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name):
         by_name[MAJORITY_STORAGE] = on_a_majority
-    return {name: checked for name, checked in by_name.items() if name in waived_names(rules)}
+    return {name: checked for name, checked in by_name.items() if name in waived_names(design)}
 
 
 class WaiverWatch:
     """Notes which waivers a search needs. Its `properties` always hold, and are taken out of the result again."""
 
-    def __init__(self, bounds: Bounds, rules: type[Raft]) -> None:
+    def __init__(self, bounds: Bounds, design: Description) -> None:
         self._needed: set[str] = set()
-        self._refinement = refinement_of(bounds, rules)
+        self._refinement = refinement_of(bounds, design)
         self.properties = [
             replace(checked, name=WATCHER + name, function=partial(self._watch, name, checked.function), explain=None)
-            for name, checked in waived_properties(bounds, rules).items()
+            for name, checked in waived_properties(bounds, design).items()
         ]
         self.properties.append(always_step(WATCHER + "guards", self._watch_guards, symmetric=True))
 
@@ -99,11 +99,11 @@ def needed_waivers(result: ResultData, servers: int) -> list[KnownDeviation]:
     return [KnownDeviation(name, servers) for name in sorted(names)]
 
 
-def without_waiver(name: str, bounds: Bounds, rules: type[Raft]) -> Property:
+def without_waiver(name: str, bounds: Bounds, design: Description) -> Property:
     """Return the property that a behaviour violates if it needs the waiver of a guard or a property."""
-    if waived := waived_properties(bounds, rules).get(name):
+    if waived := waived_properties(bounds, design).get(name):
         return waived
-    refinement = refinement_of(bounds, rules)
+    refinement = refinement_of(bounds, design)
     return always_step(REFINEMENT_NAME, lambda *step: name not in refinement.waived_guards(*step), symmetric=True)
 
 
@@ -111,13 +111,13 @@ def follow_waived_steps(
     result: ResultData,
     starts: Iterator[Counterexample],
     bounds: Bounds,
-    rules: type[Raft],
+    design: Description,
     names: Collection[str],
     budget: Budget,
 ) -> ResultData:
     """Return the `result` of a search that has violated nothing, or else the harm that follows one of the `starts`."""
     try:
-        found = harm_after(list(starts), bounds, rules, names, budget)
+        found = harm_after(list(starts), bounds, design, names, budget)
     except (LimitError, KeyboardInterrupt) as error:
         limit = error.limit if isinstance(error, LimitError) else INTERRUPTED
         warning = "your bounds were explored, but the random runs that continue the waived steps were not finished"
@@ -137,7 +137,7 @@ def follow_waived_steps(
 
 
 def harm_after(
-    starts: list[Counterexample], bounds: Bounds, rules: type[Raft], names: Collection[str], budget: Budget
+    starts: list[Counterexample], bounds: Bounds, design: Description, names: Collection[str], budget: Budget
 ) -> Consequence | None:
     """Search for a violation of the named properties after one of the `starts`. None proves nothing."""
     if not starts:
@@ -146,9 +146,10 @@ def harm_after(
     larger = replace(larger, terms=larger.terms + MORE_TERMS, writes=larger.writes + REIGNS)
     # If a message has room for the leader's no-op, no entry of an earlier term ever arrives alone, as in Figure 8.
     harsher = replace(larger, batch=1, lost_entries=True)
-    properties = harms(bounds, larger, rules, names)
+    properties = harms(bounds, larger, design, names)
     settings = [
-        (within, Semantics(raft_system(within, rules), MAX_CACHED), Monitor(properties)) for within in (larger, harsher)
+        (within, Semantics(raft_system(within, design), MAX_CACHED), Monitor(properties))
+        for within in (larger, harsher)
     ]
     choices = list(product(starts, settings))
     for seed in range(RUNS):
@@ -157,22 +158,22 @@ def harm_after(
         run = Reigns(semantics, within, monitor, start.events, Rng(seed))
         run.reign_after_start()
         if run.violated:
-            return mildest(run, run.violated, bounds, rules, properties)
+            return mildest(run, run.violated, bounds, design, properties)
     return None
 
 
 def mildest(
-    run: RandomRun, violated: str, bounds: Bounds, rules: type[Raft], properties: Sequence[Property]
+    run: RandomRun, violated: str, bounds: Bounds, design: Description, properties: Sequence[Property]
 ) -> Consequence:
     """Shrink the violation of a run, and put back each setting of `bounds` that it does not need to be harsher."""
     within, events = run.bounds, run.events
     own_settings: list[dict[str, Any]] = [{}, {"lost_entries": bounds.lost_entries}, {"batch": bounds.batch}]
     for setting in own_settings:
         milder = replace(within, **setting)
-        if shorter := shrink_behaviour(Semantics(raft_system(milder, rules)), properties, violated, events):
+        if shorter := shrink_behaviour(Semantics(raft_system(milder, design)), properties, violated, events):
             within, events = milder, shorter
-    found = counterexample(Semantics(raft_system(within, rules)), violated, events)
-    return Consequence(explained(found, properties), tightened(within, rules, found.events))
+    found = counterexample(Semantics(raft_system(within, design)), violated, events)
+    return Consequence(explained(found, properties), tightened(within, design, found.events))
 
 
 class Reigns(Continuation):

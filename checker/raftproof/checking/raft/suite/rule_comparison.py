@@ -19,6 +19,7 @@ from zlib import crc32
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftimpl.design import term_of
 from raftproof.checking.engine import Event
 from raftproof.checking.engine.execution import Execution, TakenEvent
@@ -39,7 +40,6 @@ from raftproof.checking.raft.process import (
 )
 from raftproof.checking.raft.properties import safety
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
-from raftproof.checking.raft.rules_loader import Variant, variant_named
 from raftproof.checking.raft.state_machine import command
 from raftproof.checking.raft.suite.explorations import Exploration
 from raftproof.checking.raft.suite.sampling import INPUT_WEIGHTS, LazyProcess, SwarmRun
@@ -87,20 +87,19 @@ class Clues:
 
 
 def compare_rules(
-    variant: Variant, suite: Sequence[Exploration], only: Collection[str] = (), max_seconds: float | None = None
+    design: Description, suite: Sequence[Exploration], only: Collection[str] = (), max_seconds: float | None = None
 ) -> dict[str, Clues]:
     """Compare changed rules with Raft's on random runs of each exploration, until one finds a violation.
 
     Call this function in a worker, because it sets an alarm, and the rules may change global variables.
     """
-    rules = variant_named(variant)
     clues = {exploration.name: Clues() for exploration in suite}
     alarm_s = None if max_seconds is None else max_seconds + 1
     with suppress(KeyboardInterrupt), interrupt_after(alarm_s), without_garbage_collection():
         for exploration in (part for part in suite if not part.seeds):
             # The check or the proof reports what is wrong with the rules.
             with interrupt_after(MAX_COMPARISON_S, counts_cpu_time=True), suppress(Exception, SystemExit):
-                RuleComparison(exploration, rules, only, clues[exploration.name]).run()
+                RuleComparison(exploration, design, only, clues[exploration.name]).run()
             if clues[exploration.name].has_violation:
                 break
     return clues
@@ -109,19 +108,19 @@ def compare_rules(
 class RuleComparison:
     """Compares the two sets of rules within the bounds of one exploration, and records the outcome in `clues`."""
 
-    def __init__(self, exploration: Exploration, rules: type[Raft], only: Collection[str], clues: Clues) -> None:
+    def __init__(self, exploration: Exploration, design: Description, only: Collection[str], clues: Clues) -> None:
         self.bounds = bounds = exploration.bounds
-        self.semantics = Semantics(raft_system(bounds, rules, LazyProcess))
+        self.semantics = Semantics(raft_system(bounds, design, LazyProcess))
         self._tour = exploration.tour
         self._clues = clues
-        self._monitor = Monitor([checked for checked in safety(bounds, rules) if checked.name in only or not only])
+        self._monitor = Monitor([checked for checked in safety(bounds, design) if checked.name in only or not only])
         self._checks_liveness = LIVENESS in exploration.also and (LIVENESS in only or not only)
-        self._synchronous = SynchronousCluster(bounds, bounds.raft(rules))
+        self._synchronous = SynchronousCluster(bounds, bounds.raft(design))
         self._tried: set[object] = set()
         self._has_called_changed_rule = False
         self._has_changed_attribute = False
         self._standard = bounds.raft()
-        self._changed = bounds.raft(rules)
+        self._changed = bounds.raft(design)
         for name in Overrides(self._changed, self._standard).names:
             if inspect.isroutine(rule := getattr(self._changed, name)):
                 vars(self._changed)[name] = partial(self._call_changed_rule, rule)

@@ -9,7 +9,7 @@ from importlib import import_module
 from itertools import pairwise
 from typing import Any, NamedTuple
 
-from raftimpl.timers import Timers, timers_of
+from raftimpl.description import STANDARD, Description
 from raftproof.checking.engine import Mode, ResultData
 from raftproof.checking.engine.disposal import free_finished_searches
 from raftproof.checking.engine.result import Arc
@@ -17,7 +17,7 @@ from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, coverage_of, uncalled_rules
 from raftproof.checking.raft.own_timers import with_drift
 from raftproof.checking.raft.process import RaftProcess
-from raftproof.checking.raft.rules_loader import code_of, variant_named
+from raftproof.checking.raft.rules_loader import code_of
 from raftproof.checking.raft.stages.deviations import KnownDeviation, known_deviation
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.checking.raft.stages.waived_steps import needed_waivers
@@ -88,7 +88,7 @@ def run_task(task: SuiteTask) -> ResultData:
 def run_suite(
     suite: Sequence[Exploration],
     tasks: Tasks,
-    variant: str | None = None,
+    design: Description = STANDARD,
     only: Collection[str] = (),
     mode: Mode | None = None,
     symmetry: bool = True,
@@ -101,7 +101,7 @@ def run_suite(
     Args:
         suite: The explorations, in the order in which they start. For changed rules, the likely ones start early.
         tasks: The workers.
-        variant: The name of the changed rules, if any.
+        design: The rules under test.
         only: The names of the properties to check, by default all.
         mode: The search that the user has chosen, if any.
         symmetry: Whether to use symmetry reduction.
@@ -109,9 +109,9 @@ def run_suite(
     """
     limits = limits or SearchLimits()
     # A new process starts with empty caches. But own rules may change global variables, and limits are per process.
-    in_new_process = variant is not None or limits != SearchLimits()
+    in_new_process = not design.is_standard or limits != SearchLimits()
     width, budget = share_limits(limits, tasks, len(suite))
-    run = SuiteRun(variant, only, mode, symmetry)
+    run = SuiteRun(design, only, mode, symmetry)
     for wave in plan_waves(suite, tasks, run, budget):
         awaited = set(wave)
         run.followed_waivers = tuple(sorted(run.needed_waivers))
@@ -142,15 +142,15 @@ def plan_waves(suite: Sequence[Exploration], tasks: Tasks, run: SuiteRun, budget
 
     The first wave takes less time than the comparisons, and finds the most common bugs.
     """
-    ends = WAVE_ENDS if run.variant else ()
+    ends = () if run.design.is_standard else WAVE_ENDS
     first, *later = (range(len(suite))[start:end] for start, end in pairwise((0, *ends, len(suite))))
     yield first
     rest = suite[len(first) :]
     early = []
     if len(rest) > 1:
-        compare = partial(compare_rules, run.variant, only=run.only, max_seconds=budget.remaining_limits().max_seconds)
+        compare = partial(compare_rules, run.design, only=run.only, max_seconds=budget.remaining_limits().max_seconds)
         ((_, clues),) = tasks.completed(compare, [rest], 1)
-        has_own_timers = timers_of(variant_named(run.variant)) is not Timers
+        has_own_timers = run.design.changes_timers
         likely = likely_explorations(rest, clues, has_own_timers) if clues else []
         early = [suite.index(exploration, len(first)) for exploration in likely]
         yield early
@@ -185,7 +185,7 @@ class SuiteRun:
         has_gaps: Whether some part has not. Measuring that executes each step a second time, under a tracer.
     """
 
-    variant: str | None
+    design: Description
     only: Collection[str]
     mode: Mode | None
     symmetry: bool
@@ -209,14 +209,14 @@ class SuiteRun:
         names = tuple(name for name in part.properties if name in self.only or not self.only)
         # Each sampled run draws its own size.
         relevant = tuple(deviation for deviation in known if part.seeds or deviation.servers == part.bounds.servers)
-        common: dict[str, Any] = {"code": code_of(self.variant), "known_deviations": relevant}
+        common: dict[str, Any] = {"code": code_of(self.design), "known_deviations": relevant}
         if part.seeds:  # they cannot make up for changed rules that no exploration has executed
-            return SampledCheck(part.bounds, self.variant, names, None, False, seeds=part.seeds, **common)
-        names += (*part.must_reach, DIFFERS) if self.variant and not self.has_differed else part.must_reach
-        problem = RaftCheck(part.bounds, self.variant, names, self.mode, self.symmetry, **common)
+            return SampledCheck(part.bounds, self.design, names, None, False, seeds=part.seeds, **common)
+        names += part.must_reach if self.design.is_standard or self.has_differed else (*part.must_reach, DIFFERS)
+        problem = RaftCheck(part.bounds, self.design, names, self.mode, self.symmetry, **common)
         problem = replace(problem, traces_code=self.has_gaps, tour=part.tour, followed_waivers=self.followed_waivers)
         problem = problem.with_any_numbers().with_fallback(part.fallback)
-        return replace(problem, bounds=with_drift(problem.bounds, variant_named(self.variant)))
+        return replace(problem, bounds=with_drift(problem.bounds, self.design))
 
     def learn_from(self, position: int, result: ResultData | None) -> None:
         if result is None:
@@ -225,12 +225,12 @@ class SuiteRun:
             self.needed_waivers.update(needed_waivers(result, result.bounds["servers"]))
         if result.deviation:
             bounds = Bounds.from_dict(result.bounds)
-            self.deviations[position] = known_deviation(result.deviation, bounds, variant_named(self.variant))
+            self.deviations[position] = known_deviation(result.deviation, bounds, self.design)
         self.has_differed |= any(
             checked.name == DIFFERS and checked.verdict == "holds" for checked in result.properties
         )
         if self.has_gaps and not result.covered <= self.covered:
             self.covered |= result.covered
-            rules = variant_named(self.variant)
+            design = self.design
             arcs = [item for item in self.covered if not isinstance(item, str)]
-            self.has_gaps = bool(uncalled_rules(self.covered, rules) or coverage_of(arcs, rules).gaps)
+            self.has_gaps = bool(uncalled_rules(self.covered, design) or coverage_of(arcs, design).gaps)

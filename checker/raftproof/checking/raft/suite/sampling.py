@@ -15,7 +15,8 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
-from raftimpl.core.raft import MAX_SERVERS, Raft
+from raftimpl.core.raft import MAX_SERVERS
+from raftimpl.description import Description
 from raftproof.checking.engine import ResultData
 from raftproof.checking.engine.case_split import Case
 from raftproof.checking.engine.counterexamples import counterexample, explained
@@ -177,19 +178,19 @@ class SampledCheck(RaftCheck):
 
     def search(self, case: Case, **options: Any) -> ResultData:
         """Take the runs up to the first violation or deviation."""
-        rules = self.rules()
+        design = self.verified_design()
         limits = SearchLimits(**{limit.name: options.get(limit.name) for limit in fields(SearchLimits)})
         budget = Budget(limits, None)
         result = blank_result(mode="sampled", complete=True)
         try:
             for seed in self.seeds:
                 budget.require_within_limits(result.states, result.states, 0, 0)
-                run = self._take_run(seed, rules)
+                run = self._take_run(seed, design)
                 steps = result.states + len(run.events)
                 depth = max(result.depth, len(run.events))
                 result = replace(result, sampled_runs=result.sampled_runs + 1, states=steps, depth=depth)
                 if run.violated:
-                    result = self._with_violation(result, run, run.violated, rules)
+                    result = self._with_violation(result, run, run.violated, design)
                     break
                 if limits.max_depth is not None and depth > limits.max_depth:
                     raise LimitError(Limit.at(LimitKind.DEPTH, limits.max_depth))
@@ -198,29 +199,29 @@ class SampledCheck(RaftCheck):
         except KeyboardInterrupt:
             result = replace(result, complete=False, limit=INTERRUPTED)
         violated = result.counterexample.violated if result.counterexample else None
-        properties = Monitor(self._properties_within(self.bounds, rules)).results(violated, result.complete)
+        properties = Monitor(self._properties_within(self.bounds, design)).results(violated, result.complete)
         return replace(result, transitions=result.states, properties=properties, seconds=budget.seconds)
 
-    def _properties_within(self, bounds: Bounds, rules: type[Raft]) -> list[Property]:
-        known = (*safety(bounds, rules), liveness_property(bounds, rules))
-        names = set(self.properties) - waived_names(rules)
+    def _properties_within(self, bounds: Bounds, design: Description) -> list[Property]:
+        known = (*safety(bounds, design), liveness_property(bounds, design))
+        names = set(self.properties) - waived_names(design)
         wanted = (checked for checked in known if checked.name in names)
-        return [tolerating(checked, self.known_deviations, bounds, self.rules()) for checked in wanted]
+        return [tolerating(checked, self.known_deviations, bounds, self.verified_design()) for checked in wanted]
 
-    def _take_run(self, seed: int, rules: type[Raft]) -> SwarmRun:
+    def _take_run(self, seed: int, design: Description) -> SwarmRun:
         rng = Rng(seed)
-        bounds = with_drift(draw_bounds(rng), rules)
-        monitor = Monitor([checked for checked in self._properties_within(bounds, rules) if checked.name != LIVENESS])
-        run = SwarmRun(Semantics(raft_system(bounds, rules, LazyProcess)), bounds, monitor, rng)
-        checks_liveness = LIVENESS in self.properties and LIVENESS not in waived_names(rules)
-        run.run(SynchronousCluster(bounds, bounds.raft(rules)) if checks_liveness else None)
+        bounds = with_drift(draw_bounds(rng), design)
+        monitor = Monitor([checked for checked in self._properties_within(bounds, design) if checked.name != LIVENESS])
+        run = SwarmRun(Semantics(raft_system(bounds, design, LazyProcess)), bounds, monitor, rng)
+        checks_liveness = LIVENESS in self.properties and LIVENESS not in waived_names(design)
+        run.run(SynchronousCluster(bounds, bounds.raft(design)) if checks_liveness else None)
         gc.collect(0)  # collection is off during a search, and the caches of a run refer to each other
         return run
 
-    def _with_violation(self, result: ResultData, run: SwarmRun, violated: str, rules: type[Raft]) -> ResultData:
+    def _with_violation(self, result: ResultData, run: SwarmRun, violated: str, design: Description) -> ResultData:
         """Add the shrunk counterexample. It is a behaviour of the ordinary model, so that `replay` accepts it."""
-        properties = self._properties_within(run.bounds, rules)
-        ordinary = Semantics(raft_system(run.bounds, rules))
+        properties = self._properties_within(run.bounds, design)
+        ordinary = Semantics(raft_system(run.bounds, design))
         events = run.events
         for semantics in (run.execution.semantics, ordinary):  # the lazy model shrinks much faster
             shorter = shrink_behaviour(semantics, properties, violated, events)
@@ -228,5 +229,5 @@ class SampledCheck(RaftCheck):
                 raise ModelError(f"the rules are not deterministic: a violation of {violated} does not occur again")
             events = shorter
         found = explained(counterexample(ordinary, violated, events), properties)
-        bounds = tightened(run.bounds, rules, found.events)
+        bounds = tightened(run.bounds, design, found.events)
         return replace(result, complete=False, counterexample=found, depth=found.length, bounds=bounds.to_dict())

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from raftproof.checking.raft.bounds import ANY
 from raftproof.checking.raft.liveness.continuations import lifting_text
-from raftproof.checking.raft.rules_loader import variant_text
+from raftproof.checking.raft.rules_loader import design_suffix
 from raftproof.checking.raft.stages.default_bounds import QUICK_S, estimate_seconds
 from raftproof.checking.raft.stages.pipeline import LevelResult
 from raftproof.checking.raft.stages.raft_check import RaftCheck
@@ -21,12 +21,12 @@ LONG_CHECK = (
 
 
 def requested_words(problem: RaftCheck) -> str:
-    return problem.as_requested(problem.bounds).in_words() + variant_text(problem.variant)
+    return problem.as_requested(problem.bounds).in_words() + design_suffix(problem.design)
 
 
 def levels_title(plan: Sequence[RaftCheck]) -> str:
     lines = wrapped_list(f"{requested_words(plan[-1])}.".split(", "), ",", "Checking ")
-    lines += wrapped(lifting_text(plan[-1].bounds, plan[-1].properties, plan[-1].variant))
+    lines += wrapped(lifting_text(plan[-1].bounds, plan[-1].properties, plan[-1].design))
     if estimate_seconds(plan[-1]) > QUICK_S:
         lines += wrapped(LONG_CHECK)
     if len(plan) > 1:

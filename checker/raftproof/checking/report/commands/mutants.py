@@ -6,6 +6,7 @@ from typing import Any
 from raftproof.checking.raft.mutant_checks import CheckedMutant, MutantsResult
 from raftproof.checking.raft.mutants import Mutant
 from raftproof.checking.raft.notation import RaftLabels
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.report.counterexample_file import narrated
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.json_and_itf import result_document
@@ -67,7 +68,7 @@ def mutants_text(rows: Sequence[CheckedMutant], unchecked: Sequence[str], verbos
     found = rows[0].result.counterexample if len(rows) == 1 else None
     if verbose and found:
         mutant = rows[0].mutant
-        sections.append([counterexample_text(found, narrated(found, rows[0].bounds, mutant.name))])
+        sections.append([counterexample_text(found, narrated(found, rows[0].bounds, design_of(mutant.name)))])
     if not verbose and rows:
         details = "the counterexample" if found else "each mutant's result and bounds"
         is_complete = not found and len(rows) <= MAX_DETAILED_MUTANTS

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from raftimpl.description import Description
 from raftproof.checking.engine import Counterexample, ResultData, SimulationData
 from raftproof.checking.raft.bounds import ANY, UNCOUNTED, Bounds
 from raftproof.checking.raft.coverage.core_branches import Coverage
@@ -20,9 +21,8 @@ from raftproof.checking.raft.liveness.recovery_survey import (
 )
 from raftproof.checking.raft.longer_runs import LongerRun
 from raftproof.checking.raft.notation import RaftLabels
-from raftproof.checking.raft.process import has_fixed_members
 from raftproof.checking.raft.properties import ABOUT_MAJORITIES
-from raftproof.checking.raft.rules_loader import Variant, command_for, split_name, variant_named, variant_text
+from raftproof.checking.raft.rules_loader import command_for, design_of, design_suffix
 from raftproof.checking.raft.walk_runner import RaftSimulation
 from raftproof.checking.report import itf_document, result_document
 from raftproof.checking.report.commands.waivers import waiver_advice, waivers_document, waivers_text
@@ -66,7 +66,7 @@ class SavedCounterexample(NamedTuple):
 class ReportOptions(NamedTuple):
     """What a report needs to know about the command line."""
 
-    variant: Variant
+    design: Description
     save: Path | None
     verbose: bool
     title_bounds: str = ""
@@ -77,15 +77,14 @@ def result_report(
     result: RaftResult | RaftSimulation, bounds: Bounds | None, options: ReportOptions, suite_rows: Sequence[Block] = ()
 ) -> Report:
     """Return the report of a result, and save its counterexample. For the suite, `suite_rows` replace the bounds."""
-    variant = options.variant
-    assert not isinstance(variant, type)
+    design = options.design
     if result.counterexample:  # the search may have left the bounds after a deviation
         bounds = Bounds.from_dict(result.bounds)
     found = result.counterexample or result.deviation
-    saved = recorded_and_saved(found, Bounds.from_dict(result.bounds), variant, options.save) if found else None
+    saved = recorded_and_saved(found, Bounds.from_dict(result.bounds), design, options.save) if found else None
     replayable = saved.document if saved and result.counterexample else None
-    document = result_document(result, RaftLabels(), replayable) | {"mutant": variant}
-    document |= waivers_document(variant_named(variant))
+    document = result_document(result, RaftLabels(), replayable) | {"mutant": design.name}
+    document |= waivers_document(design)
     if bounds and (lifted := lifted_restrictions(bounds, checked_names(result))):
         document["lifted"] = lifted
     if isinstance(result, RaftResult):
@@ -95,7 +94,7 @@ def result_report(
     rows = evidence_rows(result, bounds, options, suite_rows)
     report = Report(result.conclusion, document, [rows], ending=[verdict_paragraph(result)])
     if found and saved:
-        narration = narrated(found, Bounds.from_dict(result.bounds), variant)
+        narration = narrated(found, Bounds.from_dict(result.bounds), design)
         report.add_section(
             counterexample_text(found, narration, options.verbose, is_deviation=not result.counterexample)
         )
@@ -103,9 +102,9 @@ def result_report(
             report.document["deviation"] = saved.document
         if result.deviation and not result.longer_run:
             report.add_section(Paragraph(NOT_PROVED))
-    report.add_section(*waiver_advice(result, variant))
+    report.add_section(*waiver_advice(result, design))
     if saved and (saved.path or not result.longer_run):  # otherwise the same advice follows the longer run
-        report.add_section(*next_steps(saved.path, variant))
+        report.add_section(*next_steps(saved.path, design))
     if result.longer_run:
         add_longer_run(report, result.longer_run, options)
     return report
@@ -113,16 +112,15 @@ def result_report(
 
 def add_longer_run(report: Report, run: LongerRun, options: ReportOptions) -> None:
     """Add a longer run to the text and the JSON document, and save it. A short positive report omits its steps."""
-    variant = options.variant
-    assert not isinstance(variant, type)
-    saved = recorded_and_saved(run.counterexample, run.bounds, variant, options.save)
+    design = options.design
+    saved = recorded_and_saved(run.counterexample, run.bounds, design, options.save)
     report.document |= {"longer_run": saved.document, "exceeds": list(map(str, run.excesses))}
     if options.verbose or not report.conclusion.is_positive:
-        narration = narrated(run.counterexample, run.bounds, variant)
+        narration = narrated(run.counterexample, run.bounds, design)
         report.add_section(*longer_run_blocks(run, narration, options.verbose))
-        report.add_section(*next_steps(saved.path, variant))
+        report.add_section(*next_steps(saved.path, design))
     elif saved.path:
-        report.add_section(Paragraph(f"A longer run has {excess_text(run)}."), *next_steps(saved.path, variant))
+        report.add_section(Paragraph(f"A longer run has {excess_text(run)}."), *next_steps(saved.path, design))
     else:
         report.add_section(Paragraph(f"To see the run with {excess_text(run)}, add --verbose or --save DIR."))
 
@@ -141,14 +139,14 @@ def excess_text(run: LongerRun) -> str:
 def raft_result_text(result: RaftResult, ghost: bool) -> str:
     """Return the report for Python: the rows of `raftproof check --verbose`, and the counterexample or deviation."""
     bounds = Bounds.from_dict(result.bounds)
-    options = ReportOptions(result.variant, save=None, verbose=True)
+    options = ReportOptions(result.design, save=None, verbose=True)
     sections: list[list[Block]] = [[verdict_paragraph(result), *evidence_rows(result, bounds, options)]]
     if found := result.counterexample or result.deviation:
         source = next((checked.source for checked in result.properties if checked.name == found.violated), "")
-        narration = RaftNarrator(bounds, result.variant, ghost=ghost).counterexample(found, source)
+        narration = RaftNarrator(bounds, result.design, ghost=ghost).counterexample(found, source)
         sections.append([counterexample_text(found, narration, is_deviation=not result.counterexample)])
     if run := result.longer_run:
-        narration = RaftNarrator(run.bounds, result.variant, ghost=ghost).counterexample(run.counterexample, "")
+        narration = RaftNarrator(run.bounds, result.design, ghost=ghost).counterexample(run.counterexample, "")
         sections.append(longer_run_blocks(run, narration, verbose=False))
     return render(*sections)
 
@@ -163,7 +161,7 @@ def evidence_rows(
         rows += coverage_rows(result.coverage, situations_of(result, bounds), bounds, options.verbose)
     if not result.counterexample and result.verdict != "inconclusive":
         parts = (
-            result.not_covered if isinstance(result, RaftResult) else uncovered_parts(result, bounds, options.variant)
+            result.not_covered if isinstance(result, RaftResult) else uncovered_parts(result, bounds, options.design)
         )
         rows += not_covered_lines(parts, options.verbose)
     return rows
@@ -174,10 +172,10 @@ def situations_of(result: ResultData, bounds: Bounds | None) -> list[SituationCo
     return [] if bounds else count_situations(result.covered)
 
 
-def deviation_notice(result: ResultData, variant: str | None) -> str:
+def deviation_notice(result: ResultData, design: Description) -> str:
     """Return the lines that explain a forbidden step while the check goes on: the step, its guard and its rule."""
     assert result.deviation is not None
-    narration = narrated(result.deviation, Bounds.from_dict(result.bounds), variant)
+    narration = narrated(result.deviation, Bounds.from_dict(result.bounds), design)
     sentences = [
         *(f"Raft forbids step {len(narration.steps)}: s{step.lane} {step.text}." for step in narration.steps[-1:]),
         narration.explanation,
@@ -191,7 +189,7 @@ def bounds_text(result: ResultData | SimulationData, bounds: Bounds | None, opti
     """Return the bounds of a result in words, or no text if the command's title has just shown them."""
     if bounds is None:
         return ""
-    words = bounds.in_words() + variant_text(options.variant)
+    words = bounds.in_words() + design_suffix(options.design)
     has_scrolled = options.verbose or (isinstance(result, ResultData) and result.cases > 1)  # each case prints a line
     return "" if words == options.title_bounds and not has_scrolled else words
 
@@ -202,14 +200,14 @@ def qualifying_rows(
     """Yield the rows that change the meaning of the verdict in ways that the bounds do not show."""
     if bounds and isinstance(result, RaftResult):
         yield ReportRow("note", beyond_request_text(result, bounds))
-    if has_fixed_members(variant_named(options.variant)):
+    if options.design.has_fixed_members:
         yield ReportRow("members", FIXED_MEMBERS)
     if not result.counterexample:
-        yield ReportRow("waived", waivers_text(variant_named(options.variant), options.verbose))
+        yield ReportRow("waived", waivers_text(options.design, options.verbose))
     if bounds and bounds.has_custom_quorums:
         yield ReportRow("skipped", f"{listed(sorted(ABOUT_MAJORITIES))}, because these properties assume majorities")
     if bounds and (result.counterexample or not options.title_bounds):  # otherwise the title has just said this
-        yield ReportRow("note", lifting_text(bounds, checked_names(result), options.variant))
+        yield ReportRow("note", lifting_text(bounds, checked_names(result), options.design))
     if isinstance(result, ResultData) and result.counts and not result.counterexample:
         counts = SurveyCounts(**result.counts)
         yield ReportRow("recovery", recovery_text(counts) if options.verbose else recovery_summary(counts))
@@ -261,26 +259,25 @@ def recovery_text(counts: SurveyCounts) -> str:
     return "\n".join([*lines, f"{counted(counts.sampled_cases, 'case')} only sampled by random runs{oversized}"])
 
 
-def next_steps(path: Path | None, variant: str | None) -> list[Block]:
+def next_steps(path: Path | None, design: Description) -> list[Block]:
     """Return how to open and replay a counterexample. The lines are not wrapped, because users copy them."""
     if path is None:
         return [Paragraph("Add --save DIR to get a picture, and a file that you can replay.")]
-    _, rules = split_name(variant)  # the file names the mutant
-    replay = command_for(rules, "replay", str(path))
+    replay = command_for(design_of(design.location), "replay", str(path))  # the file names the mutant
     return [f"To see it: open {path.with_suffix('.html')}", f"To repeat it: {replay}"]
 
 
 def recorded_and_saved(
-    found: Counterexample, bounds: Bounds, variant: str | None, directory: Path | None
+    found: Counterexample, bounds: Bounds, design: Description, directory: Path | None
 ) -> SavedCounterexample:
     """Record a counterexample. With a directory, write NAME.json (to replay), .html, .svg, .itf.json and .mmd there."""
-    document = recorded(found, bounds, variant, __version__)
+    document = recorded(found, bounds, design, __version__)
     if directory is None:
         return SavedCounterexample(document, None)
-    stem = directory / file_stem(f"{variant or ''} {found.violated}")
+    stem = directory / file_stem(f"{design.name or ''} {found.violated}")
     path = Path(f"{stem}.json")
     write_file(path, json_text(document))
-    save_pictures(found, narrated(found, bounds, variant), stem)
+    save_pictures(found, narrated(found, bounds, design), stem)
     return SavedCounterexample(document, path)
 
 

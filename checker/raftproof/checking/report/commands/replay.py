@@ -4,7 +4,7 @@ from pathlib import Path
 
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES, lifting_text
-from raftproof.checking.raft.rules_loader import command_for, describe_variant
+from raftproof.checking.raft.rules_loader import command_for, design_text
 from raftproof.checking.report import counterexample_file
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.checking.report.text import violation_words
@@ -21,15 +21,15 @@ def replay_text(
     conclusion: Conclusion,
 ) -> str:
     bounds = Bounds.from_dict(saved.bounds)
-    variant = counterexample_file.variant_of(saved, rules)
-    code = describe_variant(variant) if variant else "the implementation"
+    design = counterexample_file.design_in(saved, rules)
+    code = "the implementation" if design.is_standard else design_text(design)
     title: list[Block] = [
         printable(f"Replayed {file}"),
         InlineList(f"on {code}: {bounds.in_words()}.".split(", "), ",", "  "),
-        Paragraph(lifting_text(bounds, [saved.property], variant), "  "),
+        Paragraph(lifting_text(bounds, [saved.property], design), "  "),
     ]
     on_request = ["--property", saved.property] if saved.property in CONTINUING_PROPERTIES else []
-    check = printable(f"  {command_for(variant, 'check', *bounds.as_arguments(), *on_request)}")
+    check = printable(f"  {command_for(design, 'check', *bounds.as_arguments(), *on_request)}")
     if conclusion.verdict == "inconclusive":
         [reason] = conclusion.open_conditions
         verdict = f"INCONCLUSIVE: {reason}, so the replay says nothing about the property."
@@ -38,7 +38,7 @@ def replay_text(
         not_covered = "Not covered: all other behaviours. To check those, run:"
         verdict = f"NO LONGER VIOLATED: {saved.property}, in this behaviour of {counted(len(saved.events), 'event')}."
         return render([*title, Paragraph(not_covered), check, Paragraph(verdict)])
-    narration = counterexample_file.narrated(replayed.found, bounds, variant)
+    narration = counterexample_file.narrated(replayed.found, bounds, design)
     steps = counterexample_text(replayed.found, narration, details=True, is_deviation=conclusion.verdict == "deviates")
     if conclusion.verdict == "deviates":
         return render(title, [steps], ["DEVIATES: the specification still forbids a step."])

@@ -4,12 +4,13 @@ import shlex
 from collections.abc import Sequence
 from typing import Any
 
+from raftimpl.description import STANDARD, Description
 from raftproof.checking.engine import Mode, ResultData
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.continuations import lifted_restrictions
 from raftproof.checking.raft.liveness.recovery_survey import SurveyCounts
 from raftproof.checking.raft.notation import RaftLabels
-from raftproof.checking.raft.rules_loader import describe_variant
+from raftproof.checking.raft.rules_loader import design_text
 from raftproof.checking.raft.suite import SUITE, Exploration
 from raftproof.checking.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.checking.raft.suite.runner import SuiteRun
@@ -30,7 +31,7 @@ def suite_as_commands(
 
     Each command gets the user's `arguments`, such as --rules, and those of the properties in `only` that it can check.
     """
-    run = SuiteRun(variant=None, only=only, mode=mode, symmetry=True)
+    run = SuiteRun(design=STANDARD, only=only, mode=mode, symmetry=True)
     lines = []
     for exploration in suite:
         problem = run.problem_of(exploration, known=())
@@ -47,7 +48,7 @@ def suite_as_commands(
     return "\n".join(lines)
 
 
-def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str | None) -> list[Block]:
+def suite_rows(suite: Sequence[Exploration], results: SuiteResults, design: Description) -> list[Block]:
     """Return the rows that summarize the bounds of the explorations that have a result."""
     finished = [(part, result) for part in suite if (result := results.by_name[part.name]) is not None]
     # An exploration that could not go term by term has used its smaller, restricted bounds.
@@ -65,8 +66,8 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
         sentences.append(f"{counted(tours, 'scripted run')}, plus all one-step detours")
     if runs := sum(result.sampled_runs for _, result in finished):
         sentences.append(f"{counted(runs, 'sampled run')} (random runs within random bounds, not exhaustive)")
-    if variant:
-        sentences.append(describe_variant(variant))
+    if not design.is_standard:
+        sentences.append(design_text(design))
     rows: list[Block] = [ReportRow("bounds", ";\n".join(sentences))]
     if any(lifted_restrictions(part.bounds, part.also) for part in exhaustive):
         rows.append(ReportRow("note", "for liveness checks, cut links heal and any server may campaign"))

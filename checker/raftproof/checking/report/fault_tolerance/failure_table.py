@@ -7,12 +7,13 @@ from typing import Any
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState
+from raftimpl.description import Description
 from raftproof.checking.engine import Counterexample
 from raftproof.checking.raft.fault_tolerance import NO_EFFECT, Cell, CellExample, FailureRow, FailureTable, cluster_text
 from raftproof.checking.raft.liveness.survivors import FAILED, MORE_TERMS, more_terms
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.process import ModelNode
-from raftproof.checking.raft.rules_loader import command_for, describe_variant
+from raftproof.checking.raft.rules_loader import command_for, design_text
 from raftproof.checking.report.behaviour import Behaviour
 from raftproof.checking.report.json_and_itf import counterexample_document
 from raftproof.checking.report.model_narrator import Narrator
@@ -53,16 +54,16 @@ METHOD_WITH_CHANGES = (
 # Text
 
 
-def fault_tolerance_text(table: FailureTable, sizes: Sequence[int], variant: str | None, verbose: bool) -> str:
+def fault_tolerance_text(table: FailureTable, sizes: Sequence[int], design: Description, verbose: bool) -> str:
     """Return the verdict, the table, and an example for each cell that differs from the specification."""
-    sections: list[Iterable[Block]] = [[Paragraph(headline(table, variant))], [QUESTION, answers_table(table, sizes)]]
+    sections: list[Iterable[Block]] = [[Paragraph(headline(table, design))], [QUESTION, answers_table(table, sizes)]]
     if table.rows:
         sections.append(detail_blocks(table) if verbose else coverage_blocks(table))
     sections += [example_blocks(row, cell, example) for row, cell, example in table.wrong_cells]
     if unsafe := table.unsafe_row:
-        command = command_for(variant, "check", *unsafe.bounds.as_arguments())
+        command = command_for(design, "check", *unsafe.bounds.as_arguments())
         sections.append([f"To see the violation of {unsafe.violated}:", f"  {command}"])
-    if variant is None:  # that proof is about majorities, and would say nothing about changed rules
+    if design.is_standard:  # that proof is about majorities, and would say nothing about changed rules
         sections.append([Paragraph("For other sizes, or for availability zones, use `raftproof prove quorum`.")])
     return keep_verdict_on_screen(render(*sections))
 
@@ -151,8 +152,8 @@ def statistics_table(table: FailureTable) -> str:
     return table_text(shown)
 
 
-def headline(table: FailureTable, variant: str | None) -> str:
-    subject = f" ({describe_variant(variant)})" if variant else ""
+def headline(table: FailureTable, design: Description) -> str:
+    subject = "" if design.is_standard else f" ({design_text(design)})"
     if table.verdict == "violated":
         return f"VIOLATED{subject}: {violations_text(table)}"
     conclusion = table.conclusion
@@ -219,11 +220,11 @@ def survivors(example: CellExample) -> list[str]:
 # JSON
 
 
-def document_of(table: FailureTable, max_servers: int, mutant: str | None) -> dict[str, Any]:
+def document_of(table: FailureTable, max_servers: int, design: Description) -> dict[str, Any]:
     return {
         **table.conclusion.to_dict(),
         "limit": table.limit,
-        "mutant": mutant,
+        "mutant": design.name,
         "max_servers": max_servers,
         "more_terms": max((more_terms(row.bounds) for row in table.rows), default=MORE_TERMS),
         "seconds": round(table.seconds, 3),

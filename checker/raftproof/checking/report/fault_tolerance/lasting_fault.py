@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from raftimpl.defaults import ELECTION_TIMEOUT_S
-from raftimpl.timers import Timers, timers_of
+from raftimpl.description import Description
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.fault_tolerance import NO_EFFECT
 from raftproof.checking.raft.liveness.forecast import (
@@ -26,7 +26,7 @@ from raftproof.checking.raft.liveness.lasting_faults import server_names
 from raftproof.checking.raft.liveness.markov_chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
 from raftproof.checking.raft.liveness.survivors import UnfinishedError
 from raftproof.checking.raft.liveness.timed_cluster import TICKS_PER_TIMEOUT
-from raftproof.checking.raft.rules_loader import command_for, describe_variant, variant_named
+from raftproof.checking.raft.rules_loader import command_for, design_text
 from raftproof.checking.report.fault_tolerance.topology import scenario_summary, topology_picture, topology_text
 from raftproof.common.errors import RaftproofError
 from raftproof.common.report.model import Block, Paragraph, render
@@ -104,7 +104,7 @@ class FaultAnswer(BaseResult):
     """The answer for a scenario. Some settings are missing after a `limit`, an `error` or a safety `violation`."""
 
     scenario: FaultScenario
-    variant: str | None
+    design: Description
     is_leader_given: bool = False
     """Whether the user has chosen the first leader. Otherwise the question is about any leader."""
     are_logs_given: bool = False
@@ -127,7 +127,7 @@ class FaultAnswer(BaseResult):
             return Conclusion(claim, "violated")
         is_exact = all(forecast.exact_mean for forecast in forecasts)
         conclusion = Conclusion(claim, "holds" if is_exact else "not violated")
-        if self.variant and not self.differs_from_raft:
+        if not (self.design.is_standard or self.differs_from_raft):
             conclusion = Conclusion(claim, "vacuous")
         if self.limit:
             return conclusion.with_open(f"the answer is not complete ({self.limit})")
@@ -173,12 +173,12 @@ def find_answer(
     `poll` raises UnfinishedError when the time is up. `announce` gets each finished answer before the next one begins.
     """
     scenario = answer.scenario
-    rules = variant_named(answer.variant)
+    design = answer.design
     try:
         for pre_vote in pre_votes:
             if answer.settings:
                 announce(answer.settings[-1].clause)
-            forecaster = Forecaster(rules, scenario.servers, pre_vote, poll)
+            forecaster = Forecaster(design.rules, scenario.servers, pre_vote, poll)
             answer.connected_quorum = forecaster.connected_quorum(scenario)
             answer.possible_leaders = forecaster.possible_leaders(scenario)
             forecast = forecaster.predict(scenario, runs)
@@ -187,7 +187,7 @@ def find_answer(
             covered = [other for other in alternatives if answer.asks_about(other.scenario)]
             # No extension can make up for a missing quorum.
             dependences = [] if cause == "no quorum" else forecaster.find_dependences(forecast, covered)
-            needs_trial = answer.variant is not None and forecast.recovers
+            needs_trial = not answer.design.is_standard and forecast.recovers
             splits_votes = needs_trial and not forecaster.recovers_from_split_votes(scenario)
             answer.settings.append(SettingAnswer(pre_vote, forecast, cause, alternatives, dependences, splits_votes))
             answer.differs_from_raft |= forecaster.differs_from_raft
@@ -200,7 +200,7 @@ def find_answer(
     except KeyboardInterrupt:
         answer.limit = "interrupted"
     except Exception as error:
-        if answer.variant is None or isinstance(error, RaftproofError | MemoryError):
+        if answer.design.is_standard or isinstance(error, RaftproofError | MemoryError):
             raise
         place = traceback.extract_tb(error.__traceback__)[-1]
         answer.error = f"{describe(error)} ({place.filename}:{place.lineno})"
@@ -221,13 +221,13 @@ def answer_text(answer: FaultAnswer, verbose: bool) -> str:
     if answer.violation:
         # The search loses any message anyway, whereas its --cut would also hinder the first election.
         pre_vote = ["--pre-vote"] if answer.is_unsafe_with_pre_vote else []
-        command = command_for(answer.variant, "check", "--servers", str(answer.scenario.servers), *pre_vote)
+        command = command_for(answer.design, "check", "--servers", str(answer.scenario.servers), *pre_vote)
         sections.append(["To search for a counterexample that you can step through:", f"  {command}"])
     return keep_verdict_on_screen(render(*sections))
 
 
 def first_line(answer: FaultAnswer) -> str:
-    subject = f" ({describe_variant(answer.variant)})" if answer.variant else ""
+    subject = "" if answer.design.is_standard else f" ({design_text(answer.design)})"
     if answer.error:
         return f"VIOLATED{subject}: the rules raised {answer.error}"
     if answer.violation:
@@ -240,7 +240,7 @@ def first_line(answer: FaultAnswer) -> str:
         if answer.limit:
             return f"INCONCLUSIVE{subject}: {'; '.join([conditions, *clauses])}."
         if answer.splits_votes:
-            command = command_for(answer.variant, "check")
+            command = command_for(answer.design, "check")
             return f"INCONCLUSIVE{subject}: {conditions}. To see the split votes, run `{command}`."
         options = [] if answer.is_leader_given else [f"--leader {answer.scenario.leader}"]
         options += [] if answer.are_logs_given else ["--stale none"]
@@ -375,7 +375,7 @@ def stale_text(stale: frozenset[int]) -> str:
 
 
 def has_changed_timers(answer: FaultAnswer) -> bool:
-    return timers_of(variant_named(answer.variant)) is not Timers
+    return answer.design.changes_timers
 
 
 def caveat_lines(answer: FaultAnswer) -> Iterator[str]:
@@ -383,7 +383,7 @@ def caveat_lines(answer: FaultAnswer) -> Iterator[str]:
     if answer.splits_votes:
         yield "In the runs of the table, no two servers time out at the same moment."
     elif has_changed_timers(answer) and answer.verdict != "violated":
-        yield f"To test these timers under other faults, run `{command_for(answer.variant, 'check')}`."
+        yield f"To test these timers under other faults, run `{command_for(answer.design, 'check')}`."
     if answer.scenario.fault.pausing:
         yield "Waiting for a paused leader or quorum does not count as an outage."
     if answer.limit and answer.verdict == "violated":
@@ -451,7 +451,7 @@ def answer_document(answer: FaultAnswer) -> dict[str, Any]:
         "limit": answer.limit,
         "error": answer.error,
         "violation": answer.violation,
-        "mutant": answer.variant,
+        "mutant": answer.design.name,
         "servers": scenario.servers,
         **start_document(scenario),
         "cut": sorted(map(list, fault.cut)),

@@ -11,7 +11,7 @@ from raftproof.checking.explorer.http_server import serve
 from raftproof.checking.explorer.raft_explorer import RaftExplorer
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.raft import Bounds
-from raftproof.checking.raft.rules_loader import variant_name
+from raftproof.checking.raft.rules_loader import design_from_options
 from raftproof.checking.report.raft_model_narrator import narrator_for
 from raftproof.cli import options as o
 from raftproof.cli.check.cluster_options import (
@@ -103,8 +103,8 @@ def explorer(options: ExplorerOptions) -> int:
             narrator = narrator_for(model.system, model.properties)
             shown = cluster_page(Explorer(model.system, model.properties, narrator), options.at, is_live)
         elif options.file is None:
-            variant = variant_name(options.mutant, options.rules)
-            shown = cluster_page(RaftExplorer(bounds, variant, named=named), options.at, is_live)
+            design = design_from_options(options.mutant, options.rules)
+            shown = cluster_page(RaftExplorer(bounds, design, named=named), options.at, is_live)
         else:
             shown = page_of_file(options.file, options.rules, options.at, is_live)
         if options.html_file:

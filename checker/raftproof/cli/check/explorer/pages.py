@@ -33,8 +33,8 @@ def cluster_page(explorer: Explorer, address: str | None, is_live: bool) -> Expl
 def counterexample_page(file: Path, rules: str | None, address: str | None, is_live: bool) -> ExplorerPage:
     """Return the page of a saved counterexample, by default at its last step."""
     saved = counterexample_file.load(file)
-    variant = counterexample_file.variant_of(saved, rules)
-    explorer = RaftExplorer(Bounds.from_dict(saved.bounds), variant, saved.property)
+    design = counterexample_file.design_in(saved, rules)
+    explorer = RaftExplorer(Bounds.from_dict(saved.bounds), design, saved.property)
     return cluster_page(explorer, address or explorer.address(counterexample_file.events_of(saved, rules)), is_live)
 
 

@@ -4,10 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from raftimpl.core.raft import Raft
+from raftimpl.description import Description, Tool
 from raftproof.checking.raft.fault_tolerance import RUNS, explore_failures, require_time, runs_with_changes
-from raftproof.checking.raft.own_timers import is_timed
-from raftproof.checking.raft.rules_loader import variant_name, variant_named
+from raftproof.checking.raft.rules_loader import design_from_options, require_supported
 from raftproof.checking.report.fault_tolerance.failure_table import document_of, fault_tolerance_text, row_summary
 from raftproof.checking.report.fault_tolerance.lasting_fault import (
     FaultAnswer,
@@ -111,25 +110,21 @@ def fault_tolerance(options: FaultToleranceOptions) -> int:
       raftproof fault-tolerance --max-servers 2 --mutant half-rounded-up
       raftproof fault-tolerance --changes 1
     """
-    variant = variant_name(options.mutant, options.rules)
-    rules = variant_named(variant)  # rejects an unknown mutant before any progress is printed
-    if is_timed(rules):  # its survivors would wait for their timers forever, and count as unavailable
-        raise UsageError(
-            f"cannot run the timers of {rules.__name__} in this command: use raftproof check --property recovery"
-        )
+    design = design_from_options(options.mutant, options.rules)
+    require_supported(Tool.FAULT_TOLERANCE, design)  # this also rejects an unknown mutant before any progress
     require_writable(options.json, options.picture)
     pre_votes = (True, False) if options.pre_vote is None else (options.pre_vote,)
     if not (options.cut or options.links or options.down) and options.pause is None:
         for name in ("leader", "stale", "runs", "picture"):
             if name in options.given:
                 raise UsageError(f"--{name} needs a fault: add {FAULT_OPTIONS}")
-        return print_table(sorted(pre_votes), variant, options)
+        return print_table(sorted(pre_votes), design, options)
     options.refuse(["max_servers", "changes"] if options.changes else ["max_servers"], FAULT_OPTIONS)
     o.require_range("--runs", options.runs, 1)
     cut, links, down, stale = map(join, (options.cut, options.links, options.down, options.stale))
     scenario = parse_scenario(options.servers, cut, links, down, options.pause, options.leader, stale)
     answer = FaultAnswer(
-        scenario, variant, is_leader_given=options.leader is not None, are_logs_given=bool(options.stale)
+        scenario, design, is_leader_given=options.leader is not None, are_logs_given=bool(options.stale)
     )
     return print_answer(answer, pre_votes, options)
 
@@ -152,7 +147,7 @@ def print_answer(answer: FaultAnswer, pre_votes: Sequence[bool], options: FaultT
     return code
 
 
-def print_table(pre_votes: Sequence[bool], variant: str | None, options: FaultToleranceOptions) -> int:
+def print_table(pre_votes: Sequence[bool], design: Description, options: FaultToleranceOptions) -> int:
     runs = runs_with_changes(options.changes) if options.changes else RUNS
     o.require_range("--max-servers", options.max_servers, 1, max(runs))
     o.require_range("--servers", options.servers, 1, max(runs))
@@ -162,7 +157,7 @@ def print_table(pre_votes: Sequence[bool], variant: str | None, options: FaultTo
     with status_on_stderr("fault-tolerance") as status, tasks_on(options.workers) as tasks:
         table = explore_failures(
             sizes,
-            variant or Raft,
+            design,
             options.max_seconds,
             lambda progress: status.show(exploration_progress(progress), at_once=bool(progress.note)),
             runs,
@@ -171,6 +166,6 @@ def print_table(pre_votes: Sequence[bool], variant: str | None, options: FaultTo
             on_row=lambda row: status.announce(row_summary(row)),
         )
     code = exit_code(table.conclusion)
-    write_document("failures", document_of(table, max(sizes), variant), options.json)
-    print_text(fault_tolerance_text(table, sizes, variant, options.verbose), options.json)
+    write_document("failures", document_of(table, max(sizes), design), options.json)
+    print_text(fault_tolerance_text(table, sizes, design, options.verbose), options.json)
     return code

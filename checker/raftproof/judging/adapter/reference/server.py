@@ -9,16 +9,14 @@ from functools import lru_cache, partial
 from typing import Any, ClassVar
 
 from raftimpl import trace_encoding
-from raftimpl.additions import additions_of, core_class, declared_differences, describe_addition
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description import Tool, describe
 from raftimpl.design import disk_after_write, term_of
 from raftproof.checking.raft.mutants import MUTANTS
-from raftproof.checking.raft.own_values import EXTENSIBLE
-from raftproof.checking.raft.rules_loader import variant_name, variant_named, variant_text
+from raftproof.checking.raft.rules_loader import design_from_options, design_suffix, require_supported
 from raftproof.checking.raft.state_machine import applied_after, saved, whole
-from raftproof.common.class_cache import cache_by_class
-from raftproof.common.errors import RaftproofError, UsageError
+from raftproof.common.errors import RaftproofError
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.reference.timers import CLOCK, ReferenceTimers
 from raftproof.kit import Cluster, Host, Json, Server, serve
@@ -184,16 +182,8 @@ class ReferenceAdapter(Cluster):
     _uses_random = False  # the core is pure
 
     def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
-        require_judgeable(variant)
+        require_supported(Tool.REFERENCE_ADAPTER, describe(variant))
         super().__init__(name, partial(LeaseFreeServer, variant))
-
-
-@cache_by_class
-def require_judgeable(variant: type[Raft]) -> None:
-    """Raise UsageError for rules that this adapter would run wrongly, or that the judge would reject unjustly."""
-    unsupported = [added for added in additions_of(variant) if core_class(added) and not issubclass(added, EXTENSIBLE)]
-    for reason in (*declared_differences(variant), *(f"has {describe_addition(added)}" for added in unsupported)):
-        raise UsageError(f"cannot judge {variant.__name__}, because it {reason}: use raftproof check --rules")
 
 
 def main() -> None:
@@ -203,8 +193,8 @@ def main() -> None:
     parser.add_argument("--mutant", choices=MUTANTS, help="use the rules of this broken variant")
     parser.add_argument("--rules", metavar="MODULE:CLASS", help="use this subclass of Raft")
     try:
-        name = variant_name(**vars(parser.parse_args()))
-        adapter = ReferenceAdapter(variant_named(name), f"raftimpl{variant_text(name)}")
+        design = design_from_options(**vars(parser.parse_args()))
+        adapter = ReferenceAdapter(design.rules, f"raftimpl{design_suffix(design)}")
     except RaftproofError as error:
         parser.error(str(error))
     serve(adapter)

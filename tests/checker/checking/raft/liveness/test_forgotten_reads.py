@@ -9,6 +9,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.design import Design
 from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.liveness.synchrony import LIVENESS
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.raft_check import new_check
 from raftproof.checking.raft.suite import SUITE
 
@@ -90,14 +91,14 @@ class AnswersInOneMessage(Design):
 @pytest.mark.slow
 @pytest.mark.parametrize("rules", [AnswersOnlyTheLast, IgnoresEarlyReads, EarlyReadsWaitForAWrite, ResumesOnlyOneRead])
 def test_a_forgotten_read_is_a_liveness_violation(rules: type[Raft]) -> None:
-    found = new_check(TWO_READS, rules, [LIVENESS]).search(()).counterexample
+    found = new_check(TWO_READS, design_of(rules), [LIVENESS]).search(()).counterexample
     assert "but never answers or refuses it" in found.explanation
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("rules", [RefusesEarlyReads, PostponesEarlyReads, AnswersInOneMessage])
 def test_a_read_may_be_refused_postponed_or_answered_in_another_way(rules: type[Raft]) -> None:
-    assert new_check(TWO_READS, rules, [LIVENESS]).search(()).verdict == "holds"
+    assert new_check(TWO_READS, design_of(rules), [LIVENESS]).search(()).verdict == "holds"
 
 
 def test_the_suite_checks_liveness_with_two_reads() -> None:

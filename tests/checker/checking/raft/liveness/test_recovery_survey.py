@@ -14,6 +14,7 @@ from raftproof.checking.raft import Bounds
 from raftproof.checking.raft.liveness import markov_chain
 from raftproof.checking.raft.liveness.recovery import RecoveryMonitor
 from raftproof.checking.raft.liveness.recovery_survey import RecoverySurvey
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.cli.main import main
 
 TWO_SERVERS = ("check", "--servers", "2", "--terms", "1", "--writes", "0", "--crashes", "0", "--workers", "1")
@@ -78,7 +79,9 @@ class WithoutTimers(Raft):
 )
 def test_a_violation_names_its_outcome_and_the_changed_rule(timers: type[Timers], outcome: str, rule: str) -> None:
     rules = type("Changed", (Raft,), {"timers": timers})
-    explanation = RecoveryMonitor(Bounds(pre_vote=True), rules).explain(tuple(map(Raft(3).start, range(3))), ())
+    explanation = RecoveryMonitor(Bounds(pre_vote=True), design_of(rules)).explain(
+        tuple(map(Raft(3).start, range(3))), ()
+    )
     assert explanation is not None
     assert outcome in explanation.splitlines()[0]
     assert f"Changed timing rule: {timers.__name__}.{rule} (" in explanation
@@ -88,7 +91,7 @@ def test_a_violation_names_its_outcome_and_the_changed_rule(timers: type[Timers]
 def test_timers_that_change_their_own_attributes_are_refused() -> None:
     rules = type("Changed", (Raft,), {"timers": MutatingTimers})
     with pytest.raises(ModelError, match=r"the timers changed self\.election_timeout"):
-        RecoveryMonitor(Bounds(pre_vote=True), rules).explain(tuple(map(Raft(3).start, range(3))), ())
+        RecoveryMonitor(Bounds(pre_vote=True), design_of(rules)).explain(tuple(map(Raft(3).start, range(3))), ())
 
 
 @pytest.mark.slow

@@ -15,6 +15,7 @@ from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.liveness.stuck_runs import TakenStep, explain_stuck_run, sends_in
 from raftproof.checking.raft.liveness.synchrony import SynchronousCluster, liveness_property
 from raftproof.checking.raft.process import RaftProcess
+from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.report.counterexample_file import narrated
 from raftproof.checking.report.counterexample_text import counterexample_text
 from raftproof.cli.check.explorer.pages import counterexample_page
@@ -103,9 +104,11 @@ EXPECTED = {
 @pytest.mark.parametrize("rules", EXPECTED)
 def test_a_counterexample_names_the_loop_and_the_harmful_rule(rules: type[Raft]) -> None:
     bounds = Bounds(servers=2, terms=1, writes=0, crashes=1)
-    found = check(raft_system(bounds, rules), [liveness_property(bounds, rules)], mode="reference").counterexample
+    found = check(
+        raft_system(bounds, rules), [liveness_property(bounds, design_of(rules))], mode="reference"
+    ).counterexample
     assert found
-    text = counterexample_text(found, narrated(found, bounds, f"{__name__}:{rules.__name__}"))
+    text = counterexample_text(found, narrated(found, bounds, design_of(f"{__name__}:{rules.__name__}")))
     assert [phrase for phrase in EXPECTED[rules] if phrase not in " ".join(text.split())] == []
     assert text.count("Changed rule") == 1
 

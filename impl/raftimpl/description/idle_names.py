@@ -6,8 +6,8 @@ from inspect import unwrap
 from types import CodeType
 
 from raftimpl.core.raft import Raft
+from raftimpl.description.lineage import is_ours
 from raftimpl.timed_design import TimedDesign
-from raftproof.checking.raft.lineage import is_standard
 
 READ_BY_THE_TOOLS = ("waivers", "specification", "timers")
 
@@ -16,8 +16,8 @@ SIMILARITY = 0.75
 
 def idle_names(rules: type[Raft]) -> Iterator[str]:
     """Yield a warning for each name that overrides nothing, that no method uses, and that resembles one of ours."""
-    own = [base for base in rules.__mro__ if not is_standard(base) and base is not object]
-    inherited = {name for base in rules.__mro__ if is_standard(base) for name in vars(base)}
+    own = [base for base in rules.__mro__ if not is_ours(base) and base is not object]
+    inherited = {name for base in rules.__mro__ if is_ours(base) for name in vars(base)}
     definitions = [(base, name, value) for base in own for name, value in vars(base).items() if name[0] != "_"]
     used = {name for base in own for value in vars(base).values() for name in names_in(value)}
     for base, name, _ in definitions:

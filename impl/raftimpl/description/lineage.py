@@ -1,4 +1,4 @@
-"""The base classes against which a variant's mistakes are explained.
+"""The base classes against which a design's mistakes are explained.
 
 A user writes a design as a subclass of `Raft`, and a change to it as a subclass of the design. A report should show
 what the design would have done, since the design itself differs from Raft on purpose.
@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from raftimpl.core.raft import Raft
 from raftimpl.design import Design
-from raftproof.checking.raft.mutants import MUTANTS
 
 
 class BaseClass(NamedTuple):
@@ -21,7 +20,7 @@ class BaseClass(NamedTuple):
     @property
     def design_name(self) -> str:
         """The name of the class, or no text if its rules are Raft's own."""
-        return "" if is_standard(self.rules) else self.rules.__name__
+        return "" if is_ours(self.rules) else self.rules.__name__
 
 
 def lineage_of(rules: type[Raft]) -> list[BaseClass]:
@@ -30,18 +29,17 @@ def lineage_of(rules: type[Raft]) -> list[BaseClass]:
     Of several base classes, the main one is the last that is declared as a design, or else the last, since Python's
     convention puts mixins first. The other base classes count as part of the class that combines them.
     """
-    if is_standard(rules):
+    if is_ours(rules):
         return []
-    mutants = {mutant.variant for mutant in MUTANTS.values()}
     bases = [base for base in rules.__bases__ if issubclass(base, Raft)]
-    main = max(reversed(bases), key=lambda base: (is_declared_design(base), not is_standard(base)))
-    has_rival = any(base not in mutants and not issubclass(main, base) for base in bases)
+    main = max(reversed(bases), key=lambda base: (is_declared_design(base), not is_ours(base)))
+    has_rival = any("is_mutant" not in vars(base) and not issubclass(main, base) for base in bases)
     return [BaseClass(main, has_rival and not is_declared_design(main)), *lineage_of(main)]
 
 
-def is_standard(rules: type[Raft]) -> bool:
-    """Return whether a class is `Raft` or one of our base classes for designs, which decide everything as Raft does."""
-    return rules.__module__.partition(".")[0] == Raft.__module__.partition(".")[0]
+def is_ours(definition: object) -> bool:
+    """Return whether a class or a rule belongs to `Raft` or to one of our base classes for designs."""
+    return getattr(definition, "__module__", "").startswith("raftimpl.")
 
 
 def is_declared_design(rules: type[Raft]) -> bool:

@@ -1,0 +1,13 @@
+"""What a subclass of `Raft` changes, adds and leaves out. Every tool takes this description, and never the bare class.
+
+Read `facts` first, which defines `Description`. The other modules help it:
+
+- `lineage` finds the design that a class changes, and `idle_names` its misspelled overrides.
+- `quorums` and `trial` find out what a class does not declare, by calling its rules.
+- `tools` has the table of what each tool can run.
+"""
+
+from raftimpl.description.facts import STANDARD, Description, describe
+from raftimpl.description.tools import Tool, refusal
+
+__all__ = ["STANDARD", "Description", "Tool", "describe", "refusal"]

@@ -1,0 +1,198 @@
+"""The description of a subclass of `Raft`."""
+
+import dis
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, fields
+from functools import cached_property, lru_cache
+from inspect import getmembers, isfunction
+from typing import Any
+
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import ServerState
+from raftimpl.description.idle_names import idle_names
+from raftimpl.description.lineage import BaseClass, is_declared_design, is_ours, lineage_of
+from raftimpl.description.quorums import COMMIT_RULES, FlexibleQuorums, flexible_quorums, trial_rules
+from raftimpl.description.trial import classes_in_trial
+from raftimpl.design import own_field_names
+from raftimpl.timed_design import TimedDesign
+from raftimpl.timers import Timers, timers_of
+
+
+@dataclass(frozen=True)
+class Description:
+    """The facts about a design: any subclass of `Raft`, or `Raft` itself. Get one from `describe`.
+
+    Each fact is found when it is first needed, and then kept. Some facts take calls of the rules, which may be slow or
+    never return, so a tool asks for them only where its limits apply. A pickled description leaves its facts behind.
+
+    Attributes:
+        origin: The class, or a function that imports it. A worker can run only a class that it can import.
+        mutant: The name of the known bug that is planted in the class, if any.
+        location: Where the user has said that the class is, such as "my_rules.py:MyRaft".
+    """
+
+    origin: type[Raft] | Callable[[], type[Raft]]
+    mutant: str | None = None
+    location: str | None = None
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {field.name: getattr(self, field.name) for field in fields(self)}
+
+    # Names
+
+    @cached_property
+    def rules(self) -> type[Raft]:
+        """The class, from which a tool creates the rules of a cluster."""
+        return self.origin if isinstance(self.origin, type) else self.origin()
+
+    @property
+    def name(self) -> str | None:
+        """The mutant and the location, as saved files state them. None if the design was given as a class."""
+        return "+".join(filter(None, (self.mutant, self.location))) or None
+
+    @property
+    def title(self) -> str:
+        """The name of the class."""
+        return self.rules.__name__
+
+    @property
+    def is_standard(self) -> bool:
+        """Whether this is our own Raft, and the user has asked for nothing else."""
+        return self.origin is Raft
+
+    @property
+    def is_user_defined(self) -> bool:
+        """Whether the class contains a user's rules, unlike our own Raft and its mutants."""
+        return self.location is not None or (self.mutant is None and not self.is_standard)
+
+    # Changed rules
+
+    @cached_property
+    def changed_rules(self) -> tuple[str, ...]:
+        """The methods of our classes that the design overrides, apart from its constructor and from declarations."""
+        base = next(cls for cls in self.rules.__mro__ if is_ours(cls))
+        declarations = ("__init__", "configuration_after") if self.has_fixed_members else ("__init__",)
+        overridden = (name for name, rule in getmembers(base, isfunction) if getattr(self.rules, name) is not rule)
+        return tuple(name for name in overridden if name not in declarations)
+
+    def changes(self, *rules: str) -> bool:
+        """Return whether the design overrides one of these methods."""
+        return not {*rules}.isdisjoint(self.changed_rules)
+
+    @property
+    def changes_nothing(self) -> bool:
+        """Whether the class has all methods and timers of `Raft` itself."""
+        is_same = all(getattr(self.rules, name) is method for name, method in getmembers(Raft, isfunction))
+        return is_same and not self.changes_timers
+
+    @cached_property
+    def lineage(self) -> tuple[BaseClass, ...]:
+        """The class's main base class, then that of this base class, and so on, up to one of ours."""
+        return tuple(lineage_of(self.rules))
+
+    @property
+    def is_declared(self) -> bool:
+        """Whether the class says that it differs from Raft on purpose."""
+        return is_declared_design(self.rules)
+
+    @cached_property
+    def warnings(self) -> tuple[str, ...]:
+        """A sentence for each name in the class that is probably a misspelled override."""
+        return tuple(idle_names(self.rules))
+
+    @property
+    def timers(self) -> type[Timers]:
+        """The timing rules of the core: election timeouts, heartbeats and so on."""
+        return timers_of(self.rules)
+
+    @property
+    def changes_timers(self) -> bool:
+        return self.timers is not Timers
+
+    # Additions
+
+    @cached_property
+    def own_fields(self) -> tuple[str, ...]:
+        """The fields that a server's first state has beyond those of `ServerState`."""
+        with suppress(Exception):  # the tool reports what is wrong with the rules
+            return own_field_names(type(trial_rules(self.rules, 3, {}).start(0)), ServerState)
+        return ()
+
+    @property
+    def durable_fields(self) -> tuple[str, ...]:
+        return tuple(getattr(self.rules, "durable_fields", ()))
+
+    @property
+    def messages(self) -> tuple[type, ...]:
+        """The kinds of message that the design declares as its own."""
+        return tuple(getattr(self.rules, "messages", ()))
+
+    @property
+    def is_timed(self) -> bool:
+        """Whether the design has timers of its own."""
+        return issubclass(self.rules, TimedDesign)
+
+    @property
+    def own_timers(self) -> tuple[str, ...]:
+        return tuple(getattr(self.rules, "durations", ())) if self.is_timed else ()
+
+    @cached_property
+    def added_classes(self) -> tuple[type, ...]:
+        """The classes that occur in a short trial run, and are not the core's.
+
+        Rules may use a class only in a situation that the trial lacks, so a driver must still check what it executes.
+        """
+        return tuple(dict.fromkeys(classes_in_trial(self.rules)))
+
+    # Quorums and members
+
+    @cached_property
+    def quorums(self) -> FlexibleQuorums | None:
+        """The quorums of a design that commits with fewer voters than a majority; None for any other design."""
+        return flexible_quorums(self.rules) if self.changes(*COMMIT_RULES) else None
+
+    @cached_property
+    def has_fixed_members(self) -> bool:
+        """Whether the design opts out of membership changes, by defining `configuration_after` as `return None`.
+
+        This reads the method's bytecode. A call could not distinguish rules that opt out from rules that refuse every
+        change by mistake, which is a liveness bug that must be reported.
+        """
+
+        def instructions(function: Any) -> list[tuple[str, Any]]:
+            return [(instruction.opname, instruction.argval) for instruction in dis.get_instructions(function)]
+
+        rule = self.rules.configuration_after
+        return isfunction(rule) and instructions(rule) == instructions(lambda: None)
+
+    # Claims. The tools that understand them validate them.
+
+    @property
+    def waivers(self) -> Mapping[str, str]:
+        """The checks that do not apply to the design, each with its reason, exactly as the class spells them."""
+        return getattr(self.rules, "waivers", {})
+
+    @property
+    def specification(self) -> object | None:
+        """The extension of Raft's specification that the design claims to refine, if it has one."""
+        return getattr(self.rules, "specification", None)
+
+
+_described = lru_cache(1_000)(Description)  # reports derive many classes that are soon dropped
+
+
+def describe(rules: type[Raft] | Description) -> Description:
+    """Return the description of a subclass of `Raft`. Each class is inspected only once.
+
+    >>> class Generous(Raft):
+    ...     def has_vote_for(self, state, candidate):
+    ...         return True
+    >>> describe(Generous).changed_rules
+    ('has_vote_for',)
+    """
+    return rules if isinstance(rules, Description) else _described(rules)  # type: ignore[arg-type]
+
+
+STANDARD = describe(Raft)
+"""The description of our own Raft."""

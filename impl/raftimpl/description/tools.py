@@ -1,0 +1,75 @@
+"""What each tool can run. A tool refuses a design at its start, rather than run it wrongly."""
+
+from collections.abc import Callable, Iterable, Iterator
+from enum import Enum
+from typing import NamedTuple
+
+from raftimpl.additions import core_class, describe_addition
+from raftimpl.core import types as core
+from raftimpl.description.facts import Description
+
+Trait = Callable[[Description], Iterable[str]]
+"""Yields a phrase, such as "has its own timers", for each part of a design that is of some kind."""
+
+
+def waivers(design: Description) -> Iterator[str]:
+    return (f"waives {name!r}" for name in design.waivers)
+
+
+def own_timers(design: Description) -> Iterator[str]:
+    if design.is_timed:
+        yield f"has its own timers ({', '.join(design.own_timers)})"
+
+
+def own_messages(design: Description) -> Iterator[str]:
+    if design.messages:
+        yield f"has its own messages ({', '.join(kind.__name__ for kind in design.messages)})"
+
+
+def durable_fields(design: Description) -> Iterator[str]:
+    if design.durable_fields:
+        yield f"has its own durable fields ({', '.join(design.durable_fields)})"
+
+
+def classes_beyond_the_state(design: Description) -> Iterator[str]:
+    added = (cls for cls in design.added_classes if not issubclass(cls, core.ServerState))
+    return (f"has {describe_addition(cls)}" for cls in added)
+
+
+def extended_entries_or_outputs(design: Description) -> Iterator[str]:
+    extensible = core.ServerState | core.Message | core.Persist
+    added = (cls for cls in design.added_classes if core_class(cls) and not issubclass(cls, extensible))
+    return (f"has {describe_addition(cls)}" for cls in added)
+
+
+class Limits(NamedTuple):
+    """What a tool cannot run, and the words of its refusal. `action` contains "{}" for the name of the design."""
+
+    action: str
+    refused: tuple[Trait, ...]
+    advice: str
+
+
+class Tool(Limits, Enum):
+    """The tools that cannot run every design. `check`, `simulate`, `explorer` and `replay` can."""
+
+    FAULT_TOLERANCE = (
+        "compute the fault tolerance of {}",
+        (own_timers,),  # the survivors would wait for their timers forever, and count as unavailable
+        "use raftproof check --property recovery",
+    )
+    PROVE = ("prove {}", (durable_fields, own_messages, own_timers), "use raftproof check --rules")
+    REFERENCE_ADAPTER = ("judge {}", (waivers, own_timers, extended_entries_or_outputs), "use raftproof check --rules")
+    SERVER = (
+        "run {} on a server",
+        (waivers, own_timers, own_messages, durable_fields, classes_beyond_the_state),
+        "a server can store and send only Raft's own data",
+    )
+
+
+def refusal(tool: Tool, design: Description) -> str | None:
+    """Return the sentence with which a tool refuses a design, or None if the tool can run it."""
+    for trait in () if design.is_standard else tool.refused:
+        for phrase in trait(design):
+            return f"cannot {tool.action.format(design.title)}, because it {phrase}: {tool.advice}"
+    return None
