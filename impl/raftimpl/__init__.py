@@ -5,7 +5,7 @@ Read `core` first, and continue in this order:
 - `core` implements the protocol, as the function `Raft.step`.
 - `timers` decides when its timeouts occur, and `defaults` has the settings of a real server.
 - `design` is the base class for variants with their own fields or messages, and `additions` recognises those.
-- `timed_design` adds timers to it, such as leases.
+- `timed_design` adds timers to it, such as leases, and `features` lists what it may leave out.
 - `description` tells every tool what a variant changes, adds and leaves out.
 - `message_filter` refuses messages that no correct server sends.
 - `trace_encoding` records the core's steps for the trace judge, and `escapes` makes foreign text safe to display.

@@ -37,6 +37,7 @@ from raftimpl.core.types import (
     Step,
     Value,
 )
+from raftimpl.features import install_refusals
 
 ServerId = Annotated[int, "server id"]
 """The type of a server's id in an own field, as in `frozenset[ServerId]`.
@@ -76,11 +77,13 @@ class Design(Raft):
             before it sends anything. All other own fields have their defaults after a restart.
         messages: The design's kinds of message, as subclasses of `Value`. Any rule may output a `Send` with such a
             message, and the receiver gets it in `handle_own_message`.
+        omits: The features that the design lacks, such as "reads". It then refuses them: see `raftimpl.features`.
     """
 
     state_class: ClassVar[type[ServerState]] = ServerState
     durable_fields: ClassVar[tuple[str, ...]] = ()
     messages: ClassVar[tuple[type[Value], ...]] = ()
+    omits: ClassVar[tuple[str, ...]] = ()
 
     def __init_subclass__(cls) -> None:
         """Raise TypeError if the class attributes are invalid."""
@@ -95,6 +98,7 @@ class Design(Raft):
             )
         if not (isinstance(cls.messages, tuple) and all(is_subclass(kind, Value) for kind in cls.messages)):
             raise TypeError(f"`messages` is {cls.messages!r}: expected a tuple of subclasses of Value")
+        install_refusals(cls)
 
     def handle_own_message(self, state: Any, sender: int, message: Any) -> Step:
         """Handle a message of one of the kinds in `messages`. By default, the message is ignored.

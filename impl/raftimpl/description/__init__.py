@@ -4,6 +4,7 @@ Read `facts` first, which defines `Description`. The other modules help it:
 
 - `lineage` finds the design that a class changes, and `idle_names` its misspelled overrides.
 - `quorums` and `trial` find out what a class does not declare, by calling its rules.
+- `omissions` checks that a class refuses the features that it omits.
 - `tools` has the table of what each tool can run.
 """
 

@@ -12,9 +12,11 @@ from raftimpl.core.raft import Raft
 from raftimpl.core.types import ServerState
 from raftimpl.description.idle_names import idle_names
 from raftimpl.description.lineage import BaseClass, is_declared_design, is_ours, lineage_of
+from raftimpl.description.omissions import served_in_trial, unserved_in_trial
 from raftimpl.description.quorums import COMMIT_RULES, FlexibleQuorums, flexible_quorums, trial_rules
-from raftimpl.description.trial import classes_in_trial
+from raftimpl.description.trial import classes_in_trial, keeps_members_outside_the_log
 from raftimpl.design import own_field_names
+from raftimpl.features import Feature, omitted_by
 from raftimpl.timed_design import TimedDesign
 from raftimpl.timers import Timers, timers_of
 
@@ -72,8 +74,8 @@ class Description:
     def changed_rules(self) -> tuple[str, ...]:
         """The methods of our classes that the design overrides, apart from its constructor and from declarations."""
         base = next(cls for cls in self.rules.__mro__ if is_ours(cls))
-        declarations = ("__init__", "configuration_after") if self.has_fixed_members else ("__init__",)
-        overridden = (name for name, rule in getmembers(base, isfunction) if getattr(self.rules, name) is not rule)
+        declarations = ("__init__", "configuration_after") if self._returns_no_configuration else ("__init__",)
+        overridden = (name for name, _ in getmembers(base, isfunction) if not is_ours(getattr(self.rules, name)))
         return tuple(name for name in overridden if name not in declarations)
 
     def changes(self, *rules: str) -> bool:
@@ -84,7 +86,7 @@ class Description:
     def changes_nothing(self) -> bool:
         """Whether the class has all methods and timers of `Raft` itself."""
         is_same = all(getattr(self.rules, name) is method for name, method in getmembers(Raft, isfunction))
-        return is_same and not self.changes_timers
+        return is_same and not (self.changes_timers or self.omits)
 
     @cached_property
     def lineage(self) -> tuple[BaseClass, ...]:
@@ -153,7 +155,38 @@ class Description:
         return flexible_quorums(self.rules) if self.changes(*COMMIT_RULES) else None
 
     @cached_property
-    def has_fixed_members(self) -> bool:
+    def has_own_members(self) -> bool:
+        """Whether the members live outside the log, so that only the rule `configuration` knows them."""
+        return self.changes("configuration") and keeps_members_outside_the_log(self.rules)
+
+    # Omitted features
+
+    @cached_property
+    def omits(self) -> frozenset[Feature]:
+        """The features that the design lacks. Raises TypeError if its attribute `omits` is invalid."""
+        omitted = omitted_by(self.rules)
+        if self._returns_no_configuration and not any(served_in_trial(self.rules, [Feature.CHANGES])):
+            omitted |= {Feature.CHANGES}
+        return omitted | {Feature.LEARNERS, Feature.JOINT_CONSENSUS} if Feature.CHANGES in omitted else omitted
+
+    @property
+    def omitted_names(self) -> list[str]:
+        """The names of the omitted features for a report, which need not name the kinds of an omitted feature."""
+        implied = (Feature.LEARNERS, Feature.JOINT_CONSENSUS) if Feature.CHANGES in self.omits else ()
+        return [feature.value for feature in Feature if feature in self.omits and feature not in implied]
+
+    @cached_property
+    def wrongly_omitted(self) -> tuple[Feature, ...]:
+        """The omitted features that the design serves in a short trial run. The model checker tries every state."""
+        return tuple(served_in_trial(self.rules, omitted_by(self.rules)))
+
+    @cached_property
+    def unserved_features(self) -> frozenset[Feature]:
+        """The features that the design seems to lack, whether or not it says so. A timer may only delay an answer."""
+        return frozenset() if self.is_timed else unserved_in_trial(self.rules)
+
+    @cached_property
+    def _returns_no_configuration(self) -> bool:
         """Whether the design opts out of membership changes, by defining `configuration_after` as `return None`.
 
         This reads the method's bytecode. A call could not distinguish rules that opt out from rules that refuse every

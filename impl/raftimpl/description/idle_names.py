@@ -9,7 +9,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.description.lineage import is_ours
 from raftimpl.timed_design import TimedDesign
 
-READ_BY_THE_TOOLS = ("waivers", "specification", "timers")
+READ_BY_THE_TOOLS = ("waivers", "omits", "specification", "timers")
 
 SIMILARITY = 0.75
 

@@ -43,4 +43,4 @@ def is_ours(definition: object) -> bool:
 
 
 def is_declared_design(rules: type[Raft]) -> bool:
-    return issubclass(rules, Design) or bool(getattr(rules, "waivers", None))
+    return issubclass(rules, Design) or any(getattr(rules, name, None) for name in ("waivers", "omits"))

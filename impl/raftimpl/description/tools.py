@@ -7,13 +7,10 @@ from typing import NamedTuple
 from raftimpl.additions import core_class, describe_addition
 from raftimpl.core import types as core
 from raftimpl.description.facts import Description
+from raftimpl.description.omissions import still_served_text
 
 Trait = Callable[[Description], Iterable[str]]
 """Yields a phrase, such as "has its own timers", for each part of a design that is of some kind."""
-
-
-def waivers(design: Description) -> Iterator[str]:
-    return (f"waives {name!r}" for name in design.waivers)
 
 
 def own_timers(design: Description) -> Iterator[str]:
@@ -29,6 +26,11 @@ def own_messages(design: Description) -> Iterator[str]:
 def durable_fields(design: Description) -> Iterator[str]:
     if design.durable_fields:
         yield f"has its own durable fields ({', '.join(design.durable_fields)})"
+
+
+def own_members(design: Description) -> Iterator[str]:
+    if design.has_own_members:
+        yield "keeps its members outside the log"
 
 
 def classes_beyond_the_state(design: Description) -> Iterator[str]:
@@ -51,25 +53,37 @@ class Limits(NamedTuple):
 
 
 class Tool(Limits, Enum):
-    """The tools that cannot run every design. `check`, `simulate`, `explorer` and `replay` can."""
+    """The tools, each with what it cannot run."""
 
+    CHECK = ("check {}", (), "")  # also `simulate`, `explorer` and `replay`
     FAULT_TOLERANCE = (
         "compute the fault tolerance of {}",
-        (own_timers,),  # the survivors would wait for their timers forever, and count as unavailable
+        (own_timers, own_members),  # the survivors would wait for their timers, or for servers that do not vote
         "use raftproof check --property recovery",
     )
     PROVE = ("prove {}", (durable_fields, own_messages, own_timers), "use raftproof check --rules")
-    REFERENCE_ADAPTER = ("judge {}", (waivers, own_timers, extended_entries_or_outputs), "use raftproof check --rules")
+    REFERENCE_ADAPTER = (
+        "judge {}",
+        (own_timers, own_members, extended_entries_or_outputs),
+        "use raftproof check --rules",
+    )
     SERVER = (
         "run {} on a server",
-        (waivers, own_timers, own_messages, durable_fields, classes_beyond_the_state),
+        (own_timers, own_members, own_messages, durable_fields, classes_beyond_the_state),
         "a server can store and send only Raft's own data",
     )
 
 
 def refusal(tool: Tool, design: Description) -> str | None:
     """Return the sentence with which a tool refuses a design, or None if the tool can run it."""
-    for trait in () if design.is_standard else tool.refused:
+    if design.is_standard:
+        return None
+    try:
+        for feature in design.wrongly_omitted:
+            return still_served_text(design.title, feature)
+    except TypeError as error:
+        return f"invalid design {design.title}: {error}"
+    for trait in tool.refused:
         for phrase in trait(design):
             return f"cannot {tool.action.format(design.title)}, because it {phrase}: {tool.advice}"
     return None

@@ -15,7 +15,7 @@ from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.explorer.url_replay import Cursor, SteppingSemantics
 from raftproof.checking.raft import Bounds, raft_properties, raft_system
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
-from raftproof.checking.raft.own_timers import with_drift
+from raftproof.checking.raft.omissions import fitted
 from raftproof.checking.raft.process import Crash, CrashWithin, ModelNode
 from raftproof.checking.raft.properties import property_named
 from raftproof.checking.raft.property_views import leadership
@@ -111,7 +111,7 @@ class RaftExplorer(Explorer):
         self, bounds: Bounds, design: Description = STANDARD, focus: str | None = None, named: Collection[str] = ()
     ) -> None:
         self._design = design
-        bounds = with_drift(bounds, self._design)
+        bounds = fitted(bounds, self._design)
         limits = ExplorerLimits(bounds, named)
         properties = [checked for checked in raft_properties(bounds, self._design) if checked.name != focus]
         narrator_footer = RaftNarrator(limits.for_display(), design, ()).footer

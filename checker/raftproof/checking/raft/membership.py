@@ -1,14 +1,19 @@
 """Configurations and membership changes, computed without the rules under test, so that they can judge those rules."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import cache
 from itertools import product
 
 from raftimpl.core import types as core
+from raftimpl.description import Description
 from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.state_machine import whole
 from raftspec.quorum import majority
 
 KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membership.LEARNER)
+
+LEADER_REMOVES_ITSELF = "A leader removes itself"
+"""The situation that a design waives if its leader refuses that change."""
 
 
 def members_in(entries: core.Entries, bounds: Bounds) -> core.Configuration:
@@ -17,6 +22,13 @@ def members_in(entries: core.Entries, bounds: Bounds) -> core.Configuration:
         if entry.configuration:
             return entry.configuration
     return core.Configuration(frozenset(range(bounds.servers)))
+
+
+def members_rule(bounds: Bounds, design: Description) -> Callable[[core.ServerState], core.Configuration]:
+    """Return the function that tells a server's members. Only a design that keeps them outside the log is asked."""
+    if design.has_own_members:
+        return bounds.raft(design).configuration
+    return lambda server: members_in(whole(server.log), bounds)
 
 
 def has_majorities(servers: Iterable[int | None], members: core.Configuration) -> bool:

@@ -20,11 +20,14 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.description import describe
+from raftimpl.description.omissions import serves, still_served_text
 from raftimpl.design import DesignDisk, disk_after_write, named_values, own_on_disk, with_own
+from raftimpl.features import Feature
 from raftimpl.timed_design import TimerExpired
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.forgotten_reads import NO_READS, OpenReads, unlisted_reads_after
-from raftproof.checking.raft.membership import KINDS_OF_CHANGE, changed, joint_changes_within, members_in
+from raftproof.checking.raft.membership import KINDS_OF_CHANGE, changed, joint_changes_within, members_rule
+from raftproof.checking.raft.omissions import without_features
 from raftproof.checking.raft.own_timers import LateExpiry, TimerStarted, has_new_timer, possible_expiries, without_ages
 from raftproof.checking.raft.own_values import own_names, require_types
 from raftproof.checking.raft.requests import Request, answer_faults, extra_requests, has_other_leader
@@ -162,8 +165,10 @@ class RaftProcess:
     def __init__(self, raft: Raft, bounds: Bounds, cut: Iterable[tuple[int, int]] = ()) -> None:
         self._cut = {link for pair in cut for link in (pair, pair[::-1])}
         self.raft = raft
-        self.bounds = bounds
         self.design = describe(type(raft))
+        # The spares stay, because they are part of the system.
+        self.bounds = bounds = without_features(bounds, self.design.omits - {Feature.CHANGES})
+        self.members_of = members_rule(bounds, self.design)
         self._standard = bounds.raft()
         # For Raft's own rules, a forwarded write is like a direct one, and an ignored candidate is like a lost message.
         self._offers_forwarding = bounds.forwarding or self.design.changes(*DISPATCH, "handle_client_request")
@@ -182,6 +187,7 @@ class RaftProcess:
 
         An input that the server's role does not expect is executed here as a trial, and is skipped if it adds nothing.
         """
+        self.require_refusals(node.server)
         offered = self._core_inputs(node)
         yield from (input for input, is_expected in offered if is_expected or self._matters(node, input))
         yield from self._choices(node)
@@ -189,6 +195,16 @@ class RaftProcess:
             for request in extra_requests(self.raft, node.server, self.bounds):
                 if self._wrong_answers(node.server, request):
                     yield ExtraRequest(request)
+
+    def require_refusals(self, server: core.ServerState) -> None:
+        """Raise ModelError if a server does not refuse an omitted feature, whose inputs the bounds leave out."""
+        for feature in sorted(self.design.omits):
+            try:
+                is_served = serves(feature, self.raft, server)
+            except Exception:  # no client can get an answer from a step that raises
+                continue
+            if is_served:
+                raise ModelError(still_served_text(self.design.title, feature))
 
     def _choices(self, node: ModelNode) -> Iterator[ModelInput]:
         """Yield the inputs that the model handles instead of the core: crashes, `HearsLeader` and pauses."""
@@ -262,7 +278,7 @@ class RaftProcess:
         joint consensus on a heartbeat timeout, so a server in a joint configuration gets the timeout even if the bounds
         allow no heartbeats.
         """
-        if self.bounds.heartbeats or (self.bounds.joint and members_in(whole(server.log), self.bounds).outgoing):
+        if self.bounds.heartbeats or (self.bounds.joint and self.members_of(server).outgoing):
             yield core.HeartbeatTimeout()
         awaiting = tuple(pid for pid, flow in enumerate(server.flow) if flow is core.Flow.SNAPSHOT)
         if self.bounds.heartbeats and awaiting:
@@ -281,7 +297,7 @@ class RaftProcess:
     def _changes(self, server: core.ServerState) -> Iterator[core.Change | core.JointChange]:
         bounds = self.bounds
         if bounds.promotions_only:
-            members = members_in(whole(server.log), bounds).members
+            members = self.members_of(server).members
             for spare in range(bounds.servers, bounds.all_servers):
                 yield core.Change(spare, core.Membership.VOTER if spare in members else core.Membership.LEARNER)
             return
@@ -366,7 +382,7 @@ class RaftProcess:
             return not (self._offers_forwarding and (self.bounds.redundant_changes or not input.change))
         if input.change is None or self.bounds.redundant_changes:
             return False
-        members = members_in(whole(server.log), self.bounds)
+        members = self.members_of(server)
         return members == changed(members, input.change) == self._standard.configuration_after(server, input.change)
 
     def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:

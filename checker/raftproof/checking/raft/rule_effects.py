@@ -1,8 +1,14 @@
 """Decide whether changed rules or timers have had an effect. Merely updating a custom field does not count."""
 
+from contextlib import suppress
+
 from msgspec import Struct
 
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftimpl.timed_design import TimedState
+from raftproof.checking.raft.bounds import Bounds
 
 
 def differ(changed: object, standard: object) -> bool:
@@ -18,3 +24,26 @@ def differ(changed: object, standard: object) -> bool:
                 fields = (differ(getattr(changed, name), getattr(standard, name)) for name in base.__struct_fields__)
                 return not isinstance(changed, base) or any(fields)
     return True
+
+
+class StepWatch:
+    """Notes whether a step differs from Raft's in the runs that a property of progress makes on its own."""
+
+    has_differed = False
+
+
+def watched_rules(bounds: Bounds, design: Description, watch: StepWatch | None) -> Raft:
+    """Return the rules of a design, which report to `watch` until one of their steps has differed."""
+    rules, standard = bounds.raft(design), bounds.raft()
+    own_step = rules.step
+
+    def step(state: core.ServerState, input: core.Input) -> core.Step:
+        taken = own_step(state, input)
+        if watch and not watch.has_differed:
+            with suppress(core.RaftError):  # Raft knows neither a design's own messages nor its timers
+                watch.has_differed = differ(taken, standard.step(state, input))
+        return taken
+
+    if watch and not design.is_standard:
+        vars(rules)["step"] = step
+    return rules

@@ -75,6 +75,7 @@ def design_from_options(mutant: str | None, rules: str | None) -> Description:
     """
     if rules is not None:
         own = describe(import_rules(rules))
+        require_supported(Tool.CHECK, own)
         if own.changes_nothing:
             print(f"raftproof: warning: {rules} overrides no method of Raft", file=sys.stderr)
         for warning in own.warnings:

@@ -117,7 +117,7 @@ def by_terms(system: System, bounds: Bounds, case: Sequence[int] = (), kept: Col
     The `UNCOUNTED` bounds that are named in `kept` keep their numbers.
     """
     process = cast(RaftProcess, system.processes[0])
-    has_majorities = not (bounds.changes or process.design.changes(*ELECTION_RULES))
+    has_majorities = not (bounds.changes or process.design.changes(*ELECTION_RULES) or process.design.has_own_members)
     voting = Voting(
         vote_of=lambda node: node.server.voted_for,
         leads=is_leader,

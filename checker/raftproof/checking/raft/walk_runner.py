@@ -6,15 +6,16 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
-from raftimpl.description import Description
+from raftimpl.description import STANDARD, Description
 from raftproof.checking.engine import SimulatedProperty, SimulationData
 from raftproof.checking.engine.simulation.walks import joined, refuse_unless_valid, run_simulation
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.longer_runs import LongerRun, longer_run_of
-from raftproof.checking.raft.own_timers import drift_clause, with_drift
+from raftproof.checking.raft.omissions import fitted, omissions_clause
+from raftproof.checking.raft.own_timers import drift_clause
 from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
-from raftproof.checking.raft.properties.waivers import Waiver, require_not_waived, waivers_clause, waivers_of
+from raftproof.checking.raft.properties.waivers import require_not_waived, waivers_clause, waivers_of
 from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.stages.deviations import follow_deviation, has_deviation_to_follow
 from raftproof.checking.raft.stages.headline import with_best_headline
@@ -39,14 +40,14 @@ class RaftSimulation(SimulationData):
     longer_run: LongerRun | None = None
     """A violation that needs more than the bounds that the user has named. It does not decide the verdict."""
 
-    waivers: tuple[Waiver, ...] = ()
+    design: Description = STANDARD
 
     assumption: str = ""
     """The words that end the claim, if it rests on a bound on the drift of clocks."""
 
     @property
     def _waived(self) -> str:
-        return waivers_clause(self.waivers)
+        return waivers_clause(waivers_of(self.design)) + omissions_clause(self.design)
 
     @property
     def _assumed(self) -> str:
@@ -86,7 +87,7 @@ class RaftWalks:
 
     def validate(self, seed: int, walks: int) -> None:
         """Raise UsageError for invalid parameters, before any worker is started."""
-        with_drift(self.bounds, self.design)
+        fitted(self.bounds, self.design)
         refuse_unless_valid(self.properties(), seed, self.steps, walks)
 
     def run(
@@ -121,7 +122,7 @@ class RaftWalks:
             result = follow(self.named)
         longer_run = None if result.verdict == "violated" else longer_run
         assumption = drift_clause(design, self.bounds.drift)
-        return RaftSimulation(**vars(result), longer_run=longer_run, waivers=waivers_of(design), assumption=assumption)
+        return RaftSimulation(**vars(result), longer_run=longer_run, design=design, assumption=assumption)
 
     def _run_walks(
         self,
@@ -173,7 +174,7 @@ class RaftWalks:
             walks=1,
             rates=RATES,
             measure=statistics,
-            bounds=with_drift(self.bounds, self.design).to_dict(),
+            bounds=fitted(self.bounds, self.design).to_dict(),
             max_seconds=None if deadline is None else max(0.0, deadline - time.time()),
             progress=progress,
             record=recorder,

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import typer
 
+from raftimpl.description import Description
 from raftproof.checking.engine import ResultData, TooManyStatesError
 from raftproof.checking.engine.modes import require_mergeable_states
 from raftproof.checking.engine.runner import run_check
@@ -49,6 +50,7 @@ from raftproof.cli.check.levels_report import (
 from raftproof.cli.check.model_report import arcs_in, model_report
 from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.check.suite_progress import SuitePrinter
+from raftproof.cli.check.survey import all_differences
 from raftproof.cli.exit_codes import SUCCESS, exit_code
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr, pulsing
@@ -197,7 +199,18 @@ def check_suite(options: CheckOptions) -> int:
     results = watch_suite(suite, run, options)
     result = with_coverage(results.overall, None, options.design)
     code = exit_code(result.conclusion)
-    shown = ReportOptions(options.design, options.save, options.verbose)
+
+    def survey(design: Description, tasks: Tasks, limits: SearchLimits) -> ResultData:
+        parts = select_explorations((), options.exploration or (), design)
+        passed = {name for name, done in results.by_name.items() if done and done.conclusion.is_positive}
+        parts = [part for part in parts if part.name not in passed] or parts[:1]
+        running = run_suite(parts, tasks, design, (), options.mode, options.symmetry, limits)
+        return collect_results(parts, running, lambda *_: None).overall
+
+    # The author of a mere subclass with a violation wants to see that violation, and not to wait for the whole suite.
+    is_wanted = options.design.is_declared or not result.counterexample
+    differences = all_differences(result, options, survey) if is_wanted else None
+    shown = ReportOptions(options.design, options.save, options.verbose, differences=differences)
     report = result_report(result, None, shown, suite_rows(suite, results, options.design))
     if result.verdict == "inconclusive" and (undecided := first_narrowed(suite, results)):
         report.add_section(*undecided_bounds_advice(undecided.bounds, options))
@@ -261,7 +274,14 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions) 
     plan = [problem] if options.graph else plan_levels(problem, named, options.only)
     levels = watch_levels(plan, options)
     code = exit_code(levels[-1].result.conclusion)
-    report = levels_report(problem, levels, options, None if options.graph else next_larger_bounds(problem, named))
+
+    def survey(design: Description, tasks: Tasks, limits: SearchLimits) -> ResultData:
+        surveying = new_check(problem.as_requested(bounds), design, (), mode, options.symmetry)
+        return run_levels([replace(surveying, traces_code=False)], Resources(limits, tasks, options.workers))[-1].result
+
+    differences = all_differences(levels[-1].result, options, survey)
+    larger = None if options.graph else next_larger_bounds(problem, named)
+    report = levels_report(problem, levels, options, larger, differences)
     if graph_line:
         report.add_section(graph_line)
     print_report(report, options.json)

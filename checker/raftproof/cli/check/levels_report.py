@@ -13,6 +13,7 @@ from raftproof.checking.engine import Mode, ResultData
 from raftproof.checking.engine.case_split import Case
 from raftproof.checking.raft.bounds import MAX_COUNT, UNCOUNTED, Bounds
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
+from raftproof.checking.raft.stages.differences import Differences
 from raftproof.checking.raft.stages.pipeline import CheckObserver, LevelResult, ShowProgress, plan_levels
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.checking.report.commands.levels import (
@@ -65,11 +66,15 @@ class LevelPrinter(CheckObserver):
 
 
 def levels_report(
-    problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions, larger: Bounds | None
+    problem: RaftCheck,
+    levels: Sequence[LevelResult],
+    options: CheckOptions,
+    larger: Bounds | None,
+    differences: Differences,
 ) -> Report:
     """Return the report of the last level that was checked. If it holds, suggest the `larger` bounds to try next."""
     last = levels[-1]
-    shown = ReportOptions(options.design, options.save, options.verbose, requested_words(problem))
+    shown = ReportOptions(options.design, options.save, options.verbose, requested_words(problem), differences)
     requested = problem.as_requested
     report = result_report(last.result, last.bounds if last.result.narrowings else requested(last.bounds), shown)
     largest = next((level for level in reversed(levels) if level.result.conclusion.is_positive), None)

@@ -11,6 +11,7 @@ from typing import Any
 import typer
 
 from raftproof.checking.engine.simulation.walks import SimulationData, run_simulation
+from raftproof.checking.raft.omissions import without_features
 from raftproof.checking.raft.property_selection import select_properties
 from raftproof.checking.raft.rules_loader import code_of, design_from_options, design_suffix
 from raftproof.checking.raft.walk_runner import RaftWalks
@@ -110,7 +111,7 @@ def simulate(options: SimulateOptions) -> int:
     if options.settings:
         raise UsageError("--set needs a user-defined model: give the model's file")
     design = design_from_options(options.mutant, options.rules)
-    bounds = options.parse_bounds(**budgets(options.steps))
+    bounds = without_features(options.parse_bounds(**budgets(options.steps)), design.omits)
     simulation = RaftWalks(bounds, design, options.only, options.steps, options.max_seconds, (*options.named_bounds,))
     simulation.validate(seed, walks)
 

@@ -11,7 +11,8 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from functools import lru_cache, partial
+from dataclasses import replace
+from functools import cache, lru_cache, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -21,7 +22,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.description import Description
 from raftimpl.description.lineage import is_ours
 from raftimpl.timed_design import TimerExpired
-from raftproof.checking.engine.result import Arc, Covered
+from raftproof.checking.engine.result import Arc, Covered, ResultData
 from raftproof.checking.engine.semantics import execute_step
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.situations import duplicates_among, situations_of
@@ -84,19 +85,42 @@ class Coverage(NamedTuple):
     gaps: tuple[UncoveredRule, ...]
 
 
-def differs_from_raft(bounds: Bounds, runs_own_timers: bool = False) -> Property:
+def differs_from_raft(bounds: Bounds, design: Description, runs_own_timers: bool = False) -> Property:
     """Return the property that changed rules sometimes have an effect. Otherwise the verdict is about `Raft`.
 
     Only Raft's own fields and outputs count, because a field that the rules add has no effect by itself. A check that
-    `runs_own_timers` is about changed rules, even if all steps of the core are Raft's.
+    `runs_own_timers` is about changed rules, even if all steps of the core are Raft's. So is a check of a design that
+    omits a feature, because each state is tried with the requests that it refuses.
     """
     original = RaftProcess(bounds.raft(), bounds)
+    changed = cache(lambda: RaftProcess(bounds.raft(design), bounds))
 
-    def differs(before: ModelNode, input: Any, step: Step) -> bool:
+    def step_differs(before: ModelNode, input: Any, step: Any) -> bool:
         standard = Step(before) if isinstance(input, TimerExpired) else execute_step(original, before, input)
-        return runs_own_timers or differ(without_choices(step), without_choices(standard))
+        is_refused_by_both = isinstance(step, Exception) and isinstance(standard, Exception)
+        return not is_refused_by_both and differ(without_choices(step), without_choices(standard))
+
+    @cache
+    def refuses_more(node: ModelNode) -> bool:
+        """Return whether the design ignores an input that Raft would not ignore. The search takes no such step."""
+        ignored = changed().ignored_inputs(node)
+        return any(step_differs(node, input, execute_step(changed(), node, input)) for input in ignored)
+
+    def differs(before: ModelNode, input: Any, step: Any) -> bool:
+        return runs_own_timers or bool(design.omits) or step_differs(before, input, step) or refuses_more(step.state)
 
     return sometimes(DIFFERS, differs, "step", symmetric=True)
+
+
+def with_difference(result: ResultData) -> ResultData:
+    """Note that a step has differed from Raft's in a run that a property has made on its own."""
+    properties = (
+        replace(checked, verdict="holds", witness_depth=0)
+        if (checked.name, checked.verdict) == (DIFFERS, "missing")
+        else checked
+        for checked in result.properties
+    )
+    return replace(result, properties=tuple(properties))
 
 
 def without_choices(step: Any) -> object:
@@ -136,6 +160,8 @@ def arcs_of(bounds: Bounds, design: Description, inputs: Mapping[ModelNode, Iter
         with measurement.collect():
             bounds.raft(design)
             process.raft.start(0)
+            for node in inputs:
+                process.require_refusals(node.server)
             reached = {getattr(process.step(node, input), "state", node) for node in inputs for input in inputs[node]}
         if uncalled_rules(calls, design):  # a rule may run only to refuse a request, in a state that no step leaves
             for node in reached - inputs.keys():

@@ -16,6 +16,7 @@ from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
 from raftproof.checking.raft.liveness.recovery import RECOVERY
 from raftproof.checking.raft.liveness.stability import LEADER_STABILITY
 from raftproof.checking.raft.longer_runs import LongerRun
+from raftproof.checking.raft.omissions import bounds_of, omissions_clause
 from raftproof.checking.raft.own_timers import drift_clause
 from raftproof.checking.raft.properties import raft_properties
 from raftproof.checking.raft.properties.waivers import waivers_clause, waivers_of
@@ -73,7 +74,7 @@ class RaftResult(ResultData):
             claim = f"no property is violated within the bounds, where {LEADER_STABILITY} is sampled"
         assumption = drift_clause(self.design, self.bounds.get("drift"))
         unrun = f"; but some changed code never ran, in {listed(self._partly_run)}" if self._partly_run else ""
-        return waivers_clause(self.waivers) + claim + assumption + unrun
+        return waivers_clause(self.waivers) + omissions_clause(self.design) + claim + assumption + unrun
 
     @property
     def _partly_run(self) -> tuple[str, ...]:
@@ -172,15 +173,16 @@ def uncovered_parts(result: ResultData | SimulationData, bounds: Bounds | None, 
     parts = [counted(len(skipped), "other safety property", "other safety properties")] if skipped else []
     if checked.isdisjoint(CONTINUING_PROPERTIES):
         parts.append("liveness")
-    parts += features_outside(bounds) if bounds else BEYOND_SUITE
+    parts += features_outside(bounds, design) if bounds else BEYOND_SUITE
     if isinstance(result, ResultData) and result.counts:
         parts += BEYOND_RECOVERY
     return tuple(parts) or ("larger bounds",)
 
 
-def features_outside(bounds: Bounds) -> list[str]:
-    """Return the features of Raft that no behaviour within the bounds uses."""
+def features_outside(bounds: Bounds, design: Description = STANDARD) -> list[str]:
+    """Return the features of a design that no behaviour within the bounds uses."""
     features = ["a change of leader"] if bounds.terms < 2 or bounds.all_servers < 2 else []
     if bounds.changes and not bounds.spares:
         features.append("adding a server")
-    return features + [feature for name, feature in FEATURE_NAMES.items() if not getattr(bounds, name)]
+    omitted = bounds_of(design.omits)
+    return features + [words for name, words in FEATURE_NAMES.items() if not (getattr(bounds, name) or name in omitted)]

@@ -13,8 +13,9 @@ from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.failed_recovery import explain_failed_recovery
 from raftproof.checking.raft.liveness.recovery_survey import Measurement, RecoverySurvey, kind_of_state
 from raftproof.checking.raft.liveness.timed_cluster import Servers
-from raftproof.checking.raft.membership import has_majorities, members_in
+from raftproof.checking.raft.membership import has_majorities, members_in, members_rule
 from raftproof.checking.raft.property_views import entries_committed
+from raftproof.checking.raft.rule_effects import StepWatch, watched_rules
 from raftproof.checking.raft.state_machine import whole
 from raftproof.model import Property, always
 from raftspec import properties
@@ -31,7 +32,8 @@ RANDOM_FAULTS_WITH_CHANGES = 4
 class RecoveryMonitor:
     """Tries the first state of each kind, and accepts later states of a kind that has recovered."""
 
-    def __init__(self, bounds: Bounds, design: Description) -> None:
+    def __init__(self, bounds: Bounds, design: Description, watch: StepWatch | None = None) -> None:
+        self._watch = watch
         self._bounds = bounds
         self._design = design
         flexible = design.quorums
@@ -42,12 +44,15 @@ class RecoveryMonitor:
     @cached_property
     def survey(self) -> RecoverySurvey:
         random_faults = RANDOM_FAULTS_WITH_CHANGES if self._bounds.changes else RANDOM_FAULTS
-        return RecoverySurvey(self._bounds.raft(self._design), random_faults)
+        return RecoverySurvey(watched_rules(self._bounds, self._design, self._watch), random_faults)
 
     def _is_quorum(
         self, servers: Servers, committed: core.Entries, group: Collection[int], down: frozenset[int]
     ) -> bool:
         """Return whether a group is a quorum as in `has_live_quorum`, counting other live servers' pending changes."""
+        if self._design.has_own_members:
+            members_of = members_rule(self._bounds, self._design)
+            return all(self._elects(group, members_of(server)) for server in servers if server.id not in down)
         logs = [whole(server.log) for server in servers if server.id not in down]
         complete_logs = [log for log in logs if log[: len(committed)] == committed]
         return all(self._elects(group, members_in(log, self._bounds)) for log in (committed, *complete_logs))

@@ -35,6 +35,7 @@ from raftproof.checking.raft.liveness.timed_cluster import (
     TimedEvent,
     TimedState,
 )
+from raftproof.checking.raft.rule_effects import StepWatch, watched_rules
 from raftproof.common.errors import ModelError
 from raftproof.model import Property, always
 from raftspec import properties
@@ -166,9 +167,9 @@ def first_loss(driver: ModelDriver, start: Servers) -> str | None:
     return None
 
 
-def stability_property(bounds: Bounds, design: Description) -> Property:
+def stability_property(bounds: Bounds, design: Description, watch: StepWatch | None = None) -> Property:
     """Return the property. Like Recovery, it tries one state of each kind, and must be checked without symmetry."""
-    get_driver = cache(lambda: ModelDriver(bounds.raft(design)))  # most checks only list the property
+    get_driver = cache(lambda: ModelDriver(watched_rules(bounds, design, watch)))  # most checks only list the property
     stable: set[Hashable] = set()
 
     def is_stable(servers: Servers, _: object) -> bool:

@@ -21,18 +21,21 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
 from raftimpl.description import STANDARD, Description
+from raftimpl.features import Feature
 from raftimpl.timed_design import Timer, TimerExpired, timers_in
 from raftproof.checking.engine.disposal import weakly_bound
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.liveness.stuck_runs import TakenStep, explain_stuck_run
 from raftproof.checking.raft.macro_steps import MAX_TIMEOUTS
-from raftproof.checking.raft.membership import changed, members_in
+from raftproof.checking.raft.membership import LEADER_REMOVES_ITSELF, changed
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.own_timers import started_in
 from raftproof.checking.raft.process import ModelNode, RaftProcess, at_rest, core_input
+from raftproof.checking.raft.rule_effects import StepWatch, watched_rules
 from raftproof.checking.raft.state_machine import whole
 from raftproof.common.errors import ModelError
+from raftproof.common.wording import find_name
 from raftproof.model import Deliver, Property, always
 from raftspec import properties
 
@@ -83,10 +86,10 @@ class StepResult(NamedTuple):
     outputs: tuple[core.Output, ...]
 
 
-def liveness_property(bounds: Bounds, design: Description = STANDARD) -> Property:
+def liveness_property(bounds: Bounds, design: Description = STANDARD, watch: StepWatch | None = None) -> Property:
     """Return the property that the cluster recovers from every state, once the network is synchronous."""
     rules = bounds.raft(design)
-    cluster = SynchronousCluster(bounds, rules)
+    cluster = SynchronousCluster(bounds, watched_rules(bounds, design, watch))
 
     def explain(nodes: Nodes, _: None) -> str | None:
         recording = RecordingCluster(bounds, rules)
@@ -142,7 +145,7 @@ class SynchronousCluster:
     def __init__(self, bounds: Bounds, rules: Raft) -> None:
         self._bounds = bounds
         self._process = RaftProcess(rules, bounds)
-        self._has_fixed_members = self._process.design.has_fixed_members
+        self._design = self._process.design
         self._is_timed = self._process.design.is_timed
         self._shared = cache(lambda value: value)  # caches compare one object with itself much faster than two
         self._step = cache(weakly_bound(self._execute))
@@ -225,7 +228,7 @@ class SynchronousCluster:
         if leader is None:
             return "no leader lasts"
         log = whole(leader.log)
-        members = members_in(log, self._bounds)
+        members = self._process.members_of(leader)
         for pid in sorted(members.members):
             server = nodes[pid].server
             if nodes[pid].applied != log:
@@ -247,38 +250,42 @@ class SynchronousCluster:
     # Requests to a cluster that has settled
 
     def _serve_requests(self, nodes: Nodes) -> None:
-        """Require a settled cluster to serve reads, writes, a transfer to each voter, and membership changes.
-
-        The changes add an existing voter again, add and promote a new server, and remove the leader.
-        """
+        """Require a settled cluster to serve reads, writes, a transfer to each voter, and membership changes."""
         if self._is_timed:  # a new leader may have to wait for a timer before it serves clients
             nodes = self.settle(self._send_heartbeats(nodes).nodes).nodes
         self._read_and_write(nodes)
         leader, members = self._leader_and_members(nodes)
-        for voter in sorted(members.voters - {leader}):
+        for voter in () if Feature.TRANSFERS in self._design.omits else sorted(members.voters - {leader}):
             self._transfer(nodes, voter)
-        if self._has_fixed_members:
-            return
+        if Feature.CHANGES not in self._design.omits:
+            self._change_members(nodes)
+
+    def _change_members(self, nodes: Nodes) -> None:
+        """Add an existing voter again, add and promote a new server, and remove the leader."""
+        leader, members = self._leader_and_members(nodes)
         self._change(nodes, core.Change(min(members.voters), core.Membership.VOTER))  # as if its address had changed
         new = next(pid for pid in count() if pid not in members.members | members.removed)
-        with_spare = (*nodes, self._process.initial(len(nodes)))
-        nodes = self._change(with_spare, core.Change(new, core.Membership.LEARNER))
-        for start in (nodes, with_spare) if self._bounds.joint else ():
+        nodes = with_spare = (*nodes, self._process.initial(len(nodes)))
+        if Feature.LEARNERS not in self._design.omits:
+            nodes = self._change(with_spare, core.Change(new, core.Membership.LEARNER))
+        for start in (nodes, with_spare) if self._process.bounds.joint else ():
             self._change(start, core.JointChange(added=frozenset({new}), removed=frozenset({leader})))
         nodes = self._change(nodes, core.Change(new, core.Membership.VOTER))
-        self._change(nodes, core.Change(leader, core.Membership.REMOVED))
+        if not find_name(LEADER_REMOVES_ITSELF, self._design.waivers):
+            self._change(nodes, core.Change(leader, core.Membership.REMOVED))
 
     def _read_and_write(self, nodes: Nodes) -> None:
         """Require a read and a write at every member to succeed.
 
         The reads are tried without the writes, because a write could unblock a stuck read and so hide the bug.
         """
-        _, configuration = self._leader_and_members(nodes)
-        members = sorted(configuration.members)
-        after = self._request(nodes, [(pid, core.ReadRequest(FIRST_READ_ID + pid)) for pid in members])
-        for pid in members:
-            if AnsweredRead(pid, FIRST_READ_ID + pid) not in after.answered:
-                raise StuckError(f"a new read at s{pid} is never answered")
+        leader, configuration = self._leader_and_members(nodes)
+        members = [leader] if Feature.FORWARDING in self._design.omits else sorted(configuration.members)
+        if Feature.READS not in self._design.omits:
+            after = self._request(nodes, [(pid, core.ReadRequest(FIRST_READ_ID + pid)) for pid in members])
+            for pid in members:
+                if AnsweredRead(pid, FIRST_READ_ID + pid) not in after.answered:
+                    raise StuckError(f"a new read at s{pid} is never answered")
         commands = {pid: b"n%d" % pid for pid in members}
         after = self._request(nodes, [(pid, core.ClientRequest(command)) for pid, command in commands.items()])
         for pid, command in commands.items():
@@ -300,16 +307,18 @@ class SynchronousCluster:
     def _change(self, nodes: Nodes, change: core.Change | core.JointChange) -> Nodes:
         """Request a membership change repeatedly until it is committed, and return the resulting cluster.
 
-        The request goes to a follower, or to the leader if there is no follower.
+        The request goes to a follower, or to the leader if there is no follower that would forward it.
         """
         leader, members = self._leader_and_members(nodes)
-        asked = min(members.members - {leader}, default=leader)
+        asked = min(() if Feature.FORWARDING in self._design.omits else members.members - {leader}, default=leader)
         applied = len(nodes[leader].applied)
         for _ in range(MAX_ATTEMPTS):
             nodes = self._request(nodes, [(asked, core.ClientRequest(None, change))]).nodes
-            leader, _ = self._leader_and_members(nodes)
-            later_entries = nodes[leader].applied[applied:]
-            if any(entry.configuration == changed(members, change) for entry in later_entries):
+            leader, now = self._leader_and_members(nodes)
+            wanted = changed(members, change)
+            if self._design.has_own_members and (now.voters, now.learners) == (wanted.voters, wanted.learners):
+                return nodes
+            if any(entry.configuration == wanted for entry in nodes[leader].applied[applied:]):
                 return nodes
         raise StuckError(f"s{asked} {LABELS.input(core.ClientRequest(None, change))}, which is never committed")
 
@@ -328,7 +337,7 @@ class SynchronousCluster:
     def _leader_and_members(self, settled: Nodes) -> tuple[int, core.Configuration]:
         leader = leader_of(settled)
         assert leader is not None
-        return leader.id, members_in(whole(leader.log), self._bounds)
+        return leader.id, self._process.members_of(leader)
 
     # The network
 

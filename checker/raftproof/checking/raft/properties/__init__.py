@@ -28,7 +28,7 @@ from raftproof.checking.raft.properties.invariants import (
     acknowledged_writes_stay_on_a_disk,
 )
 from raftproof.checking.raft.properties.reachability import situations
-from raftproof.checking.raft.properties.refinement import refines
+from raftproof.checking.raft.properties.refinement import refinement_of, refinement_property
 from raftproof.checking.raft.properties.waivers import MAJORITY_STORAGE, waived_names
 from raftproof.common.errors import known_name
 from raftproof.model import Property
@@ -79,13 +79,12 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] | Description | None = 
 
 def without_waivers(bounds: Bounds, design: Description) -> list[Property]:
     """Return the safety properties, including those that `variant` waives. Only its waived guards stay waived."""
-    quorums = design.quorums
     every = (
         *STATE_INVARIANTS,
         *CORE_INVARIANTS,
-        acknowledged_writes_are_never_lost(bounds, quorums),
-        refines(bounds.servers, bounds.spares, quorums, waived_names(design)),
-        *contract_properties(bounds),
+        acknowledged_writes_are_never_lost(bounds, design),
+        refinement_property(refinement_of(bounds, design)),
+        *contract_properties(bounds, design),
         derived_state_property(bounds, design),
     )
     return [checked for checked in every if not (bounds.has_custom_quorums and checked.name in ABOUT_MAJORITIES)]
@@ -135,4 +134,5 @@ def raft_properties(bounds: Bounds, variant: type[Raft] | Description | None = N
         for checked in safety(bounds, variant)
         if bounds.reads or checked.name != properties.LINEARIZABLE_READS.name
     ]
-    return (*checked, *situations(bounds, waived_names(describe(variant or Raft))))
+    design = describe(variant or Raft)
+    return (*checked, *situations(bounds, design, waived_names(design)))

@@ -6,6 +6,7 @@ rule would always agree with itself.
 """
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any
 
 from msgspec import Struct
@@ -14,9 +15,10 @@ from raftimpl.additions import is_own_message
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads, number_faults
 from raftimpl.core.flow import WINDOW
+from raftimpl.description import STANDARD, Description
 from raftimpl.design import term_of
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.membership import changed, has_majorities, members_in, why_impossible
+from raftproof.checking.raft.membership import changed, has_majorities, members_in, members_rule, why_impossible
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.own_values import without_custom_fields
 from raftproof.checking.raft.process import NOT_OF_THE_CORE, ExtraRequest, ModelNode
@@ -32,6 +34,7 @@ class CoreCall(Struct, frozen=True):
     """One call of the core's `step` function that no crash interrupts, with the node before and after it."""
 
     bounds: Bounds
+    members_of: Callable[[core.ServerState], core.Configuration]
     before: ModelNode
     sender: int | None
     input: Any
@@ -42,7 +45,7 @@ class CoreCall(Struct, frozen=True):
     @property
     def members(self) -> core.Configuration:
         """The server's configuration before the step."""
-        return members_in(whole(self.before.server.log), self.bounds)
+        return self.members_of(self.before.server)
 
     @property
     def gets_own_message(self) -> bool:
@@ -296,21 +299,23 @@ CLAUSES: dict[properties.RaftProperty, Clause] = {
 }
 
 
-def contract_properties(bounds: Bounds) -> list[Property]:
-    return [property_of(entry, clause, bounds) for entry, clause in CLAUSES.items()]
+def contract_properties(bounds: Bounds, design: Description = STANDARD) -> list[Property]:
+    return [property_of(entry, clause, bounds, design) for entry, clause in CLAUSES.items()]
 
 
-def property_of(entry: properties.RaftProperty, clause: Clause, bounds: Bounds) -> Property:
+def property_of(entry: properties.RaftProperty, clause: Clause, bounds: Bounds, design: Description) -> Property:
+    call_of = partial(CoreCall, bounds, members_rule(bounds, design))
+
     def fault(before: ModelNode, input: Any, step: Any) -> str | None:
         if before.crash_after is not None:
             return None
         if isinstance(input, Deliver):
-            return next(clause(CoreCall(bounds, before, input.sender, input.message, step.state, step.outputs)), None)
+            return next(clause(call_of(before, input.sender, input.message, step.state, step.outputs)), None)
         if isinstance(input, ExtraRequest) and clause is requests_are_executed_faithfully:
             return next((answer.fault for answer in step.outputs), None)
         if isinstance(input, NOT_OF_THE_CORE):
             return None
-        return next(clause(CoreCall(bounds, before, None, input, step.state, step.outputs)), None)
+        return next(clause(call_of(before, None, input, step.state, step.outputs)), None)
 
     def holds(before: ModelNode, input: Any, step: Any) -> bool:
         return fault(before, input, step) is None

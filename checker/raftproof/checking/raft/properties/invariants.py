@@ -13,10 +13,10 @@ from typing import Any
 from raftimpl.core import types as core
 from raftimpl.core.checks import INVARIANTS, one_vote_per_term, persist_first, terms_never_go_back
 from raftimpl.core.types import Step as CoreStep
-from raftimpl.description.quorums import FlexibleQuorums
+from raftimpl.description import STANDARD, Description
 from raftimpl.design import DesignDisk, own_on_disk
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.membership import members_in
+from raftproof.checking.raft.membership import members_in, members_rule
 from raftproof.checking.raft.process import NOT_OF_THE_CORE, ModelInput, ModelNode, durable_part
 from raftproof.checking.raft.property_views import (
     LeaderView,
@@ -34,6 +34,7 @@ from raftspec import properties
 from raftspec.quorum import majority
 
 Nothing = tuple[None, ...]
+DiskAndVoters = tuple[core.Entries, frozenset[int]]
 
 
 STATE_INVARIANTS: list[Property] = []
@@ -95,13 +96,17 @@ def applied_entries_are_a_common_prefix(a: core.Entries, b: core.Entries) -> boo
     return a[:shorter] == b[:shorter]
 
 
-def acknowledged_writes_are_never_lost(bounds: Bounds, quorums: FlexibleQuorums | None = None) -> Property:
+def acknowledged_writes_are_never_lost(bounds: Bounds, design: Description = STANDARD) -> Property:
     """Return the invariant that, for each applied entry, every election quorum includes a server with it on disk.
 
     During joint consensus, it is enough if the outgoing voters store the entry, because every election also needs a
     majority of them. Libraries in which a configuration takes effect only when it is applied may commit an entry on the
     outgoing voters alone.
+
+    If a design keeps its members outside the log, no log says which members are current. The voters that any server
+    has in its configuration may then keep an entry.
     """
+    quorums = design.quorums
 
     def are_kept(disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
         members = members_in(committed, bounds)
@@ -122,7 +127,16 @@ def acknowledged_writes_are_never_lost(bounds: Bounds, quorums: FlexibleQuorums 
             for index, entry in enumerate(committed)
         )
 
-    return invariant_of_disks(are_kept, properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.description)
+    def are_kept_by_own_members(views: tuple[DiskAndVoters, ...], committed: core.Entries) -> bool:
+        disks = tuple(disk for disk, _ in views)
+        return any(are_kept_by(voters, disks, committed) for _, voters in views)
+
+    source = properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.description
+    if not design.has_own_members:
+        return invariant_of_disks(are_kept, source)
+    members_of = members_rule(bounds, design)
+    kept = invariant_of_disks(are_kept_by_own_members, source)
+    return replace(kept, view=lambda node: (entries_on_disk(node), members_of(node.server).voters))
 
 
 def acknowledged_writes_stay_on_a_disk() -> Property:

@@ -9,7 +9,10 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 
 from raftimpl.core import types as core
+from raftimpl.description import Description
 from raftproof.checking.raft.bounds import Bounds
+from raftproof.checking.raft.membership import LEADER_REMOVES_ITSELF
+from raftproof.checking.raft.omissions import without_features
 from raftproof.checking.raft.process import Crash, ModelNode, is_delivery
 from raftproof.checking.raft.property_views import (
     applied,
@@ -238,7 +241,7 @@ def reachability_of_changes(servers: int) -> tuple[ReachabilityProperty, ...]:
             ),
         ),
         reachable(
-            "A leader removes itself",
+            LEADER_REMOVES_ITSELF,
             lambda bounds: bounds.changes >= 1 and bounds.servers >= 2 and not bounds.promotions_only,
             lambda before, _, step: (
                 is_leader(before)
@@ -286,12 +289,12 @@ SITUATIONS = [
 """The names of all situations."""
 
 
-def situations(bounds: Bounds, waived: Collection[str] = ()) -> list[Property]:
-    """Return the situations that a check must reach within the bounds, if its design has `waived` these names."""
+def situations(bounds: Bounds, design: Description, waived: Collection[str]) -> list[Property]:
+    """Return the situations that a check of a design must reach within the bounds, apart from the `waived` ones."""
     expected = [
         *REACHABILITY,
-        *reachability_of_changes(bounds.servers),
+        *(() if design.has_own_members else reachability_of_changes(bounds.servers)),  # they read the log
         *(weaker for name, weaker in COMMITTED_SOMEWHERE.items() if name in waived),
     ]
-    numbers = bounds.with_numbers()
+    numbers = without_features(bounds.with_numbers(), design.omits)
     return [checked for checked, is_possible in expected if is_possible(numbers) and checked.name not in waived]

@@ -24,6 +24,7 @@ import msgspec
 
 from raftimpl import trace_encoding
 from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
 from raftimpl.description import Description
 from raftimpl.description.quorums import FlexibleQuorums
 from raftimpl.design import term_of, with_own
@@ -135,11 +136,18 @@ class Refinement:
     """Validates steps against the specification, for a cluster of `servers` initial voters and `spares` spares.
 
     A guard that the names in `waived` cover may be false. The rest of such a step is still validated.
+    If the rules `own_members` keep their members outside the log, each step is judged by its server's present voters.
     """
 
     def __init__(
-        self, servers: int, spares: int = 0, quorums: FlexibleQuorums | None = None, waived: Collection[str] = ()
+        self,
+        servers: int,
+        spares: int = 0,
+        quorums: FlexibleQuorums | None = None,
+        waived: Collection[str] = (),
+        own_members: Raft | None = None,
     ) -> None:
+        self._own_members = own_members
         self._waived = waived
         self._names = [f"s{server}" for server in range(servers + spares)]
         self._voters = frozenset(range(servers))
@@ -148,6 +156,10 @@ class Refinement:
         for name in self._names:
             self._actions.add_server(name)
         self._known: dict[Observed, Validation] = {}
+
+    def _first_voters(self, server: core.ServerState) -> frozenset[int]:
+        """Return the voters that count as long as a server's log contains no membership change."""
+        return self._own_members.configuration(server).voters if self._own_members else self._voters
 
     def holds(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> bool:
         """Return whether a step is a sequence of actions of the specification."""
@@ -194,7 +206,7 @@ class Refinement:
         if not involves_reads(before.server, of_core):
             return ALLOWED
         given = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else input  # type: ignore[arg-type]
-        first = core.Configuration(self._voters)
+        first = core.Configuration(self._first_voters(before.server))
         return self._outcome_of(ReadValidator(first, before.server, given, of_core, self._quorums).validate)
 
     def actions(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> list[str]:
@@ -211,7 +223,7 @@ class Refinement:
             before=visible(step.before, servers),
             after=visible(step.after, servers),
             restarted=step.restarted and visible(step.restarted, servers),
-            voters=self._voters,
+            voters=self._first_voters(step.before),
         )
 
     def explanation(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> str | None:
@@ -236,7 +248,7 @@ class Refinement:
 
         before = renamed(step.before)
         sends = ((names[s.to] if isinstance(s.message, RESPONSES) else 0, s.message) for s in step.sends)
-        voters = frozenset([names[server] for server in self._voters])
+        voters = frozenset([names[server] for server in self._first_voters(step.before)])
         return Observed(
             before,
             core.Receive(names[received.sender], permute_message(received.message, names)) if received else None,
@@ -446,13 +458,17 @@ def refinement(
 
 def refinement_of(bounds: Bounds, design: Description) -> Refinement:
     """Return the validator for the steps of some rules, which knows their quorums and their waivers."""
-    return refinement(bounds.servers, bounds.spares, design.quorums, waived_names(design))
+    facts = (bounds.servers, bounds.spares, design.quorums, waived_names(design))
+    return Refinement(*facts, own_members=bounds.raft(design)) if design.has_own_members else refinement(*facts)
 
 
 def refines(
     servers: int, spares: int = 0, quorums: FlexibleQuorums | None = None, waived: frozenset[str] = frozenset()
 ) -> Property:
     """Return the property that every step of a cluster is a sequence of specified actions."""
-    checker = refinement(servers, spares, quorums, waived)
+    return refinement_property(refinement(servers, spares, quorums, waived))
+
+
+def refinement_property(checker: Refinement) -> Property:
     source = properties.REFINES_THE_SPECIFICATION.description
     return always_step(REFINEMENT_NAME, checker.holds, source=source, symmetric=True, explain=checker.explanation)

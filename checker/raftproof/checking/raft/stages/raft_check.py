@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass, replace
 from functools import partial
 from typing import Any, NamedTuple
 
-from raftimpl.description import STANDARD, Description
+from raftimpl.description import STANDARD, Description, Tool
 from raftproof.checking.engine import Counterexample, Mode, PropertyResult, ResultData
 from raftproof.checking.engine.case_split import Case
 from raftproof.checking.engine.interface import SearchOptions
@@ -19,22 +19,25 @@ from raftproof.checking.engine.result import blank_result
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.checking.raft.bounds import ANY, UNCOUNTED, Bounds
-from raftproof.checking.raft.coverage.core_branches import DIFFERS, covered_by, differs_from_raft
+from raftproof.checking.raft.coverage.core_branches import DIFFERS, covered_by, differs_from_raft, with_difference
 from raftproof.checking.raft.coverage.tours import TOURS
 from raftproof.checking.raft.interchangeable import interchangeable_servers, with_groups
 from raftproof.checking.raft.kept_fields import every_own_field
 from raftproof.checking.raft.liveness.continuations import TIMED_PROPERTIES
 from raftproof.checking.raft.liveness.recovery import RECOVERY, RecoveryMonitor
+from raftproof.checking.raft.liveness.stability import stability_property
+from raftproof.checking.raft.liveness.synchrony import liveness_property
 from raftproof.checking.raft.narrow_process import NarrowProcess, OmittedInputError
-from raftproof.checking.raft.own_timers import with_drift
+from raftproof.checking.raft.omissions import fitted, without_features
 from raftproof.checking.raft.process import ProcessWithRefusals, RaftProcess
 from raftproof.checking.raft.properties import on_request, raft_properties
-from raftproof.checking.raft.properties.reachability import COMMITTED_SOMEWHERE, reachability_of_changes
+from raftproof.checking.raft.properties.reachability import COMMITTED_SOMEWHERE
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
 from raftproof.checking.raft.properties.user_defined import with_core_classes
 from raftproof.checking.raft.properties.waivers import require_not_waived, waived_names, waivers_of
 from raftproof.checking.raft.property_selection import select_properties
-from raftproof.checking.raft.rules_loader import code_of, needs_full_audit
+from raftproof.checking.raft.rule_effects import StepWatch
+from raftproof.checking.raft.rules_loader import code_of, needs_full_audit, require_supported
 from raftproof.checking.raft.stages.cases import CaseConstraint, case_name, smaller_cases
 from raftproof.checking.raft.stages.deviations import (
     KnownDeviation,
@@ -44,10 +47,17 @@ from raftproof.checking.raft.stages.deviations import (
     tightened,
     tolerating,
 )
+from raftproof.checking.raft.stages.differences import is_survey
 from raftproof.checking.raft.stages.fewer_features import with_fewest_features
 from raftproof.checking.raft.stages.headline import with_best_headline
 from raftproof.checking.raft.stages.timed_search import search_by_order_of_timers
-from raftproof.checking.raft.stages.waived_steps import WaiverWatch, follow_waived_steps, needed_waivers, without_waiver
+from raftproof.checking.raft.stages.waived_steps import (
+    WATCHER,
+    WaiverWatch,
+    follow_waived_steps,
+    needed_waivers,
+    without_waiver,
+)
 from raftproof.checking.raft.system import BoundsConstraint, raft_system
 from raftproof.checking.raft.term_by_term import by_terms, obstacles_to_terms, reduction_to, suits_terms, without_counts
 from raftproof.common.errors import UsageError
@@ -192,9 +202,11 @@ def new_check(
     allow, and a `variant` must differ from the standard rules in some step. Raises UsageError for an unknown variant or
     property, and for a bound of "any" that the check cannot cover. `named` lists the bounds that the user has set.
     """
+    require_supported(Tool.CHECK, design)
+    bounds = without_features(bounds, design.omits)
     unlimited = bounds.unlimited
     require_not_waived(only, design)
-    bounds = with_drift(bounds.with_numbers(), design)
+    bounds = fitted(bounds.with_numbers(), design)
     available = [*raft_properties(bounds, design), *(on_request(bounds, design) if only else ())]
     own = tuple(checked for checked in only if isinstance(checked, Property))
     for checked in own:
@@ -242,6 +254,8 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
         return others.search(case, **options | {"max_seconds": seconds})
 
     result = first = problem.search(case, **options)
+    if is_survey(problem.design):  # it only lists the waivers that the search needs
+        return result
     if has_deviation_to_follow(first):
         design = problem.design
         result = follow_deviation(
@@ -293,13 +307,22 @@ def waived_steps(
 def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> ResultData:
     """Explore one case up to its first violation or deviation, and note the waivers that it needs."""
     bounds, design = problem.bounds, problem.verified_design()
-    recovery = RecoveryMonitor(bounds, design)
-    properties = properties_of(problem, recovery)
+    steps = StepWatch()
+    recovery = RecoveryMonitor(bounds, design, steps)
+    progress = (
+        liveness_property(bounds, design, steps),
+        recovery.as_property(),
+        stability_property(bounds, design, steps),
+    )
+    properties = properties_of(problem, progress)
     is_watched = problem.follows_waivers and not problem.keeps_to_named and waivers_of(design)
-    watch = WaiverWatch(bounds, design) if is_watched else None
+    waived_progress = [checked for checked in progress if checked.name in problem.properties and is_survey(design)]
+    watch = WaiverWatch(bounds, design, waived_progress) if is_watched else None
     result = search_for(problem, [*properties, *(watch.properties if watch else ())], case, options)
     if any(checked.name == RECOVERY for checked in properties):
         result = replace(result, counts=asdict(recovery.survey.counts))
+    if steps.has_differed:
+        result = with_difference(result)
     return watch.noted_in(result) if watch else result
 
 
@@ -332,7 +355,7 @@ def search_for(problem: RaftCheck, properties: Sequence[Property], case: Case, o
             return search_by_order_of_timers(bounds, case, system, properties, options)
         return run_check(system, properties, **options)
 
-    if any(checked.name in TIMED_PROPERTIES for checked in properties):
+    if any(checked.name.removeprefix(WATCHER) in TIMED_PROPERTIES for checked in properties):
         return search(symmetry=False, **options)
     uses_symmetry = problem.symmetry and bounds.is_symmetric and not problem.tour
     try:
@@ -345,22 +368,17 @@ def search_for(problem: RaftCheck, properties: Sequence[Property], case: Case, o
     return search(symmetry=False, **options)
 
 
-def properties_of(problem: RaftCheck, recovery: RecoveryMonitor) -> list[Property]:
-    """Return the built-in properties that a check names, and the user's own.
-
-    If the rules do not support membership changes, the search is not required to reach situations that involve them.
-    """
+def properties_of(problem: RaftCheck, progress: Sequence[Property]) -> list[Property]:
+    """Return the built-in properties that a check names, and the user's own."""
     bounds, design = problem.bounds, problem.design
     runs_own_timers = any(name in TIMED_PROPERTIES for name in problem.properties) and design.changes_timers
     known = [
         *(tolerating(checked, problem.known_deviations, bounds, design) for checked in raft_properties(bounds, design)),
-        *(recovery.as_property() if checked.name == RECOVERY else checked for checked in on_request(bounds, design)),
-        differs_from_raft(bounds, runs_own_timers),
+        *progress,
+        differs_from_raft(bounds, design, runs_own_timers),
     ]
     wanted = set(problem.properties) - waived_names(design)
     wanted |= {weaker.property.name for name, weaker in COMMITTED_SOMEWHERE.items() if name in problem.properties}
-    if design.has_fixed_members:
-        wanted -= {situation.property.name for situation in reachability_of_changes(bounds.servers)}
     own = (with_core_classes(checked) if checked.over == "step" else checked for checked in problem.custom_properties)
     return [*own, *(checked for checked in known if checked.name in wanted)]
 

@@ -69,12 +69,13 @@ def waived_properties(bounds: Bounds, design: Description) -> dict[str, Property
 class WaiverWatch:
     """Notes which waivers a search needs. Its `properties` always hold, and are taken out of the result again."""
 
-    def __init__(self, bounds: Bounds, design: Description) -> None:
+    def __init__(self, bounds: Bounds, design: Description, also: Sequence[Property] = ()) -> None:
         self._needed: set[str] = set()
+        watched = waived_properties(bounds, design) | {checked.name: checked for checked in also}
         self._refinement = refinement_of(bounds, design)
         self.properties = [
             replace(checked, name=WATCHER + name, function=partial(self._watch, name, checked.function), explain=None)
-            for name, checked in waived_properties(bounds, design).items()
+            for name, checked in watched.items()
         ]
         self.properties.append(always_step(WATCHER + "guards", self._watch_guards, symmetric=True))
 

@@ -15,7 +15,7 @@ from raftproof.checking.engine.disposal import free_finished_searches
 from raftproof.checking.engine.result import Arc
 from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.coverage.core_branches import DIFFERS, coverage_of, uncalled_rules
-from raftproof.checking.raft.own_timers import with_drift
+from raftproof.checking.raft.omissions import fitted
 from raftproof.checking.raft.process import RaftProcess
 from raftproof.checking.raft.rules_loader import code_of
 from raftproof.checking.raft.stages.deviations import KnownDeviation, known_deviation
@@ -216,7 +216,7 @@ class SuiteRun:
         problem = RaftCheck(part.bounds, self.design, names, self.mode, self.symmetry, **common)
         problem = replace(problem, traces_code=self.has_gaps, tour=part.tour, followed_waivers=self.followed_waivers)
         problem = problem.with_any_numbers().with_fallback(part.fallback)
-        return replace(problem, bounds=with_drift(problem.bounds, self.design))
+        return replace(problem, bounds=fitted(problem.bounds, self.design))
 
     def learn_from(self, position: int, result: ResultData | None) -> None:
         if result is None:

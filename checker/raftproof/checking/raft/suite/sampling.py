@@ -27,12 +27,14 @@ from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.liveness.synchrony import LIVENESS, StuckError, SynchronousCluster, liveness_property
 from raftproof.checking.raft.macro_steps import Group, RandomRun
-from raftproof.checking.raft.own_timers import with_drift
+from raftproof.checking.raft.omissions import fitted
 from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest
 from raftproof.checking.raft.properties import safety
 from raftproof.checking.raft.properties.waivers import waived_names
 from raftproof.checking.raft.stages.deviations import tightened, tolerating
+from raftproof.checking.raft.stages.differences import is_survey
 from raftproof.checking.raft.stages.raft_check import RaftCheck
+from raftproof.checking.raft.stages.waived_steps import WaiverWatch
 from raftproof.checking.raft.system import raft_system
 from raftproof.common.errors import ModelError, UsageError
 from raftproof.common.randomness import Rng
@@ -185,7 +187,8 @@ class SampledCheck(RaftCheck):
         try:
             for seed in self.seeds:
                 budget.require_within_limits(result.states, result.states, 0, 0)
-                run = self._take_run(seed, design)
+                run, watch = self._take_run(seed, design)
+                result = watch.noted_in(result)
                 steps = result.states + len(run.events)
                 depth = max(result.depth, len(run.events))
                 result = replace(result, sampled_runs=result.sampled_runs + 1, states=steps, depth=depth)
@@ -208,15 +211,17 @@ class SampledCheck(RaftCheck):
         wanted = (checked for checked in known if checked.name in names)
         return [tolerating(checked, self.known_deviations, bounds, self.verified_design()) for checked in wanted]
 
-    def _take_run(self, seed: int, design: Description) -> SwarmRun:
+    def _take_run(self, seed: int, design: Description) -> tuple[SwarmRun, WaiverWatch]:
         rng = Rng(seed)
-        bounds = with_drift(draw_bounds(rng), design)
-        monitor = Monitor([checked for checked in self._properties_within(bounds, design) if checked.name != LIVENESS])
+        bounds = fitted(draw_bounds(rng), design)
+        watch = WaiverWatch(bounds, design)
+        of_steps = [checked for checked in self._properties_within(bounds, design) if checked.name != LIVENESS]
+        monitor = Monitor([*of_steps, *(watch.properties if is_survey(design) else ())])
         run = SwarmRun(Semantics(raft_system(bounds, design, LazyProcess)), bounds, monitor, rng)
         checks_liveness = LIVENESS in self.properties and LIVENESS not in waived_names(design)
         run.run(SynchronousCluster(bounds, bounds.raft(design)) if checks_liveness else None)
         gc.collect(0)  # collection is off during a search, and the caches of a run refer to each other
-        return run
+        return run, watch
 
     def _with_violation(self, result: ResultData, run: SwarmRun, violated: str, design: Description) -> ResultData:
         """Add the shrunk counterexample. It is a behaviour of the ordinary model, so that `replay` accepts it."""

@@ -3,12 +3,27 @@
 from collections.abc import Collection, Sequence
 
 from raftimpl.description import STANDARD, Description
+from raftimpl.features import Feature
+from raftproof.checking.raft.omissions import without_features
 from raftproof.checking.raft.properties.waivers import waivers_of
-from raftproof.checking.raft.suite.explorations import FOR_DESIGNS, SAMPLED, SUITE, WITH_OWN_TIMERS, Exploration
+from raftproof.checking.raft.suite.explorations import (
+    BY_HAND,
+    FOR_DESIGNS,
+    QUICK,
+    SAMPLED,
+    SNAPSHOTS_AND_CRASHES,
+    SUITE,
+    WITH_OWN_TIMERS,
+    WITH_TIMERS,
+    Exploration,
+)
 from raftproof.checking.raft.term_by_term import ELECTION_RULES
 from raftproof.common.errors import UsageError, known_name
 
 QUORUM_RULES = (*ELECTION_RULES, "quorum", "index_held_by_quorum")
+
+SIDE_FEATURES = {Feature.FORWARDING, Feature.CHECK_QUORUM, Feature.POSTPONED_WRITES}
+"""The features that many explorations include although they are about something else."""
 
 
 def suite_property_names(names: Sequence[str]) -> list[str]:
@@ -24,7 +39,21 @@ def explorations_for(design: Description) -> list[Exploration]:
     if design.is_standard:
         return list(SUITE)
     is_design = design.is_user_defined and (waivers_of(design) or design.changes(*QUORUM_RULES))
-    return [*(WITH_OWN_TIMERS if design.is_timed else ()), *SUITE, *(FOR_DESIGNS if is_design else ()), *SAMPLED]
+    suite = [*(WITH_OWN_TIMERS if design.is_timed else ()), *SUITE, *(FOR_DESIGNS if is_design else ()), *SAMPLED]
+    return [without_omitted(part, design) for part in suite if not is_about_omitted(part, design)]
+
+
+def is_about_omitted(part: Exploration, design: Description) -> bool:
+    """Return whether an exploration exists for the sake of a feature that the design omits."""
+    if part.tour:
+        return Feature.CHANGES in design.omits and part.bounds.spares > 0
+    is_general = part.seeds or part in (*BY_HAND[:QUICK], *WITH_OWN_TIMERS, *WITH_TIMERS, SNAPSHOTS_AND_CRASHES)
+    return not is_general and without_features(part.bounds, design.omits - SIDE_FEATURES) != part.bounds
+
+
+def without_omitted(part: Exploration, design: Description) -> Exploration:
+    fallback = part.fallback and without_features(part.fallback, design.omits)
+    return part._replace(bounds=without_features(part.bounds, design.omits), fallback=fallback)
 
 
 def select_explorations(
@@ -38,7 +67,7 @@ def select_explorations(
     available = [*WITH_OWN_TIMERS, *SUITE, *FOR_DESIGNS, *SAMPLED] if names else explorations_for(design)
     known = [part.name for part in available]
     names = [known_name("exploration", name, known, "raftproof check --list prints all names") for name in names]
-    named = [part for part in available if part.name in names or not names]
+    named = [without_omitted(part, design) for part in available if part.name in names or not names]
     chosen = [part for part in named if not properties or {*part.properties, *part.must_reach} & {*properties}]
     checked = {name for exploration in chosen for name in (*exploration.properties, *exploration.must_reach)}
     if unchecked := [name for name in properties if name not in checked]:

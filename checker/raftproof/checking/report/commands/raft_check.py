@@ -23,9 +23,10 @@ from raftproof.checking.raft.longer_runs import LongerRun
 from raftproof.checking.raft.notation import RaftLabels
 from raftproof.checking.raft.properties import ABOUT_MAJORITIES
 from raftproof.checking.raft.rules_loader import command_for, design_of, design_suffix
+from raftproof.checking.raft.stages.differences import Differences, first_differences
 from raftproof.checking.raft.walk_runner import RaftSimulation
 from raftproof.checking.report import itf_document, result_document
-from raftproof.checking.report.commands.waivers import waiver_advice, waivers_document, waivers_text
+from raftproof.checking.report.commands.waivers import declarations_advice, declarations_document, waivers_text
 from raftproof.checking.report.counterexample_file import narrated, recorded
 from raftproof.checking.report.counterexample_text import counterexample_text, mermaid
 from raftproof.checking.report.coverage import (
@@ -45,8 +46,6 @@ from raftproof.common.wording import counted, listed
 from raftproof.narration.html_page import Page, html
 from raftproof.narration.records import Narration
 from raftproof.narration.svg import svg
-
-FIXED_MEMBERS = "fixed: these rules refuse membership changes, so none was explored"
 
 NOT_PROVED = (
     "The proof does not cover these rules, because they deviate from the specification. They may be safe, or they may "
@@ -71,6 +70,8 @@ class ReportOptions(NamedTuple):
     verbose: bool
     title_bounds: str = ""
     """The bounds that the command printed when it started. A short report does not repeat them."""
+    differences: Differences | None = None
+    """The result of a survey, if the command has made one."""
 
 
 def result_report(
@@ -84,7 +85,8 @@ def result_report(
     saved = recorded_and_saved(found, Bounds.from_dict(result.bounds), design, options.save) if found else None
     replayable = saved.document if saved and result.counterexample else None
     document = result_document(result, RaftLabels(), replayable) | {"mutant": design.name}
-    document |= waivers_document(design)
+    differences = options.differences or first_differences(result, design)
+    document |= declarations_document(design, differences)
     if bounds and (lifted := lifted_restrictions(bounds, checked_names(result))):
         document["lifted"] = lifted
     if isinstance(result, RaftResult):
@@ -102,7 +104,7 @@ def result_report(
             report.document["deviation"] = saved.document
         if result.deviation and not result.longer_run:
             report.add_section(Paragraph(NOT_PROVED))
-    report.add_section(*waiver_advice(result, design))
+    report.add_section(*declarations_advice(differences, design))
     if saved and (saved.path or not result.longer_run):  # otherwise the same advice follows the longer run
         report.add_section(*next_steps(saved.path, design))
     if result.longer_run:
@@ -200,8 +202,7 @@ def qualifying_rows(
     """Yield the rows that change the meaning of the verdict in ways that the bounds do not show."""
     if bounds and isinstance(result, RaftResult):
         yield ReportRow("note", beyond_request_text(result, bounds))
-    if options.design.has_fixed_members:
-        yield ReportRow("members", FIXED_MEMBERS)
+    yield ReportRow("omitted", listed(options.design.omitted_names) if options.design.omits else "")
     if not result.counterexample:
         yield ReportRow("waived", waivers_text(options.design, options.verbose))
     if bounds and bounds.has_custom_quorums:
