@@ -58,7 +58,7 @@ def test_volatile_fields_are_no_obstacle(rules: type[Raft]) -> None:
 @pytest.mark.parametrize(
     ("rules", "reason"),
     [
-        (Fortification, "its own messages (Fortify)"),
+        (Fortification, "its own messages (Fortify, Support)"),
         (SendsByHand, "its own class Fortify"),
         (Durable, "its own durable fields"),
         (WritesByHand, "its own durable fields"),

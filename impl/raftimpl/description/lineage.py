@@ -33,7 +33,7 @@ def lineage_of(rules: type[Raft]) -> list[BaseClass]:
         return []
     bases = [base for base in rules.__bases__ if issubclass(base, Raft)]
     main = max(reversed(bases), key=lambda base: (is_declared_design(base), not is_ours(base)))
-    has_rival = any("is_mutant" not in vars(base) and not issubclass(main, base) for base in bases)
+    has_rival = any("__mutant__" not in vars(base) and not issubclass(main, base) for base in bases)
     return [BaseClass(main, has_rival and not is_declared_design(main)), *lineage_of(main)]
 
 

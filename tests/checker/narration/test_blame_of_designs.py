@@ -303,10 +303,10 @@ def test_a_design_with_a_bug_is_not_accused_of_its_intended_changes(monkeypatch:
 
 
 def test_a_class_declares_a_difference_by_new_waivers_or_by_deriving_from_design() -> None:
-    assert differs_on_purpose(Declared, design_of(Bare))
-    assert differs_on_purpose(derived(Design), design_of(Design))
-    assert not differs_on_purpose(Bare, design_of(Raft))
-    assert not differs_on_purpose(TrustsAnyHeartbeat, design_of(FlexiRaft))
+    assert differs_on_purpose(design_of(Declared), design_of(Bare))
+    assert differs_on_purpose(design_of(derived(Design)), design_of(Design))
+    assert not differs_on_purpose(design_of(Bare), design_of(Raft))
+    assert not differs_on_purpose(design_of(TrustsAnyHeartbeat), design_of(FlexiRaft))
 
 
 def test_a_setting_is_shown_with_its_values_if_the_two_steps_read_the_same() -> None:

@@ -97,7 +97,7 @@ def mutant(
 
     def add(variant: type[Raft]) -> type[Raft]:
         name = re.sub("(?<!^)(?=[A-Z])", "-", variant.__name__).lower()
-        variant.is_mutant = True  # type: ignore[attr-defined]  # a mixin, and never the design in a lineage
+        variant.__mutant__ = name  # type: ignore[attr-defined]  # a lineage never takes a mutant for the design
         MUTANTS[name] = Mutant(name, variant, violates.name if violates else None, bounds, source, action, invisible)
         return variant
 

@@ -32,7 +32,7 @@ from raftproof.checking.raft.omissions import fitted, without_features
 from raftproof.checking.raft.process import ProcessWithRefusals, RaftProcess
 from raftproof.checking.raft.properties import on_request, raft_properties
 from raftproof.checking.raft.properties.reachability import COMMITTED_SOMEWHERE
-from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
+from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, refinement_of
 from raftproof.checking.raft.properties.user_defined import with_core_classes
 from raftproof.checking.raft.properties.waivers import require_not_waived, waived_names, waivers_of
 from raftproof.checking.raft.property_selection import select_properties
@@ -52,11 +52,12 @@ from raftproof.checking.raft.stages.fewer_features import with_fewest_features
 from raftproof.checking.raft.stages.headline import with_best_headline
 from raftproof.checking.raft.stages.timed_search import search_by_order_of_timers
 from raftproof.checking.raft.stages.waived_steps import (
+    NEEDED,
     WATCHER,
     WaiverWatch,
+    behaviours_needing,
     follow_waived_steps,
     needed_waivers,
-    without_waiver,
 )
 from raftproof.checking.raft.system import BoundsConstraint, raft_system
 from raftproof.checking.raft.term_by_term import by_terms, obstacles_to_terms, reduction_to, suits_terms, without_counts
@@ -74,6 +75,9 @@ from raftproof.model import Property, System
 from raftspec.properties import CATALOGUE
 
 IGNORED_DEVIATIONS = "known deviations were ignored"
+
+MAX_CONFIRMING_STATES = 10_000
+"""How far a survey searches for a real behaviour that needs a waiver, if random walks have found none."""
 
 
 class Route(NamedTuple):
@@ -255,7 +259,7 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
 
     result = first = problem.search(case, **options)
     if is_survey(problem.design):  # it only lists the waivers that the search needs
-        return result
+        return with_real_waivers(problem, case, result, options, budget)
     if has_deviation_to_follow(first):
         design = problem.design
         result = follow_deviation(
@@ -278,7 +282,7 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
         result = with_fewest_features(result, problem.design, budget)
     if result.complete and not result.counterexample and needed_waivers(result, problem.bounds.servers):
         Budget(SearchLimits(), options.get("progress")).note("continuing the waived steps with random runs")
-        starts = waived_steps(problem, case, result, options, budget)
+        starts = (found for _, found in waived_steps(problem, case, result, options, budget))
         result = follow_waived_steps(
             result, starts, problem.bounds, problem.verified_design(), problem.properties, budget
         )
@@ -287,18 +291,47 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
 
 def waived_steps(
     problem: RaftCheck, case: Case, result: ResultData, options: dict[str, Any], budget: Budget
-) -> Iterator[Counterexample]:
-    """Yield a behaviour for each waiver that the search of `result` has needed. Raises LimitError."""
-    for needed in needed_waivers(result, problem.bounds.servers):
-        if needed not in problem.followed_waivers:
-            checked = without_waiver(needed.kind, problem.bounds, problem.verified_design())
-            remaining = options | {"max_seconds": budget.remaining_limits().max_seconds}
-            found = search_for(replace(problem, traces_code=False), [checked], case, remaining)
-            if found.limit:
-                is_time = found.has_reached(LimitKind.TIME)
-                raise LimitError(Limit.at(LimitKind.TIME, budget.limits.max_seconds) if is_time else found.limit)
-            if found.counterexample:  # otherwise only an abstract state has needed the waiver
-                yield found.counterexample
+) -> Iterator[tuple[str, Counterexample]]:
+    """Yield each new waiver that a search has needed, with a behaviour that needs it. Raises LimitError."""
+    bounds, design = problem.bounds, problem.verified_design()
+
+    def search(properties: list[Property]) -> Counterexample | None:
+        remaining = options | {"max_seconds": budget.remaining_limits().max_seconds}
+        found = search_for(replace(problem, traces_code=False), properties, case, remaining)
+        if found.limit:
+            is_time = found.has_reached(LimitKind.TIME)
+            raise LimitError(Limit.at(LimitKind.TIME, budget.limits.max_seconds) if is_time else found.limit)
+        return found.counterexample
+
+    new = [needed.kind for needed in needed_waivers(result, bounds.servers) if needed not in problem.followed_waivers]
+    waived = WaiverWatch(bounds, design, progress_properties(problem)).watched
+    return behaviours_needing(new, waived, refinement_of(bounds, design), search)
+
+
+def with_real_waivers(
+    problem: RaftCheck, case: Case, result: ResultData, options: dict[str, Any], budget: Budget
+) -> ResultData:
+    """Return the result of a survey without the waivers that only abstract states have needed."""
+    if result.counterexample or not result.is_abstract:
+        return result
+    known = {needed.kind for needed in problem.followed_waivers}
+    with suppress(LimitError):  # the next check reports a difference that this one could not confirm
+        followed = tuple(KnownDeviation(kind, problem.bounds.servers) for kind in known)
+        limited = options | {"max_states": MAX_CONFIRMING_STATES}
+        for name, _ in waived_steps(replace(problem, followed_waivers=followed), case, result, limited, budget):
+            known.add(name)
+    unreal = {NEEDED + needed.kind for needed in needed_waivers(result, 0) if needed.kind not in known}
+    return replace(result, covered=result.covered - unreal)
+
+
+def progress_properties(
+    problem: RaftCheck, steps: StepWatch | None = None, recovery: RecoveryMonitor | None = None
+) -> list[Property]:
+    """Return the properties of progress that a check names, whether or not its design waives them."""
+    bounds, design = problem.bounds, problem.design
+    monitor = recovery or RecoveryMonitor(bounds, design)
+    every = (liveness_property(bounds, design, steps), monitor.as_property(), stability_property(bounds, design, steps))
+    return [checked for checked in every if checked.name in problem.properties]
 
 
 # 4. Symmetry
@@ -309,15 +342,10 @@ def search_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resu
     bounds, design = problem.bounds, problem.verified_design()
     steps = StepWatch()
     recovery = RecoveryMonitor(bounds, design, steps)
-    progress = (
-        liveness_property(bounds, design, steps),
-        recovery.as_property(),
-        stability_property(bounds, design, steps),
-    )
+    progress = progress_properties(problem, steps, recovery)
     properties = properties_of(problem, progress)
     is_watched = problem.follows_waivers and not problem.keeps_to_named and waivers_of(design)
-    waived_progress = [checked for checked in progress if checked.name in problem.properties and is_survey(design)]
-    watch = WaiverWatch(bounds, design, waived_progress) if is_watched else None
+    watch = WaiverWatch(bounds, design, progress if is_survey(design) else ()) if is_watched else None
     result = search_for(problem, [*properties, *(watch.properties if watch else ())], case, options)
     if any(checked.name == RECOVERY for checked in properties):
         result = replace(result, counts=asdict(recovery.survey.counts))

@@ -6,7 +6,7 @@ continued at random in larger bounds, like a deviation. Only the properties that
 these continuations go further: until a client could see it.
 """
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import product
@@ -26,7 +26,7 @@ from raftproof.checking.raft.bounds import Bounds
 from raftproof.checking.raft.macro_steps import Group, RandomRun
 from raftproof.checking.raft.process import Crash
 from raftproof.checking.raft.properties import without_waivers
-from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, refinement_of
+from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, Refinement, last_step, refinement_of
 from raftproof.checking.raft.properties.waivers import MAJORITY_STORAGE, waived_names
 from raftproof.checking.raft.stages.deviations import (
     LEADERSHIPS,
@@ -35,6 +35,7 @@ from raftproof.checking.raft.stages.deviations import (
     KnownDeviation,
     enlarged,
     harms,
+    is_deviation,
     tightened,
 )
 from raftproof.checking.raft.state_machine import whole
@@ -71,11 +72,11 @@ class WaiverWatch:
 
     def __init__(self, bounds: Bounds, design: Description, also: Sequence[Property] = ()) -> None:
         self._needed: set[str] = set()
-        watched = waived_properties(bounds, design) | {checked.name: checked for checked in also}
+        self.watched = waived_properties(bounds, design) | {checked.name: checked for checked in also}
         self._refinement = refinement_of(bounds, design)
         self.properties = [
             replace(checked, name=WATCHER + name, function=partial(self._watch, name, checked.function), explain=None)
-            for name, checked in watched.items()
+            for name, checked in self.watched.items()
         ]
         self.properties.append(always_step(WATCHER + "guards", self._watch_guards, symmetric=True))
 
@@ -100,12 +101,30 @@ def needed_waivers(result: ResultData, servers: int) -> list[KnownDeviation]:
     return [KnownDeviation(name, servers) for name in sorted(names)]
 
 
-def without_waiver(name: str, bounds: Bounds, design: Description) -> Property:
-    """Return the property that a behaviour violates if it needs the waiver of a guard or a property."""
-    if waived := waived_properties(bounds, design).get(name):
-        return waived
-    refinement = refinement_of(bounds, design)
-    return always_step(REFINEMENT_NAME, lambda *step: name not in refinement.waived_guards(*step), symmetric=True)
+def behaviours_needing(
+    names: Collection[str],
+    waived: Mapping[str, Property],
+    refinement: Refinement,
+    search: Callable[[list[Property]], Counterexample | None],
+) -> Iterator[tuple[str, Counterexample]]:
+    """Yield a real behaviour for each of the named waivers, except for those that only an abstract state has needed.
+
+    `waived` has the waived properties by the names of their waivers. Any other name is a guard of the `refinement`.
+    """
+    missing = set(names)
+
+    def needs_no_missing_guard(*step: Any) -> bool:
+        return missing.isdisjoint(refinement.waived_guards(*step))
+
+    while missing:
+        properties = [checked for name, checked in waived.items() if name in missing]
+        found = search([*properties, always_step(REFINEMENT_NAME, needs_no_missing_guard, symmetric=True)])
+        if found is None:
+            return
+        shown = {name for name, checked in waived.items() if checked.name == found.violated}
+        shown = missing & (shown or (refinement.waived_guards(*last_step(found)) if is_deviation(found) else missing))
+        missing -= shown
+        yield from ((name, found) for name in sorted(shown))
 
 
 def follow_waived_steps(

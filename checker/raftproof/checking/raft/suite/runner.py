@@ -19,6 +19,7 @@ from raftproof.checking.raft.omissions import fitted
 from raftproof.checking.raft.process import RaftProcess
 from raftproof.checking.raft.rules_loader import code_of
 from raftproof.checking.raft.stages.deviations import KnownDeviation, known_deviation
+from raftproof.checking.raft.stages.differences import is_survey
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.checking.raft.stages.waived_steps import needed_waivers
 from raftproof.checking.raft.suite.explorations import Exploration
@@ -215,6 +216,8 @@ class SuiteRun:
         names += part.must_reach if self.design.is_standard or self.has_differed else (*part.must_reach, DIFFERS)
         problem = RaftCheck(part.bounds, self.design, names, self.mode, self.symmetry, **common)
         problem = replace(problem, traces_code=self.has_gaps, tour=part.tour, followed_waivers=self.followed_waivers)
+        if is_survey(self.design):  # its result is a union, which does not depend on the order of the explorations
+            problem = replace(problem, traces_code=False, followed_waivers=tuple(self.needed_waivers))
         problem = problem.with_any_numbers().with_fallback(part.fallback)
         return replace(problem, bounds=fitted(problem.bounds, self.design))
 

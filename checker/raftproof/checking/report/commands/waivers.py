@@ -34,7 +34,8 @@ def declarations_advice(differences: Differences, design: Description) -> list[B
         return [Paragraph(f"No waiver can help: with all of them, {differences.obstacle} is still violated.")]
     lines = []
     if differences.omits:
-        lines.append(f"    omits = ({', '.join(map(quoted, [*design.omitted_names, *differences.omits]))},)")
+        names = [*design.omitted_names, *differences.omits]
+        lines.append(f"    omits = ({', '.join(map(quoted, names))}{'' if names[1:] else ','})")
     if differences.waivers:
         reasons = dict(waivers_of(design)) | dict.fromkeys(differences.waivers, PLACEHOLDER)
         entries = (f"        {quoted(name)}: {quoted(reason)}," for name, reason in reasons.items())
