@@ -38,12 +38,14 @@ def keeps_members_outside_the_log(rules: type[Raft]) -> bool:
     """Return whether the rule `configuration` disregards a membership change that is committed in the log."""
     with suppress(Exception):
         raft = rules(3, 8, MAX_APPEND_BYTES, spares=0, pre_vote=False)
-        members = core.Configuration(frozenset({0, 1}), removed=frozenset({2}))
-        log = core.EMPTY_LOG.extended((core.Entry(1, None, members),))
-        # A server learns that the change is committed, because some designs use it only then.
-        heartbeat = core.Receive(1, core.AppendEntries(1, 1, 1, (), leader_commit=1))
-        state, _ = raft.step(raft.start(0, core.DurableState(1, None, log)), heartbeat)
-        return state.commit_index == 1 and raft.configuration(state).voters != members.voters
+        for other, removed in ((1, 2), (2, 1)):  # fixed members may equal one of the two by chance
+            members = core.Configuration(frozenset({0, other}), removed=frozenset({removed}))
+            log = core.EMPTY_LOG.extended((core.Entry(1, None, members),))
+            # A server learns that the change is committed, because some designs use it only then.
+            heartbeat = core.Receive(other, core.AppendEntries(1, 1, 1, (), leader_commit=1))
+            state, _ = raft.step(raft.start(0, core.DurableState(1, None, log)), heartbeat)
+            if state.commit_index == 1 and raft.configuration(state).voters != members.voters:
+                return True
     return False
 
 

@@ -202,7 +202,7 @@ def check_suite(options: CheckOptions) -> int:
 
     def survey(design: Description, tasks: Tasks, limits: SearchLimits) -> ResultData:
         parts = select_explorations((), options.exploration or (), design)
-        passed = {name for name, done in results.by_name.items() if done and done.conclusion.is_positive}
+        passed = {name for name, done in results.by_name.items() if done is not None and done.conclusion.is_positive}
         parts = [part for part in parts if part.name not in passed] or parts[:1]
         running = run_suite(parts, tasks, design, (), options.mode, options.symmetry, limits)
         return collect_results(parts, running, lambda *_: None).overall

@@ -119,11 +119,14 @@ class TwoVoters(OneVoter):
         return core.Configuration(frozenset({0, 1}), learners=frozenset({2}))
 
 
-class CountsTheLearner(TwoVoters):
+class CountsTheLearner(OneVoter):
     waivers = {"Refines the Specification": "a test"}
 
-    def index_held_by_quorum(self, state):
-        return sorted(state.match_index)[1]
+    def configuration(self, state):
+        return core.Configuration(frozenset({0, 1, 2}), learners=frozenset({3}))
+
+    def leader_commit_index(self, state):
+        return max(super().leader_commit_index(state), *state.match_index[3:])
 
 
 @pytest.mark.slow
@@ -132,7 +135,7 @@ class CountsTheLearner(TwoVoters):
     [(OneVoter, None), (TwoVoters, None), (CountsTheLearner, "Acknowledged Writes Are Never Lost")],
 )
 def test_the_properties_ask_a_design_for_its_members(rules: type[Raft], violated: str | None) -> None:
-    result = new_check(Bounds(terms=1, writes=0), describe(rules)).search(())
+    result = new_check(Bounds(servers=4 if violated else 3, terms=1, writes=0), describe(rules)).search(())
     assert (result.counterexample and result.counterexample.violated) == violated
     assert violated or check_raft(terms=1, writes=0, rules=rules, properties=[LIVENESS]).verdict == "holds"
 

@@ -21,6 +21,9 @@ class Mine(Design):
     def handle_read_request(self, state, origin, request):
         return core.Step(state)
 
+    def may_write_last(self, disk, state):
+        return False
+
     def start_election(self, state, is_transfer=False):
         candidate, outputs = super().start_election(state, is_transfer)
         return core.Step(candidate, outputs[:-1])  # the timer is not reset
@@ -47,12 +50,12 @@ def test_the_second_run_holds(options: list[str], tmp_path: Path, capsys) -> Non
     name = f"surveyed_{len(options)}"
     code, report = check(DESIGN, name, tmp_path, capsys, *options, "--json", str(tmp_path / "report.json"))
     differences = json.loads((tmp_path / "report.json").read_bytes())["differences"]
-    assert (code, differences["omits"]) == (1, ["reads"])
+    assert (code, differences["omits"]) == (1, ["reads", "postponed writes"])
     assert set(differences["waivers"]) == {"Election Timer Is Reset Correctly", "HandleAppendEntries.commit index"}
     assert "may meet more" not in " ".join(report.split())
     code, report = check(DESIGN + block_in(report), f"{name}_again", tmp_path, capsys, *options)
     assert code == 0
-    assert "HOLDS: apart from 2 waivers, without reads," in report
+    assert "HOLDS: apart from 2 waivers, without reads or postponed writes," in report
 
 
 def test_no_waiver_is_suggested_if_clients_see_harm_anyway(tmp_path: Path, capsys) -> None:
