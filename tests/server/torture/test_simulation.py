@@ -70,7 +70,7 @@ LIBRARY_CHECKS = {"progress", "replicas", "disputes", "ledger"}
 RUNS = 60
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
 
-RARE_SEEDS = {"forgets-interrupted-force": range(106, 406)}
+RARE_SEEDS = {"forgets-interrupted-force": range(192, 492)}
 """The seeds for mutants that need more runs, starting with one that currently succeeds.
 
 About a quarter of all runs with this mutant fail the check "liveness". But in only 11 of 399 runs did a client see the
