@@ -409,7 +409,8 @@ class RaftProcess:
         server, done = step = core_step(self.raft, node.server, given)
         if server is node.server and not done and node.crash_after is None and type(input) is not core.ReadRequest:
             return Step(node)  # keep `hears_leader`, so that ignoring a candidate changes nothing at all
-        require_types(server, core.ServerState)
+        if server is not node.server:
+            require_types(server, core.ServerState)
         for output in done:
             require_types(output, OUTPUTS)
         if node.crash_after is not None:

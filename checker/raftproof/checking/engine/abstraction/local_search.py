@@ -5,8 +5,8 @@ processes, and its result can be reused for all abstract states with the same lo
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Collection
-from functools import cache
+from collections.abc import Callable, Collection, Iterable
+from functools import cache, lru_cache
 from typing import NamedTuple
 
 from raftproof.checking.engine.abstraction.epochs import EpochSteps
@@ -17,6 +17,9 @@ LocalStateSet = frozenset[int]
 
 MAX_SET_SIZE = 200_000
 """The maximum size of a set of local states or messages. Even a finite model may have endless unreachable states."""
+
+MAX_CACHED_EFFECTS = 20_000
+"""How many pairs of a set of local states and an inbox keep their effects. Many ghosts share each pair."""
 
 
 class LocalPosition(NamedTuple):
@@ -65,11 +68,12 @@ class LocalSearch:
         self.exits = cache(self._compute_exits)
         self.union = cache(self._compute_union)
         self.permuted = cache(self._compute_permuted)
+        self._first_effects = lru_cache(MAX_CACHED_EFFECTS)(self._compute_first_effects)
 
     def drop_caches(self) -> None:
         for table in (self._effects, self._sets, self._targets):
             table.clear()
-        for function in (self.exits, self.union, self.permuted):
+        for function in (self.exits, self.union, self.permuted, self._first_effects):
             function.cache_clear()
 
     def shared(self, local_states: Collection[int]) -> LocalStateSet:
@@ -103,16 +107,15 @@ class LocalSearch:
         reached = defaultdict(set, {position: staying})
         sent: defaultdict[LocalPosition, int] = defaultdict(int)
         taken: set[int] = set()
-        frontier = list(local_states)
+        possible = self._first_effects(local_states, inbox)
         depth = 0
-        while frontier:
+        while possible:
             depth += 1
             self._steps.require_short(depth)
             _require_small(len(staying))
-            possible = self._possible_effects(frontier, inbox) - taken
-            taken |= possible
+            taken.update(possible)
             frontier = []
-            for effect in sorted(possible):
+            for effect in possible:
                 if effect not in targets:
                     targets[effect] = self._target(position, winner, stance, effect)
                 if target := targets[effect]:
@@ -123,9 +126,13 @@ class LocalSearch:
                         reached[target].add(after)
                         if target == position:
                             frontier.append(after)
+            possible = sorted(self._possible_effects(frontier, inbox) - taken) if frontier else []
         return [Exit(target, self.shared(there), sent[target]) for target, there in reached.items()]
 
-    def _possible_effects(self, local_states: list[int], inbox: int) -> set[int]:
+    def _compute_first_effects(self, local_states: LocalStateSet, inbox: int) -> list[int]:
+        return sorted(self._possible_effects(local_states, inbox))
+
+    def _possible_effects(self, local_states: Iterable[int], inbox: int) -> set[int]:
         possible: set[int] = set()
         for local_state in local_states:
             known = self._effects.get(local_state)
