@@ -10,9 +10,11 @@ from enum import Enum
 from functools import lru_cache
 from typing import NamedTuple
 
+from raftimpl.additions import is_own_message
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID, leads
 from raftimpl.core.raft import Raft
+from raftimpl.design import term_of
 from raftimpl.timed_design import TimedDesign, TimePassed, timers_in
 from raftimpl.timers import Timers, TimerState, timers_of
 from raftproof.checking.raft.liveness.lasting_faults import LastingFault
@@ -131,7 +133,7 @@ class ModelDriver:
         rules = self.rules
         inputs: tuple[core.Input, ...] = ()
         if isinstance(event, core.Receive):
-            timers = rules.on_message(timers, state, event.sender, event.message)
+            timers = self._note_message(state, timers, event, draw)
             arrived = core.Receive(event.sender, event.message, rules.hears_leader(timers, state))
             inputs = (rules.after_queue(timers, state, arrived),)
         elif isinstance(event, Ticked):
@@ -147,6 +149,16 @@ class ModelDriver:
         else:
             timers = rules.on_activity(timers, state, MAX_SERVER_ID, draw)
         return timers, inputs
+
+    def _note_message(
+        self, state: core.ServerState, timers: TimerState, event: core.Receive, draw: float
+    ) -> TimerState:
+        """Report a message to the timers, which know only Raft's. An own message of this term stands for one."""
+        if not (is_own_message(event.message) and term_of(event.message) == state.current_term):
+            return self.rules.on_message(timers, state, event.sender, event.message)
+        if leads(state):
+            return self.rules.on_activity(timers, state, event.sender, draw)
+        return self.rules.on_message(timers, state, event.sender, core.AppendEntries(state.current_term, 0, 0))
 
     def run_core(
         self, state: core.ServerState, timers: TimerState, inputs: tuple[core.Input, ...], draw: float

@@ -8,6 +8,7 @@ from msgspec.structs import asdict, replace
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
+from raftimpl.design import Design
 from raftimpl.timers import Expiry, Timers, TimerState
 from raftproof import check_raft
 from raftproof.checking.raft import Bounds
@@ -84,18 +85,40 @@ class PrefersFirstServer(Raft):
         return super().handle_heartbeat_timeout(state)
 
 
+class Alive(core.Value, frozen=True):
+    term: int
+
+
+class OwnHeartbeats(Design):
+    messages = (Alive,)
+
+    def handle_heartbeat_timeout(self, state: core.ServerState) -> core.Step:
+        return core.Step(state, tuple(core.Send(peer, Alive(state.current_term)) for peer in self.peers(state)))
+
+    def handle_own_message(self, state: core.ServerState, sender: int, message: Alive) -> core.Step:
+        if leads(state) or message.term < state.current_term:
+            return core.Step(state)
+        return core.Step(self.recognize_leader(state, sender), (core.Send(sender, message), core.ResetElectionTimer()))
+
+
+class UnansweredHeartbeats(OwnHeartbeats):
+    def handle_own_message(self, state: core.ServerState, sender: int, message: Alive) -> core.Step:
+        after, outputs = super().handle_own_message(state, sender, message)
+        return core.Step(after, outputs[1:])
+
+
 def loss_in_new_cluster(rules: type[Raft], servers: int = 3, pre_vote: bool = False) -> str | None:
     raft = rules(servers, pre_vote=pre_vote)
     return first_loss(ModelDriver(raft), tuple(map(raft.start, range(servers))))
 
 
-@pytest.mark.parametrize("rules", [Raft, with_heartbeats_every(5), PrefersFirstServer])
+@pytest.mark.parametrize("rules", [Raft, with_heartbeats_every(5), PrefersFirstServer, OwnHeartbeats])
 @pytest.mark.parametrize("pre_vote", [False, True])
 def test_correct_timers_keep_the_leader_in_office(rules: type[Raft], pre_vote: bool) -> None:
     assert loss_in_new_cluster(rules, pre_vote=pre_vote) is None
 
 
-@pytest.mark.parametrize("rules", [LateFirstHeartbeat, with_heartbeats_every(12)])
+@pytest.mark.parametrize("rules", [LateFirstHeartbeat, with_heartbeats_every(12), UnansweredHeartbeats])
 @pytest.mark.parametrize(("servers", "pre_vote"), [(3, False), (5, True)])
 def test_late_heartbeats_cost_the_leader_its_office(rules: type[Raft], servers: int, pre_vote: bool) -> None:
     assert "although all servers and links work" in (loss_in_new_cluster(rules, servers, pre_vote) or "")
