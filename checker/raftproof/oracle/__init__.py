@@ -7,6 +7,7 @@ implementations. Read `action_inference` first.
 - `log`, `server_state`: the known state of a server, in the specification's terms.
 - `action_compiler`, `actions`: the actions of `raftspec.raft` as functions on that state.
 - `guard_reasons`: why a guard is false, in the paper's words.
+- `guards`, `duty_names`: the names of what a server must not do and must do, for `--allow` and for waivers.
 - `action_sequence`: the actions of one step, taken one after another.
 - `action_inference`: guesses which actions a step consists of, and compares their result with the reported state.
 """

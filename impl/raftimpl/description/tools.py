@@ -62,6 +62,7 @@ class Tool(Limits, Enum):
         "use raftproof check --property recovery",
     )
     PROVE = ("prove {}", (durable_fields, own_messages, own_timers), "use raftproof check --rules")
+    JUDGE = ("judge an implementation against {}", (own_members,), "the judge reads the members from the log")
     REFERENCE_ADAPTER = (
         "judge {}",
         (own_timers, own_members, extended_entries_or_outputs),

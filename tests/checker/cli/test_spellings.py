@@ -18,7 +18,7 @@ from raftproof.common.safe_imports import USER_MODULES
 from raftproof.common.wording import find_name, slug_of
 from raftproof.judging.adapter.baseline.file_format import entries_for
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.monitors.guards import GUARDS, allowed_guards
+from raftproof.oracle.guards import GUARDS, allowed_guards
 from raftproof.proving import CodeOptions
 from raftproof.proving.code import theorems as code
 from raftproof.proving.plan import SUBJECTS, plan_property, provable_names

@@ -9,12 +9,12 @@ from raftproof.common.line_reader import Record
 from raftproof.common.wording import find_name
 from raftproof.judging.api.judgement import Judgement
 from raftproof.judging.judgement import JudgeInterrupt
-from raftproof.judging.monitors.guards import allowed_guards
 from raftproof.judging.monitors.network import network_named
 from raftproof.judging.trace.etcd.validator import GUESS_NAMES
 from raftproof.judging.trace.formats import FORMATS, FormatName
 from raftproof.judging.trace.judge import Validator, check_trace
 from raftproof.model import Network
+from raftproof.oracle.guards import allowed_guards
 
 
 @checks_arguments

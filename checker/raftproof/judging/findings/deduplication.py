@@ -8,7 +8,7 @@ from typing import Protocol, get_args
 from raftproof.judging.findings.proof_layers import DeviatingStep, Mistake
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, FailureClass, Symptom
 from raftproof.judging.judgement import Deviation, Violation
-from raftproof.judging.monitors.guards import MISSTATED_ENTRY
+from raftproof.oracle.guards import MISSTATED_ENTRY
 from raftspec import properties
 
 MAX_VARIANTS = 8

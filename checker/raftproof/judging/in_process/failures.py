@@ -15,11 +15,11 @@ from raftproof.judging.adapter.reproductions.reproduction import (
 )
 from raftproof.judging.findings.symptoms import REPLAY, Symptom
 from raftproof.judging.in_process.schedules import DEFAULT_SEED, RandomSchedule, WrittenSchedule, as_script
-from raftproof.judging.monitors.guards import GUARDS
 from raftproof.judging.report.failed_tests import run_headline, run_text
 from raftproof.kit import Cluster
 from raftproof.kit.python.failures import is_interruption
 from raftproof.kit.python.observed_threads import ObservedThreadedServer
+from raftproof.oracle.guards import GUARDS
 
 MAX_SHRINKING_REQUESTS = 100_000
 """The maximum number of server inputs to spend on shrinking a failed run. They take up to a minute."""

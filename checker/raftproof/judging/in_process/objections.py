@@ -6,11 +6,11 @@ from typing import NamedTuple
 from raftproof.common.errors import UsageError
 from raftproof.common.report.model import ReportRow
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.monitors.guards import allowed_guards
 from raftproof.judging.monitors.single_step import judge_single_step
 from raftproof.judging.report.failed_tests import advice_row, step_lines
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.errors import MalformedStepError
+from raftproof.oracle.guards import allowed_guards
 
 
 class Objection(NamedTuple):

@@ -6,7 +6,7 @@ Read `validator` first. For each step, a *state tracker* computes the server's n
 There are two state trackers. `reported_states` believes the servers, and `specification` asks two questions:
 
 1. Can the received message arrive? See `deliveries` and `network`.
-2. Do actions of the specification explain the step? See `action_matching`, `observed_step`, `guards` and
+2. Do actions of the specification explain the step? See `action_matching`, `observed_step` and
    `raftproof.oracle`. Special cases are in `pending_writes`, `late_messages`, `voters` and `missing_servers`.
    `divergences` follows a state that stays wrong after a deviation.
 

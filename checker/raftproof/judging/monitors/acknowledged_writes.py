@@ -14,7 +14,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from raftproof.judging.monitors.guards import ANSWER_WRITE, UNCOMMITTED_WRITE
 from raftproof.judging.monitors.missing_servers import MissingServers, UnprovedDeviation
 from raftproof.judging.monitors.network import MAX_REMEMBERED
 from raftproof.judging.monitors.properties import EntryId, violation
@@ -22,6 +21,7 @@ from raftproof.oracle import trace_format as msg
 from raftproof.oracle.action_inference import FROM_LEADER
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.guards import ANSWER_WRITE, UNCOMMITTED_WRITE
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server_state import SpecServer
 from raftspec import properties

@@ -7,9 +7,9 @@ from typing import Any, NamedTuple
 from raftproof.common.line_reader import Lines
 from raftproof.common.wording import listed
 from raftproof.judging.judgement import Violation
-from raftproof.judging.monitors.guards import GUARDS_OF_SENDS, guard_of
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.guards import GUARDS_OF_SENDS, guard_of
 from raftproof.oracle.server_state import SpecServer
 
 

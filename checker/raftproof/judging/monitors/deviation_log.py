@@ -5,9 +5,9 @@ from dataclasses import replace
 
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.monitors.current_step import CurrentStep
-from raftproof.judging.monitors.guards import JudgedGuard, allowed_guards, guard_of
 from raftproof.judging.monitors.missing_servers import MissingServers
 from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.guards import JudgedGuard, allowed_guards, guard_of
 
 
 class DeviationLog:

@@ -21,10 +21,10 @@ from typing import NamedTuple
 
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.monitors.deviation_log import DeviationLog
-from raftproof.judging.monitors.guards import KEPT_VOTE, guard_of
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.action_sequence import ActionSequence
 from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.guards import KEPT_VOTE, guard_of
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server_state import SpecServer
 

@@ -9,7 +9,6 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from raftproof.judging.monitors.cluster_state import require_known
-from raftproof.judging.monitors.guards import KEPT_VOTE, UNCHANGED
 from raftproof.judging.monitors.voters import is_sole_voter, may_be_no_voter, may_commit_alone, may_lead_unelected
 from raftproof.oracle.action_inference import (
     FROM_LEADER,
@@ -24,6 +23,7 @@ from raftproof.oracle.action_inference import (
 )
 from raftproof.oracle.action_sequence import ActionSequence
 from raftproof.oracle.actions import ActionEvaluator, Append, GuardViolation, OnDeviation, StepViolation
+from raftproof.oracle.guards import KEPT_VOTE, UNCHANGED
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server_state import AppliedConfiguration, SpecServer, TermIndex
 from raftproof.oracle.trace_format import InstallSnapshot, Message, PreVote, RequestVote, RequestVoteResponse, TraceStep

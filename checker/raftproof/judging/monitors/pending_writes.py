@@ -26,7 +26,6 @@ from raftproof.judging.judgement import Deviation
 from raftproof.judging.monitors.action_matching import ActionMatcher
 from raftproof.judging.monitors.cluster_state import ClusterState
 from raftproof.judging.monitors.deviation_log import DeviationLog
-from raftproof.judging.monitors.guards import PENDING_WRITES
 from raftproof.judging.monitors.late_messages import MAX_STATES_WHILE_WRITING, PastState, ServerPast, find_unsent
 from raftproof.judging.monitors.observed_step import ObservedStep
 from raftproof.judging.monitors.promises import Promise
@@ -35,6 +34,7 @@ from raftproof.oracle.action_inference import PRE_VOTES, Content, content_of
 from raftproof.oracle.action_sequence import ActionSequence
 from raftproof.oracle.actions import Append, StepViolation
 from raftproof.oracle.errors import MalformedStepError
+from raftproof.oracle.guards import PENDING_WRITES
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server_state import SpecServer, TermIndex
 

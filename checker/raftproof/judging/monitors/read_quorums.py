@@ -14,10 +14,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from raftproof.judging.monitors.cluster_state import ClusterState
-from raftproof.judging.monitors.guards import UNCONFIRMED_READ
 from raftproof.judging.monitors.voters import configurations_from
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.guards import UNCONFIRMED_READ
 from raftproof.oracle.server_state import SpecServer
 
 MessageIds = tuple[str | int | None, ...]

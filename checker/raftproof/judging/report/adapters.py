@@ -19,7 +19,6 @@ from raftproof.judging.adapter.suite.search import KitSearch, SweepCoverage
 from raftproof.judging.findings.deduplication import Finding, is_inherited, own_mistake
 from raftproof.judging.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.judging.judgement import deviation_text
-from raftproof.judging.monitors.guards import GUARDS
 from raftproof.judging.report.content import (
     CoverageSection,
     FindingsReport,
@@ -42,6 +41,7 @@ from raftproof.judging.report.recheck_sections import (
     known_sections,
 )
 from raftproof.judging.report.traces import beyond_queue_model_text, queue_model_rows
+from raftproof.oracle.guards import GUARDS
 from raftspec import properties
 
 MAX_SHOWN_KINDS = 4

@@ -9,10 +9,10 @@ from raftproof.common.wording import sentence
 from raftproof.judging.adapter.duties.elections import campaign_at_timeout
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import NO_DATA_RACES
-from raftproof.judging.monitors.guards import GUARDS
 from raftproof.judging.report.adapters import NEUTRAL_MEANS, reason_of, shown_reproduction
 from raftproof.judging.report.text import INDENT, narration_block, row_lines
 from raftproof.narration.terminal_layout import SEE_THE_PAGE
+from raftproof.oracle.guards import GUARDS
 
 
 def run_headline(found: Reproduction) -> str:

@@ -16,8 +16,8 @@ from raftproof.judging.adapter.reference import LeaseFreeServer, ReferenceAdapte
 from raftproof.judging.adapter.replay import END_OF_RUN, Schedule, replay
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction, reproduction_of, violation_symptom
 from raftproof.judging.adapter.schedules.reigns.continuations import continue_to_harm
-from raftproof.judging.monitors.guards import UNCONFIRMED_READ
 from raftproof.kit import Cluster
+from raftproof.oracle.guards import UNCONFIRMED_READ
 from raftproof.oracle.trace_format import AppendEntries
 from tests.support.seeds import discover
 

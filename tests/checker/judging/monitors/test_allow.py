@@ -8,7 +8,8 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.common.errors import UsageError
-from raftproof.judging.monitors.guards import (
+from raftproof.oracle.actions import ACTIONS, MEANINGS
+from raftproof.oracle.guards import (
     EFFECT_NAMES,
     GUARDS,
     HARMLESS,
@@ -19,7 +20,6 @@ from raftproof.judging.monitors.guards import (
     JudgedGuard,
     allowed_guards,
 )
-from raftproof.oracle.actions import ACTIONS, MEANINGS
 from raftproof.pytest_plugin import Judge
 from raftspec.proof import RAFT
 from tests.checker.judging.monitors.test_steps import BEHIND, judged, written

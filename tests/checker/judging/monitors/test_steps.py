@@ -9,7 +9,7 @@ import pytest
 
 from raftproof import Judgement, judge_trace
 from raftproof.cli.main import main
-from raftproof.judging.monitors.guards import UNCHANGED
+from raftproof.oracle.guards import UNCHANGED
 from tests.checker.judging.trace.sample_traces import (
     ABC,
     BEAT,

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from raftproof.judging.monitors.guards import GUARDS
+from raftproof.oracle.guards import GUARDS
 from tests.checker.judging.monitors.test_steps import judged
 from tests.checker.judging.trace.sample_traces import (
     FIRST,

@@ -6,7 +6,8 @@ A design lists them in its class, each with a reason:
         waivers = {"Log Matching": "a witness stores no commands"}
 
 A waiver removes a check of how Raft works, but never one of what clients see. It is a claim that the difference is
-harmless, which `stages.waived_steps` tries to refute.
+harmless, which `stages.waived_steps` tries to refute. The judges honour waivers too, so a waiver may also name a duty
+or a guard that only they check.
 """
 
 from collections.abc import Collection, Mapping, Sized
@@ -18,6 +19,8 @@ from raftproof.checking.raft.properties.reachability import ESSENTIAL_SITUATIONS
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.wording import counted, find_name, spelling_key
 from raftproof.oracle.actions import ACTIONS, MEANINGS, GuardViolation, StepViolation
+from raftproof.oracle.duty_names import DUTY_NAMES
+from raftproof.oracle.guards import GUARDS, UNCOMMITTED_WRITE
 from raftspec import properties
 
 MAJORITY_STORAGE = "Majority Storage"
@@ -33,6 +36,9 @@ SEEN_BY_CLIENTS = (
 
 NAMES = (*properties.CATALOGUE, MAJORITY_STORAGE, *SITUATIONS, *MEANINGS, *ACTIONS)
 """The names that a waiver can have, apart from an action's wrong effect, such as "AppendEntries.command"."""
+
+JUDGED_NAMES = (*DUTY_NAMES, *GUARDS)
+"""The names in the judges' reports, which a waiver can have as well."""
 
 
 class Waiver(NamedTuple):
@@ -64,12 +70,14 @@ def waivable_name(given: str) -> str:
     start, _, effect = given.partition(".")
     if effect and (action := find_name(start, (*ACTIONS, *properties.CATALOGUE))):
         return f"{action}.{effect}"
-    name = find_name(given, NAMES)
+    # The duty "time-out" and the action "Timeout" differ only in their spelling.
+    name = given if given in JUDGED_NAMES else find_name(given, NAMES) or find_name(given, JUDGED_NAMES)
     if name is None:
-        raise unknown_name("waiver", given, NAMES, "expected a guard, a property or a situation, as a report names it")
+        expected = "expected a guard, a property, a situation or a duty, as a report names it"
+        raise unknown_name("waiver", given, (*NAMES, *JUDGED_NAMES), expected)
     if name == properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name:
         raise UsageError(f"cannot waive {name}: to commit on fewer disks than a majority, waive {MAJORITY_STORAGE!r}")
-    if name in SEEN_BY_CLIENTS:
+    if name in (*SEEN_BY_CLIENTS, UNCOMMITTED_WRITE):
         raise UsageError(f"cannot waive {name}, because clients rely on it")
     if name in ESSENTIAL_SITUATIONS:
         raise UsageError(f"cannot waive {name!r}, because a design that does nothing is vacuous")
@@ -84,7 +92,7 @@ def guard_name(violation: StepViolation) -> str:
 def is_waived(violation: StepViolation, waived: Collection[str]) -> bool:
     """Return whether the names in `waived` cover a forbidden step: by its guard, its action or the whole refinement."""
     names = (guard_name(violation), violation.action, properties.REFINES_THE_SPECIFICATION.name)
-    return not {*map(spelling_key, names)}.isdisjoint(map(spelling_key, waived))
+    return not {*map(spelling_key, names)}.isdisjoint(spelling_key(name) for name in waived if name not in DUTY_NAMES)
 
 
 def require_not_waived(names: Collection[object], design: Description) -> None:

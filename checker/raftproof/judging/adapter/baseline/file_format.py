@@ -22,7 +22,7 @@ from raftproof.judging.adapter.reproductions.failure_patterns import FailurePatt
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, problem_of_schedule
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm
-from raftproof.judging.monitors.guards import GUARDS, allowed_guards
+from raftproof.oracle.guards import GUARDS, allowed_guards
 from raftproof.oracle.trace_format import Message, Role
 
 FORMAT = "raftproof/baseline/1"

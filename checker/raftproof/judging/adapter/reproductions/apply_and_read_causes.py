@@ -11,7 +11,7 @@ from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep
 from raftproof.judging.findings.proof_layers import DeviatingStep
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.monitors.acknowledged_writes import contains_value
-from raftproof.judging.monitors.guards import UNCONFIRMED_READ
+from raftproof.oracle.guards import UNCONFIRMED_READ
 from raftproof.oracle.trace_format import InstallSnapshot, LogChange, Other, ReadAnswer
 
 UNGUARDED = "Unguarded"

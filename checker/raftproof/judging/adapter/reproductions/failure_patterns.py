@@ -26,7 +26,7 @@ from raftproof.judging.adapter.responses import request_name
 from raftproof.judging.findings.proof_layers import DeviatingStep, Mistake, may_affect
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm, Symptom
 from raftproof.judging.judgement import Deviation
-from raftproof.judging.monitors.guards import GUARDS
+from raftproof.oracle.guards import GUARDS
 
 TIME_INPUTS = {"tick", "timeout", "heartbeat", "check_quorum"}
 

@@ -19,9 +19,9 @@ from raftproof.judging.adapter.reproductions.numbered_steps import NumberedStep
 from raftproof.judging.findings.proof_layers import DeviatingStep, ProofLayer, layer_of
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.monitors.acknowledged_writes import VALUE
-from raftproof.judging.monitors.guards import PENDING_WRITES, UNCOMMITTED_WRITE, UNCONFIRMED_READ
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.action_inference import FROM_LEADER
+from raftproof.oracle.guards import PENDING_WRITES, UNCOMMITTED_WRITE, UNCONFIRMED_READ
 from raftspec import properties
 
 Causes = list[DeviatingStep]

@@ -6,7 +6,7 @@ message runs after every input, and a server of any role handles a newer leader'
 """
 
 from raftproof.judging.findings.symptoms import DeviationKind
-from raftproof.judging.monitors.guards import GUARDS
+from raftproof.oracle.guards import GUARDS
 
 OF_ANY_INPUT = frozenset(
     ["snapshot-of-other-members", "count-pending-entries"]

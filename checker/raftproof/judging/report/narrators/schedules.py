@@ -8,11 +8,11 @@ from raftproof.common.wording import counted, listed, name_the_server, sentence,
 from raftproof.judging.adapter.reproductions.numbered_steps import Log, logs_after
 from raftproof.judging.adapter.reproductions.saved_schedules import ALSO_DEVIATES, SavedSchedule, SavedStep
 from raftproof.judging.adapter.schedule_labels import acknowledgements_of, describe_result, short_data
-from raftproof.judging.monitors.guards import GUARDS, GUARDS_OF_SENDS
 from raftproof.judging.report.narrators.traces import MAX_ENTRIES, NEW_SERVER, MessageMatcher, add_violation
 from raftproof.narration.english_sentences import add_sentence, escaped_text, message_text
 from raftproof.narration.records import DOWN, NarratedStep, Narration, Note, ShownEntry, ShownState
 from raftproof.oracle.action_inference import is_refusal
+from raftproof.oracle.guards import GUARDS, GUARDS_OF_SENDS
 from raftproof.oracle.trace_format import InstallSnapshot, Message, PreVote, RequestVote, TraceState, TraceStep
 from raftspec.properties import CATALOGUE, NO_PANIC
 

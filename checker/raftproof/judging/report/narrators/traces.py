@@ -12,7 +12,6 @@ from typing import NamedTuple
 from raftproof.common.errors import UsageError
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.judgement import Deviation
-from raftproof.judging.monitors.guards import GUARDS_OF_SENDS
 from raftproof.judging.monitors.network import without_id
 from raftproof.judging.report.judgements import printed_text
 from raftproof.judging.report.traces import trace_report
@@ -32,6 +31,7 @@ from raftproof.narration.records import (
     ShownState,
 )
 from raftproof.oracle import trace_format as trace
+from raftproof.oracle.guards import GUARDS_OF_SENDS
 from raftproof.oracle.log import LogEntry, SpecLog
 
 MAX_STEPS = 300

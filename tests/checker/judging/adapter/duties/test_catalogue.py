@@ -3,7 +3,7 @@
 import re
 
 from raftproof.judging.adapter.duties.catalogue import DUTIES
-from raftproof.judging.monitors.guards import GUARDS
+from raftproof.oracle.guards import GUARDS
 from raftproof.proving.liveness.step_lemmas import STEP_LEMMAS
 from tests.conftest import ROOT
 
