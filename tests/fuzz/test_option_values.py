@@ -8,7 +8,7 @@ from raftproof.cli import options
 from raftproof.cli.prove.quorum.member_and_node_lists import ClusterDocuments
 from raftproof.cli.prove.quorum.server_options import add_inventory
 from raftproof.common.errors import RaftproofError
-from raftproof.proving.quorum.formulas.rule_text import RuleText
+from raftproof.quorum_rules.rule_text import RuleText
 from tests.checker.cli.prove.test_prove_inventory import MEMBER_TABLE, MEMBER_TEXT
 from tests.conftest import ROOT
 from tests.support.fuzzing import fuzz

@@ -27,7 +27,7 @@ from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.wording import counted
 from raftproof.model import Network
-from raftproof.proving.custom_quorums import names_servers, require_rules, with_quorums
+from raftproof.quorum_rules.custom_quorums import names_servers, require_rules, with_quorums
 
 MAX_COUNT = 9_999
 MAX_DRIFT_PERCENT = 1_000

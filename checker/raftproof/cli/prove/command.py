@@ -29,7 +29,6 @@ from raftproof.common.tasks import Tasks
 from raftproof.common.worker_pool import tasks_on
 from raftproof.proving import CodeOptions, RuleResult, TheoremResult, check_quorum_rule
 from raftproof.proving.code.quorums import with_quorum_rules
-from raftproof.proving.custom_quorums import names_servers
 from raftproof.proving.designs import specification_of
 from raftproof.proving.plan import SUBJECTS, plan_property, plan_subject, provable_names
 from raftproof.proving.report.properties import PropertyReporter
@@ -41,6 +40,7 @@ from raftproof.proving.stages import (
     RulesStage,
     Subject,
 )
+from raftproof.quorum_rules.custom_quorums import names_servers
 from raftspec.logic import Specification
 
 MAX_SEED = 2**31 - 1

@@ -8,9 +8,9 @@ from raftproof.proving.api.base import ProofResult
 from raftproof.proving.quorum.change_plans import PlanResultData, search_plans
 from raftproof.proving.quorum.deployments import Deployment
 from raftproof.proving.quorum.domain_hierarchy import Loss
-from raftproof.proving.quorum.size_rule_forms import QuorumRule
 from raftproof.proving.quorum.smallest_cluster import SmallestResultData, search_smallest
 from raftproof.proving.quorum.zone_survival import DeploymentResultData, Probability, examine_deployment
+from raftproof.quorum_rules.sizes import QuorumRule
 
 
 @dataclass(frozen=True)

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.verdict import Conclusion
 from raftproof.proving.api.base import ProofResult
-from raftproof.proving.quorum.size_rule_forms import QuorumRule
 from raftproof.proving.quorum.size_rule_safety import RuleResultData, examine_rule
 from raftproof.proving.quorum.theorems import CLAIM, THEOREMS
 from raftproof.proving.results import TheoremResult, conclusion_of
+from raftproof.quorum_rules.sizes import QuorumRule
 
 
 @dataclass(frozen=True)

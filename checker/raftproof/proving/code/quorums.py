@@ -28,7 +28,7 @@ from raftproof.proving.interpreter.path import SYMBOL, Effort, path
 from raftproof.proving.interpreter.source_checks import class_member, definition_of, inside
 from raftproof.proving.interpreter.terms import Term, as_z3, if_else
 from raftproof.proving.interpreter.values import RecordValue, number
-from raftproof.proving.quorum.formulas.rule_text import RuleText
+from raftproof.quorum_rules.rule_text import RuleText
 from raftspec.quorum import greatest_index_held_by
 
 MAJORITY = VOTER_COUNT / 2 + 1

@@ -2,8 +2,8 @@
 
 Read `overlaps` first.
 
-- The model: `systems` defines quorum systems, and `overlaps` says which of their quorums must share a server.
-- Text: `formulas` reads rules in n, and `system_text` reads expressions over named servers.
+- The model: `raftproof.quorum_rules` defines quorum systems and reads rules, and `overlaps` says which of their quorums
+  must share a server. `formulas` turns a rule in n into a Z3 formula.
 - Every size, by Z3: `theorems` about majorities, `size_rule_safety` for custom formulas, `smallest_cluster` for the
   smallest deployment.
 - One deployment, by the exact `search`: `deployments` and `domain_hierarchy` describe it, `zone_survival` checks it,

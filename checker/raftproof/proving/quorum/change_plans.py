@@ -24,7 +24,6 @@ from raftproof.proving.quorum.domain_hierarchy import Failure, Loss, of_losses
 from raftproof.proving.quorum.etcdctl import EtcdRefusal, MemberRequest, find_refusal, member_requests, refusal_to_add
 from raftproof.proving.quorum.overlaps import QuorumKind, across_a_change
 from raftproof.proving.quorum.search import QuorumSearch, SearchLimitError
-from raftproof.proving.quorum.systems import all_of
 from raftproof.proving.quorum.zone_survival import (
     SplitQuorums,
     assumptions_of,
@@ -38,6 +37,7 @@ from raftproof.proving.quorum.zone_survival import (
 )
 from raftproof.proving.results import ClusterCondition, add_cluster_conditions
 from raftproof.proving.smtlib import is_recording, recording
+from raftproof.quorum_rules.systems import all_of
 
 JOINT = "joint consensus"
 TEMPORARY = "with temporary servers"

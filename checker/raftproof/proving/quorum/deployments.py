@@ -20,9 +20,9 @@ from raftproof.proving.quorum.domain_hierarchy import (
     with_parts,
 )
 from raftproof.proving.quorum.overlaps import QuorumKind, rules_by_kind
-from raftproof.proving.quorum.size_rule_forms import QuorumRule, executed, function_of
-from raftproof.proving.quorum.system_text import EXPECTED, is_expression, read_system
-from raftproof.proving.quorum.systems import QuorumSystem, Weighted, all_of, any_of, at_least
+from raftproof.quorum_rules.sizes import QuorumRule, executed, function_of
+from raftproof.quorum_rules.system_text import EXPECTED, is_expression, read_system
+from raftproof.quorum_rules.systems import QuorumSystem, Weighted, all_of, any_of, at_least
 
 MAX_SERVERS = 100
 MAX_WEIGHT = 10**6

@@ -15,7 +15,7 @@ from typing import Literal, NamedTuple
 
 from raftproof.common.wording import listed
 from raftproof.proving.quorum.deployments import Deployment
-from raftproof.proving.quorum.systems import majority_of
+from raftproof.quorum_rules.systems import majority_of
 
 
 class MemberRequest(NamedTuple):

@@ -16,7 +16,7 @@ from math import prod
 from typing import NamedTuple
 
 from raftproof.proving.quorum.domain_hierarchy import LEVELS, Domain, Failure, Loss, Servers, single_servers, with_parts
-from raftproof.proving.quorum.systems import ALWAYS, NEVER, QuorumSystem, Weighted, remainder
+from raftproof.quorum_rules.systems import ALWAYS, NEVER, QuorumSystem, Weighted, remainder
 
 MAX_STEPS = 100_000_000
 """The work limit of a quorum search, counted in visits of a server in an expression. It takes about twenty seconds."""

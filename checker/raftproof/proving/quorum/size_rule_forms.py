@@ -14,11 +14,11 @@ from raftproof.proving.quorum.formulas.rule_functions import (
     NoFormulaError,
     trace_function,
 )
-from raftproof.proving.quorum.formulas.rule_text import RuleText
 from raftproof.proving.quorum.formulas.symbolic_int import SymbolicInt
 from raftproof.proving.smtlib import recording
 from raftproof.proving.z3_queries import Query, ask
-from raftspec.quorum import majority
+from raftproof.quorum_rules.rule_text import RuleText
+from raftproof.quorum_rules.sizes import QuorumRule, executed, function_of
 
 CHECKED_UP_TO = 1_000
 """The largest cluster size for which a rule is checked by calling it, rather than by the solver."""
@@ -28,8 +28,6 @@ COMPARED_SIZES = (*range(1, 21), 100, 101, 999, CHECKED_UP_TO)
 
 COMPARED_FUNCTION_SIZES = (*range(1, CHECKED_UP_TO + 1), 9_999, 10_000, FLOATS_EXACT_UP_TO - 1, FLOATS_EXACT_UP_TO)
 """The cluster sizes at which a user's Python function is cross-checked, as it might treat a symbolic n differently."""
-
-QuorumRule = str | Callable[[Any], Any]
 
 n = z3.Int("n")
 
@@ -89,34 +87,6 @@ def formula_of(compute: Callable[[Any], Any], text: str) -> FunctionFormula:
     except Exception as error:
         reason = f"{type(error).__name__}: {error}"
         raise UsageError(f"invalid rule {text}: it fails for a symbolic n ({reason}); {SUPPORTED}") from error
-
-
-def function_of(rule: QuorumRule | None, is_maximum: bool = False) -> tuple[Callable[[Any], Any], str]:
-    """Return a rule as a function, with its name. Raises UsageError for other types."""
-    if rule is None:
-        return majority, "majority(n)"
-    if isinstance(rule, str):
-        read = RuleText(rule, is_maximum)
-        return read, read.text
-    if not callable(rule):
-        raise UsageError(f"invalid rule {rule!r}: expected a string or a function of n")
-    name = getattr(rule, "__name__", "rule")
-    return rule, f"{name if name.isidentifier() else 'rule'}(n)"
-
-
-def executed(compute: Callable[[Any], Any], text: str, servers: int) -> int:
-    """Call a rule with a number. Raises UsageError if it fails or does not return an integer."""
-    try:
-        size = compute(servers)
-    except ZeroDivisionError as error:
-        raise UsageError(f"invalid rule {text}: it divides by zero for n = {servers}") from error
-    except UsageError:
-        raise
-    except Exception as error:
-        raise UsageError(f"invalid rule {text}: it fails for n = {servers}: {type(error).__name__}: {error}") from error
-    if not isinstance(size, int) or isinstance(size, bool):
-        raise UsageError(f"invalid rule {text}: it returns {size!r} for n = {servers}; expected an integer")
-    return size
 
 
 def require_defined(rule: QuorumSizes) -> str:

@@ -30,7 +30,6 @@ from raftproof.proving.quorum.overlaps import (
 )
 from raftproof.proving.quorum.size_rule_forms import (
     CHECKED_UP_TO,
-    QuorumRule,
     QuorumSizes,
     least_size,
     n,
@@ -43,6 +42,7 @@ from raftproof.proving.quorum.zone_survival import FIXED_MEMBERS
 from raftproof.proving.results import TheoremResult, conclusion_of, in_words
 from raftproof.proving.smtlib import is_recording, record, recording
 from raftproof.proving.z3_queries import Query, ask, follow
+from raftproof.quorum_rules.sizes import QuorumRule
 
 EQUAL_VOTES = "each server has one vote"
 SINGLE_CHANGES = "one server joins or leaves at a time"

@@ -16,10 +16,11 @@ from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict
 from raftproof.common.wording import counted, listed
 from raftproof.proving.quorum.domain_hierarchy import Loss, of_losses, read_loss
 from raftproof.proving.quorum.overlaps import WITHOUT_ELECTIONS, QuorumKind, required_overlaps, rules_by_kind
-from raftproof.proving.quorum.size_rule_forms import QuorumRule, least_size, n, require_defined, sizes_of
+from raftproof.proving.quorum.size_rule_forms import least_size, n, require_defined, sizes_of
 from raftproof.proving.quorum.zone_survival import CRASH_FAULTS, FIXED_MEMBERS, ONE_GROUP
 from raftproof.proving.smtlib import recording
 from raftproof.proving.z3_queries import Query, ask
+from raftproof.quorum_rules.sizes import QuorumRule
 
 ONLY_EQUAL_VOTERS = "all servers are voters of equal weight"
 

@@ -9,7 +9,7 @@ from typing import Any
 import z3
 
 from raftproof.proving.quorum.domain_hierarchy import LEVELS, Domain, Loss, with_parts
-from raftproof.proving.quorum.systems import QuorumSystem
+from raftproof.quorum_rules.systems import QuorumSystem
 
 
 def encode_disjoint_quorums(first: QuorumSystem, second: QuorumSystem, shared: Collection[str]) -> Iterator[Any]:

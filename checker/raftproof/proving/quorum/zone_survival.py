@@ -15,7 +15,6 @@ from raftproof.proving.quorum.domain_hierarchy import LEVELS, Failure, Level, Lo
 from raftproof.proving.quorum.overlaps import WITHOUT_ELECTIONS, Overlap, QuorumKind, required_overlaps
 from raftproof.proving.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.proving.quorum.smt_encoding import encode_disjoint_quorums, encode_failure
-from raftproof.proving.quorum.systems import QuorumSystem, all_of, any_of
 from raftproof.proving.results import (
     ClusterCondition,
     TheoremResult,
@@ -23,6 +22,7 @@ from raftproof.proving.results import (
     conclusion_of,
 )
 from raftproof.proving.smtlib import record, recording
+from raftproof.quorum_rules.systems import QuorumSystem, all_of, any_of
 
 Ability = Literal["elect", "commit", "read", "write", "durability"]
 """Something that a cluster may lose in a failure. "durability" means that survivors have all acknowledged writes."""

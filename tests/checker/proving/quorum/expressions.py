@@ -5,7 +5,7 @@ from itertools import combinations
 
 from hypothesis import strategies as st
 
-from raftproof.proving.quorum.formulas.rule_text import MAX_CHARACTERS, MAX_NODES
+from raftproof.quorum_rules.rule_text import MAX_CHARACTERS, MAX_NODES
 
 COMPARISONS = ("<", "<=", ">", ">=", "==", "!=")
 

@@ -25,8 +25,8 @@ from raftproof.proving import (
     smallest_deployment,
 )
 from raftproof.proving.quorum import search
-from raftproof.proving.quorum.formulas.rule_text import RuleText
-from raftproof.proving.quorum.system_text import read_system
+from raftproof.quorum_rules.rule_text import RuleText
+from raftproof.quorum_rules.system_text import read_system
 from tests.checker.proving.quorum.brute_force import (
     NAMES,
     RACKS,

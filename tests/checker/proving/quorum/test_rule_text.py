@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftproof.common.errors import UsageError
-from raftproof.proving.quorum.formulas.rule_text import RuleText
 from raftproof.proving.quorum.formulas.symbolic_int import SymbolicInt
+from raftproof.quorum_rules.rule_text import RuleText
 from tests.checker.proving.quorum.expressions import RULES, by_python
 
 n = z3.Int("n")

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftproof.common.errors import UsageError
-from raftproof.proving.quorum.formulas.symbolic_int import SymbolicBool, SymbolicInt, chosen
+from raftproof.proving.quorum.formulas.symbolic_int import SymbolicBool, SymbolicInt
 
 ARITHMETIC = [operator.add, operator.sub, operator.mul, operator.floordiv, operator.mod]
 COMPARISONS = [operator.lt, operator.le, operator.gt, operator.ge, operator.eq, operator.ne]
@@ -78,16 +78,16 @@ def test_rounding_down_is_right_for_every_number() -> None:
 @given(left=st.integers(-3, 3), right=st.integers(-3, 3))
 def test_an_unreached_operand_may_be_undefined(left: int, right: int) -> None:
     quotient = SymbolicInt(a) // SymbolicInt(b)
-    guarded = chosen(SymbolicInt(b) != 0, quotient, 5)
+    guarded = (SymbolicInt(b) != 0).choose(quotient, 5)
     assert value(guarded.defined, left, right)
     assert value(guarded.term, left, right) == (left // right if right != 0 else 5)
-    both = chosen(SymbolicInt(b) != 0, quotient > 0, False)
+    both = (SymbolicInt(b) != 0).choose(quotient > 0, False)
     assert value(both.defined, left, right)
     assert value(both.term, left, right) == (right != 0 and left // right > 0)
-    either = chosen(SymbolicInt(b) == 0, True, quotient > 0)
+    either = (SymbolicInt(b) == 0).choose(True, quotient > 0)
     assert value(either.defined, left, right)
     assert value(either.term, left, right) == (right == 0 or left // right > 0)
-    assert value(chosen(quotient > 0, False, True).defined, left, right) == (right != 0)
+    assert value((quotient > 0).choose(False, True).defined, left, right) == (right != 0)
 
 
 @pytest.mark.parametrize(

@@ -21,9 +21,9 @@ from raftproof.common.errors import UsageError
 from raftproof.proving import Deployment, check_quorum_rule
 from raftproof.proving.code.quorums import with_quorum_rules
 from raftproof.proving.quorum.formulas.rule_functions import FLOATS_EXACT_UP_TO, NoFormulaError, trace_function
-from raftproof.proving.quorum.formulas.rule_text import RuleText
 from raftproof.proving.quorum.size_rule_forms import n as symbol
 from raftproof.proving.quorum.size_rule_safety import EXACT_DIVISION, PURE_FUNCTIONS
+from raftproof.quorum_rules.rule_text import RuleText
 from tests.checker.proving.quorum.expressions import COMPARISONS, readable
 
 MAJORITIES = [

@@ -44,6 +44,18 @@ class SymbolicValue:
 class SymbolicBool(SymbolicValue):
     """A symbolic truth value: the result of comparing symbolic integers."""
 
+    def choose(self, then: object, otherwise: object) -> Any:
+        """Return `then if self else otherwise`, two numbers or two truth values.
+
+        Only the chosen value must be defined: `a and b` is `a.choose(b, False)`, and `a or b` is `a.choose(True, b)`.
+        """
+        yes = symbolic_value(then)
+        no = symbolic_value(otherwise)
+        return type(yes)(
+            z3.If(self.term, yes.term, no.term),
+            z3.And(self.defined, z3.If(self.term, yes.defined, no.defined)),
+        )
+
 
 def compared(operation: Operation) -> Any:
     """Return a comparison method for `SymbolicInt`, such as `__lt__`, that applies `operation`."""
@@ -83,6 +95,10 @@ class SymbolicInt(SymbolicValue):
     __ne__ = compared(operator.ne)
     __hash__ = None
 
+    @staticmethod
+    def constant(value: int) -> SymbolicInt:
+        return symbolic_int(value)
+
     def __neg__(self) -> SymbolicInt:
         return SymbolicInt(-self.term, self.defined)
 
@@ -109,16 +125,3 @@ def symbolic_value(value: object) -> SymbolicValue:
 def formula(function: Callable[[Any], Any], servers: Any) -> Any:
     """Return the Z3 term of a function that only does integer arithmetic."""
     return symbolic_int(function(SymbolicInt(servers))).term
-
-
-def chosen(condition: SymbolicBool, then: object, otherwise: object) -> Any:
-    """Return `then if condition else otherwise`, two numbers or two truth values.
-
-    Only the chosen value must be defined. So `a and b` is `chosen(a, b, False)`, and `a or b` is `chosen(a, True, b)`.
-    """
-    yes = symbolic_value(then)
-    no = symbolic_value(otherwise)
-    return type(yes)(
-        z3.If(condition.term, yes.term, no.term),
-        z3.And(condition.defined, z3.If(condition.term, yes.defined, no.defined)),
-    )

@@ -9,10 +9,10 @@ from itertools import combinations
 from typing import NamedTuple
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.proving.custom_quorums import quorum_test
-from raftproof.proving.quorum.size_rule_forms import executed, function_of
 from raftproof.proving.quorum.size_rule_safety import RuleResultData
 from raftproof.proving.quorum.zone_survival import DeploymentResultData
+from raftproof.quorum_rules.custom_quorums import quorum_test
+from raftproof.quorum_rules.sizes import executed, function_of
 from raftspec.properties import ELECTION_SAFETY, LEADER_COMPLETENESS
 
 

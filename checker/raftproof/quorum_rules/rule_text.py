@@ -12,8 +12,7 @@ from itertools import islice, pairwise
 from typing import Any
 
 from raftproof.common.errors import UsageError
-from raftproof.proving.quorum.formulas.rule_fractions import FractionRewriter
-from raftproof.proving.quorum.formulas.symbolic_int import SymbolicBool, SymbolicInt, chosen, symbolic_int
+from raftproof.quorum_rules.rule_fractions import FractionRewriter
 
 MAX_CHARACTERS = 200
 MAX_NODES = 100
@@ -42,11 +41,15 @@ CHOICES: dict[str, Callable[[Any, Any], Any]] = {"min": operator.le, "max": oper
 EXPECTED = "expected an expression of n, numbers, + - * / // %, ceil, floor, min, max and 'a if n > 3 else b'"
 
 Compute = Callable[[Any], Any]
-"""A compiled rule expression: a function of n, which is an int or a SymbolicInt."""
+"""A compiled rule expression: a function of n, which is an int or a symbolic number.
+
+A symbolic number has the operators of an int, and a method `constant` that converts an int. Its comparisons return a
+symbolic condition, whose method `choose` selects one of two values. The prover defines both classes.
+"""
 
 
 class RuleText:
-    """A parsed quorum rule, callable with a number of servers or a symbolic one (`SymbolicInt`).
+    """A parsed quorum rule, callable with a number of servers or a symbolic one.
 
     Raises UsageError if the text is invalid. A call may raise ZeroDivisionError. With `is_maximum`, the text says how
     many servers there are at most, instead of at least.
@@ -136,7 +139,7 @@ def number(node: ast.expr, text: str) -> Compute:
         case ast.Constant(value=int(value)) if not isinstance(value, bool):
             if value > MAX_NUMBER:
                 raise refusal(node, text, f"expected a number up to {MAX_NUMBER:,}")
-            return lambda n: symbolic_int(value) if isinstance(n, SymbolicInt) else value
+            return lambda n: value if isinstance(n, int) else n.constant(value)
         case ast.Name(id="n"):
             return lambda n: n
         case ast.UnaryOp(op=op, operand=operand) if type(op) in SIGNS:
@@ -178,10 +181,7 @@ def best_of(is_better: Callable[[Any, Any], Any], operands: list[Compute]) -> Co
     """Return a function of n that computes a minimum or a maximum. Python's own `min` and `max` would branch on n."""
 
     def better(a: Any, b: Any) -> Any:
-        decided = is_better(a, b)
-        if isinstance(decided, SymbolicBool):
-            return chosen(decided, a, b)
-        return a if decided else b
+        return choose(is_better(a, b), lambda _: a, lambda _: b, None)
 
     return lambda n: reduce(better, [operand(n) for operand in operands])
 
@@ -205,6 +205,6 @@ def if_else(condition: Compute, then: Compute, otherwise: Compute) -> Compute:
 
 def choose(decided: Any, then: Compute, otherwise: Compute, n: Any) -> Any:
     """Compute one of two values, or both if the condition is symbolic."""
-    if isinstance(decided, SymbolicBool):
-        return chosen(decided, then(n), otherwise(n))
-    return (then if decided else otherwise)(n)
+    if isinstance(decided, bool):
+        return (then if decided else otherwise)(n)
+    return decided.choose(then(n), otherwise(n))

@@ -5,8 +5,8 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from raftproof.common.errors import UsageError
-from raftproof.proving.quorum.formulas.rule_fractions import ROUNDINGS, SIZE_NAMES
-from raftproof.proving.quorum.formulas.rule_text import (
+from raftproof.quorum_rules.rule_fractions import ROUNDINGS, SIZE_NAMES
+from raftproof.quorum_rules.rule_text import (
     CHOICES,
     MAX_NUMBER,
     number,
@@ -15,8 +15,8 @@ from raftproof.proving.quorum.formulas.rule_text import (
     shown,
     without_fractions,
 )
-from raftproof.proving.quorum.size_rule_forms import executed
-from raftproof.proving.quorum.systems import QuorumSystem, Weighted, all_of, any_of, at_least, majority_of
+from raftproof.quorum_rules.sizes import executed
+from raftproof.quorum_rules.systems import QuorumSystem, Weighted, all_of, any_of, at_least, majority_of
 
 MAX_CHARACTERS = 4_000
 MAX_NODES = 2_000

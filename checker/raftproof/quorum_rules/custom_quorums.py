@@ -1,4 +1,4 @@
-"""A variant of the core that uses quorum rules from `raftproof prove quorum` instead of majorities."""
+"""A subclass of the core that uses quorum rules from `raftproof prove quorum` instead of majorities."""
 
 from collections.abc import Callable, Collection
 from functools import cache
@@ -6,6 +6,8 @@ from functools import cache
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import ServerState
 from raftproof.common.errors import UsageError, unknown_name
+from raftproof.quorum_rules.sizes import executed, function_of
+from raftproof.quorum_rules.system_text import is_expression, read_system
 
 QuorumTest = Callable[[frozenset[int], frozenset[int]], bool]
 """A function that takes a subset of the voters and all voters, and returns whether the subset is a quorum."""
@@ -14,10 +16,6 @@ QuorumTest = Callable[[frozenset[int], frozenset[int]], bool]
 @cache
 def quorum_test(rule: str | None, servers: int) -> QuorumTest:
     """Return the test of a formula in n, or of an expression over s0, s1, ... Raises UsageError."""
-    # These load Z3, which would delay every exploration.
-    from raftproof.proving.quorum.size_rule_forms import executed, function_of
-    from raftproof.proving.quorum.system_text import is_expression, read_system
-
     if rule is None or not is_expression(rule):
         sizes = {voters: executed(*function_of(rule), voters) for voters in range(1, servers + 1)}
         return lambda some, voters: len(some) >= sizes[len(voters)]
@@ -32,11 +30,7 @@ def quorum_test(rule: str | None, servers: int) -> QuorumTest:
 @cache
 def names_servers(rule: str | None) -> bool:
     """Return whether a rule treats servers differently."""
-    if rule is None:
-        return False
-    from raftproof.proving.quorum.system_text import is_expression
-
-    return is_expression(rule)
+    return rule is not None and is_expression(rule)
 
 
 def require_rules(*rules: object, servers: int) -> None:
@@ -48,8 +42,8 @@ def require_rules(*rules: object, servers: int) -> None:
 
 
 @cache
-def with_quorums(variant: type[Raft], election_rule: str | None, commit_rule: str | None, servers: int) -> type[Raft]:
-    """Return a variant whose elections and commits use these quorum rules. A rule of None means a majority."""
+def with_quorums(base: type[Raft], election_rule: str | None, commit_rule: str | None, servers: int) -> type[Raft]:
+    """Return a subclass whose elections and commits use these quorum rules. A rule of None means a majority."""
     elects = quorum_test(election_rule, servers)
     commits = quorum_test(commit_rule, servers)
 
@@ -64,4 +58,4 @@ def with_quorums(variant: type[Raft], election_rule: str | None, commit_rule: st
         holders = {index: [server for server, last in enumerate(held) if last >= index] for index in held}
         return max((index for index, some in holders.items() if passes(commits, raft, state, some)), default=0)
 
-    return type(variant.__name__, (variant,), {"is_quorum": is_quorum, "index_held_by_quorum": index_held_by_quorum})
+    return type(base.__name__, (base,), {"is_quorum": is_quorum, "index_held_by_quorum": index_held_by_quorum})
