@@ -10,8 +10,8 @@ To add a property, name it here. Then write a check for it in each tool that can
 - `raftproof.judging.monitors.properties`: a check of the steps that any implementation reports in a trace.
 - `raftproof.judging.threads.monitor`: a check at the interface of a Go implementation that uses goroutines.
 
-The checks are deliberately independent: each tool sees different data, and a mistake in one check does not blind the
-others. The catalogue lives in this package because every other package may import it.
+If several tools see the same facts, they share a predicate in `raftproof.oracle.safety`. The catalogue lives in this
+package because every other package may import it.
 
 The names appear in reports, in `--property` and in saved files. Figure and section numbers refer to the Raft paper.
 """

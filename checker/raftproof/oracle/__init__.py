@@ -10,4 +10,5 @@ implementations. Read `action_inference` first.
 - `guards`, `duty_names`: the names of what a server must not do and must do, for `--allow` and for waivers.
 - `action_sequence`: the actions of one step, taken one after another.
 - `action_inference`: guesses which actions a step consists of, and compares their result with the reported state.
+- `safety`: the safety properties that the model checker and the judges share.
 """

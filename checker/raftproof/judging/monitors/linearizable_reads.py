@@ -7,6 +7,7 @@ from raftproof.judging.monitors.cluster_state import ClusterState
 from raftproof.judging.monitors.network import MAX_REMEMBERED
 from raftproof.judging.monitors.properties import violation
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError
+from raftproof.oracle.safety import violates_linearizable_reads
 from raftproof.oracle.server_state import SpecServer
 from raftproof.oracle.trace_format import TraceStep
 from raftspec import properties
@@ -66,7 +67,7 @@ class LinearizableReads:
                 )
             if needed is None:
                 raise self._unrequested_answer(step.server, answer.read)
-            if answer.applied < needed.at:
+            if violates_linearizable_reads(answer.applied, needed.at):
                 reason = (
                     f"read {answer.read} is answered after entry {answer.applied}, "
                     f"but entry {needed.at} was {needed.because} before it began"

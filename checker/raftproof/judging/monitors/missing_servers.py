@@ -23,12 +23,14 @@ that is created after the answer.
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
 
+from raftproof.judging.monitors.contract import Quorums
 from raftproof.judging.monitors.properties import EntryId, SafetyProperties, violation
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.action_inference import FROM_LEADER, OF_ANY_TERM, Content, LeaderNotice, content_of
 from raftproof.oracle.actions import Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import SpecLog
+from raftproof.oracle.safety import violates_one_vote_per_term
 from raftproof.oracle.server_state import SpecServer
 from raftspec import properties
 
@@ -62,7 +64,9 @@ class MissingServers:
         recorded: Mapping[str, SpecServer],
         safety: SafetyProperties,
         has_ended: Callable[[str], bool] | None,
+        quorums: Quorums,
     ) -> None:
+        self._quorums = quorums
         self._known = known
         self._recorded = recorded
         self._safety = safety
@@ -146,7 +150,7 @@ class MissingServers:
 
     def _check_vote(self, vote: msg.RequestVoteResponse) -> None:
         first = self._votes.get((vote.sender, vote.term), vote.to)
-        if first != vote.to:
+        if violates_one_vote_per_term((vote.term, first), (vote.term, vote.to)):
             reason = f"servers {first} and {vote.to} have both received the vote of {vote.sender} in term {vote.term}"
             raise violation(properties.ONE_VOTE_PER_TERM, reason)
 
@@ -162,7 +166,9 @@ class MissingServers:
         before = self._recorded[step.server]
         missing = self.names
         if violation.guard == "lead-without-a-quorum":
-            return missing if before.configuration.is_quorum(before.votes_granted | missing) else frozenset()
+            return (
+                missing if self._quorums.elects(before.votes_granted | missing, before.configuration) else frozenset()
+            )
         if violation.guard != "log-changes-without-entries":
             return frozenset()
         leader = self._safety.leader_of(step.state.term)

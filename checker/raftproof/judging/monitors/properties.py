@@ -19,6 +19,7 @@ from raftproof.oracle import trace_format as msg
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.safety import violates_election_safety, violates_one_vote_per_term
 from raftproof.oracle.server_state import SpecServer, TermIndex
 from raftspec import properties
 
@@ -263,12 +264,10 @@ class SafetyProperties:
     def _check_vote(self, server: str, term: int, candidate: str | None) -> None:
         """Check that a server votes once in a term, and never forgets its vote."""
         latest = self._votes.get(server)
-        if latest is not None and term == latest.term and candidate == latest.candidate:
-            return
         if latest is not None and term < latest.term:
             reason = f"it voted in term {latest.term}, and now votes in the earlier term {term}"
             raise violation(properties.TERMS_NEVER_GO_BACK, reason)
-        if latest is not None and term == latest.term:
+        if latest is not None and violates_one_vote_per_term((latest.term, latest.candidate), (term, candidate)):
             reason = f"it voted for server {latest.candidate} in term {term}, but now its vote is {candidate or 'none'}"
             raise violation(properties.ONE_VOTE_PER_TERM, reason)
         if candidate is not None:
@@ -276,7 +275,7 @@ class SafetyProperties:
 
     def _check_leader(self, server: str, term: int) -> None:
         first = self._leaders.setdefault(term, server)
-        if first != server:
+        if violates_election_safety((term, first), (term, server)):
             raise violation(properties.ELECTION_SAFETY, f"servers {first} and {server} both lead term {term}")
 
     # Logs

@@ -12,8 +12,10 @@ from raftproof.judging.findings.symptoms import Symptom, without_values
 from raftproof.judging.threads.events import RunEvent, command_name, server_name
 from raftproof.judging.threads.program import SimulatedRun
 from raftproof.judging.threads.schedules import SECOND
+from raftproof.oracle.safety import violates_election_safety, violates_one_vote_per_term
 from raftspec import properties
 from raftspec.properties import RaftProperty
+from raftspec.quorum import majority
 
 REPEATS = "an entry again"
 
@@ -167,7 +169,8 @@ class RunMonitor:
 
     def _check_leader(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
         first = self._leaders.setdefault(event.term, position)
-        if (other := self._events[first].server) != event.server:
+        other = self._events[first].server
+        if violates_election_safety((event.term, other), (event.term, event.server)):
             reason = f"{server_name(other)} and {server_name(event.server)} both lead term {event.term}"
             if event.kind == "accept":
                 reason = (
@@ -178,7 +181,8 @@ class RunMonitor:
 
     def _check_vote(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
         first = self._votes.setdefault((event.server, event.term), position)
-        if (other := self._events[first].peer) != event.peer:
+        other = self._events[first].peer
+        if violates_one_vote_per_term((event.term, other), (event.term, event.peer)):
             candidates = f"for {server_name(other)} and for {server_name(event.peer)}"
             reason = f"{server_name(event.server)} votes {candidates} in term {event.term}"
             yield unsafe(properties.ONE_VOTE_PER_TERM, reason, first, position)
@@ -213,7 +217,7 @@ class RunMonitor:
     def _check_disks(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
         is_first = event.index > self._committed  # the disks are searched only then, and only for a command
         self._committed = max(self._committed, event.index)
-        if is_first and event.command and self._checks_disks and len(event.stored_on) <= self._size // 2:
+        if is_first and event.command and self._checks_disks and len(event.stored_on) < majority(self._size):
             disks = "no disk"
             if names := list(map(server_name, event.stored_on)):
                 disks = f"only the disk{'s' * (len(names) > 1)} of {listed(names)}"

@@ -7,6 +7,7 @@ servers.
 
 from collections.abc import Callable
 from dataclasses import replace
+from itertools import pairwise
 from operator import attrgetter
 from typing import Any
 
@@ -30,6 +31,7 @@ from raftproof.checking.raft.property_views import (
 from raftproof.checking.raft.system import Committed, Election, ModelRead
 from raftproof.model import Deliver, Property, Scope, always, always_step
 from raftproof.model.properties import Predicate, View
+from raftproof.oracle.safety import violates_election_safety, violates_linearizable_reads
 from raftspec import properties
 from raftspec.quorum import majority
 
@@ -59,8 +61,7 @@ def invariant[P: Predicate](
 
 @invariant(properties.ELECTION_SAFETY, "cluster", nothing, attrgetter("elected"))
 def election_safety(_: Nothing, elected: tuple[Election, ...]) -> bool:
-    terms = [term for term, _ in elected]
-    return len(set(terms)) == len(terms)
+    return not any(violates_election_safety(one, other) for one, other in pairwise(sorted(elected)))
 
 
 @invariant(properties.LOG_MATCHING, "pair", log_of)
@@ -159,7 +160,11 @@ def invariant_of_disks(are_kept: Predicate, source: str) -> Property:
 
 @invariant(properties.LINEARIZABLE_READS, "cluster", nothing, attrgetter("reads"))
 def linearizable_reads(_: Nothing, reads: tuple[ModelRead, ...]) -> bool:
-    return all(read.answered_from is None or read.answered_from >= read.committed_before for read in reads)
+    return not any(
+        violates_linearizable_reads(read.answered_from, read.committed_before)
+        for read in reads
+        if read.answered_from is not None
+    )
 
 
 @invariant(properties.DISK_HOLDS_DURABLE_STATE, "process")
