@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from raftproof import AdapterJudgement, CourseJudgement, ThreadsJudgement
     from raftproof.common.line_reader import Record
-    from raftproof.judging.adapter.startup import AdapterOrCommand
+    from raftproof.judging.api.adapter import Judged
     from raftproof.judging.api.judgement import Judgement
     from raftproof.judging.history import ClientEvent
 
@@ -84,15 +84,13 @@ class Judge:
 
         return judged(lambda: judge_trace(source, **options), allow_inconclusive)
 
-    def adapter(
-        self, command: AdapterOrCommand, *, allow_inconclusive: bool = False, **options: Any
-    ) -> AdapterJudgement:
+    def adapter(self, command: Judged, *, allow_inconclusive: bool = False, **options: Any) -> AdapterJudgement:
         """Test a Raft library through its adapter, the small program that lets raftproof control the library.
 
         Your test fails if the judge finds a bug in the library, or if the adapter violates the adapter protocol.
 
         Args:
-            command: The command that starts the adapter, or your subclass of `raftproof.kit.Server`.
+            command: The command that starts the adapter, your subclass of `raftproof.kit.Server`, or a design.
             allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.judge_adapter`.
 

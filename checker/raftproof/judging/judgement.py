@@ -61,6 +61,7 @@ class Deviation:
         is_harmless: Whether nothing that such a step leaves behind can endanger safety. A deviation may be neither
             unsafe nor harmless: the proof does not need the guard, but the rest of a library may rely on it.
         origin: An earlier deviation, if the first event only acts on the wrong state that this one has left behind.
+        waiver: The waiver of the design that allows this deviation, if there is one.
     """
 
     first: Violation
@@ -71,6 +72,7 @@ class Deviation:
     is_neglect: bool = False
     is_harmless: bool = False
     origin: Deviation | None = None
+    waiver: str | None = None
 
     @property
     def title(self) -> str:
@@ -88,7 +90,7 @@ class Deviation:
             "neglected duty": self.is_neglect,
             "unsafe": self.is_unsafe,
             "harmless": self.is_harmless,
-            "allowed": self.is_allowed,
+            "waived" if self.waiver else "allowed": self.is_allowed,
         }
         remark = ", ".join(label for label, applies in labels.items() if applies)
         times = f"{self.count:,} times, first in" if self.count > 1 else "once, in"
@@ -108,6 +110,25 @@ class Details:
 
     A subclass's fields appear under `details` in the JSON output.
     """
+
+
+@dataclass(frozen=True)
+class JudgedDesign:
+    """The design that an implementation was judged against.
+
+    Attributes:
+        name: The name of its class.
+        rules: The value of `--rules` that loads the class, or None if the caller has passed the class itself.
+        waivers: The reason for each waiver.
+        omits: The features that the design lacks.
+        quorums: For each number of voters, how many elect a leader and how many commit. Empty for majorities.
+    """
+
+    name: str
+    rules: str | None
+    waivers: Mapping[str, str]
+    omits: tuple[str, ...]
+    quorums: Mapping[int, tuple[int, int]]
 
 
 def with_caveats(summary: str, caveats: Sequence[str]) -> str:
@@ -169,6 +190,7 @@ class JudgementData(BaseResult):
             rejected history, the caveats name the input that was skipped.
         has_unconfirmed_violation: Whether one of the open conditions is a violation that the judge saw but could not
             confirm, for example because the failing run was not reproducible.
+        design: The design that the subject was judged against, or None for Raft.
     """
 
     subject: str
@@ -183,6 +205,12 @@ class JudgementData(BaseResult):
     deviations: tuple[Deviation, ...] = ()
     caveats: tuple[str, ...] = ()
     has_unconfirmed_violation: bool = False
+    design: JudgedDesign | None = None
+
+    @property
+    def title(self) -> str:
+        """The subject, and the design that it was judged against, if any."""
+        return f"{self.subject} against {self.design.name}" if self.design else self.subject
 
     @property
     def conclusion(self) -> Conclusion:

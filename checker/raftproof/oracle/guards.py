@@ -45,6 +45,14 @@ ANSWER_WRITE = "Answer to a Write"
 
 UNCOMMITTED_WRITE = "acknowledge-an-uncommitted-write"
 
+OMITTED_FEATURES = "Omitted Features"
+"""The action name to report when a server uses a feature that its design omits."""
+
+SERVED_FEATURE = "use-an-omitted-feature"
+
+NEVER_WAIVED = (UNCOMMITTED_WRITE, SERVED_FEATURE)
+"""The guards that no design can waive, because clients would notice, or because the design would contradict itself."""
+
 KEPT_VOTE = "keep-vote-in-a-newer-term"
 
 MISSTATED_ENTRY = ("show-another-log", "send-another-previous-term", "snapshot-of-another-term")
@@ -74,6 +82,7 @@ NEUTRAL = {
     "HandleAppendEntries": ["commit-later"],
     "Apply": ["report-other-learners"],
     "Network": ["repeat-or-reorder-messages"],
+    OMITTED_FEATURES: [SERVED_FEATURE],
 }
 """The names of the other guards that the proof does not need. docs/reference/guards.md gives the risk of each."""
 
@@ -201,6 +210,8 @@ def guard_of(violation: StepViolation) -> JudgedGuard:
     A guard that this module does not list counts as needed for safety, and `--allow` cannot waive it.
     """
     listed = GUARDS.get(violation.guard) or GUARDS.get(effect_name(violation.action, violation.guard))
+    if listed is None and violation.action == violation.guard:  # a property that a design waives
+        return JudgedGuard(violation.action, violation.action, True)
     return listed or JudgedGuard(f"{violation.action}: {violation.guard}", violation.action, True)
 
 

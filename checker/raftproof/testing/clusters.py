@@ -41,7 +41,11 @@ class HarmlessDeviationWarning(DeviationWarning):
 
 @checks_arguments
 def assert_follows_raft(
-    server: Tested, schedule: RandomSchedule | WrittenSchedule, *, allow: Collection[str] = ()
+    server: Tested,
+    schedule: RandomSchedule | WrittenSchedule,
+    *,
+    rules: type[Raft] | None = None,
+    allow: Collection[str] = (),
 ) -> None:
     """Run a cluster of your servers through a schedule, in this process, and fail if the cluster does not follow Raft.
 
@@ -55,6 +59,8 @@ def assert_follows_raft(
         server: Your subclass of `raftproof.kit.Server`, `EventLoopServer` or `ThreadedServer`, or a function that takes
             a `Host` and returns such a server. `raftproof.Raft` or a subclass tests the reference with those rules.
         schedule: A schedule from the strategy `schedules`, or from `script`.
+        rules: The design that your servers must follow instead of Raft: a subclass of `Raft`. Its quorums, omitted
+            features and waivers apply. If `server` is such a class, that class is the default.
         allow: The names of the deviations and neglected duties to accept, as a failure prints them. A violated property
             cannot be accepted.
 
@@ -77,9 +83,11 @@ def assert_follows_raft(
     """
     __tracebackhide__ = True
     adapter = cluster_of(server)
+    if rules is None and isinstance(server, type) and issubclass(server, Raft) and server is not Raft:
+        rules = server
     try:
         with adapter._own_random_state():  # otherwise each request would swap that state, which is slow
-            check_schedule(adapter, schedule, allow)
+            check_schedule(adapter, schedule, allow, rules)
     except BaseException as error:
         if is_interruption(error) and UNREPORTED_FAILURE:
             error.add_note(
@@ -88,9 +96,11 @@ def assert_follows_raft(
         raise
 
 
-def check_schedule(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule, allow: Collection[str]) -> None:
+def check_schedule(
+    adapter: Cluster, schedule: RandomSchedule | WrittenSchedule, allow: Collection[str], rules: type[Raft] | None
+) -> None:
     __tracebackhide__ = True
-    judged = judge_run(adapter, schedule, allow)
+    judged = judge_run(adapter, schedule, allow, rules)
     if failure := judged.failure():
         report = report_of(failure, schedule)
         # The cluster is not closed, so that a debugger finds the servers as they were. The next run closes it.

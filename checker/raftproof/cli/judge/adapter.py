@@ -1,13 +1,12 @@
 """`raftproof judge adapter`: drive another implementation through its adapter, and list its bugs."""
 
-import shlex
 import sys
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from raftimpl.description import Tool
-from raftproof.checking.raft.rules_loader import design_from_options, design_options, require_supported
+from raftimpl.description import Description
+from raftproof.checking.raft.rules_loader import design_from_options
 from raftproof.cli import options as o
 from raftproof.cli.check.cluster_options import parse_network
 from raftproof.cli.exit_codes import USAGE_ERROR, exit_code
@@ -18,17 +17,14 @@ from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.output import print_text
 from raftproof.cli.progress import status_on_stderr
 from raftproof.common.errors import UsageError
-from raftproof.common.safe_imports import interpreter_command
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.baseline.file_format import read_baseline
 from raftproof.judging.adapter.child_process import RESPONSE_TIMEOUT_S
 from raftproof.judging.adapter.suite.plan import METHODS
 from raftproof.judging.adapter.tapes.corpus import CORPUS_NAME, read_corpus, write_corpus
-from raftproof.judging.api.adapter import AdapterJudgement, judge_adapter, replay_schedule, write_baseline
+from raftproof.judging.api.adapter import AdapterJudgement, Judged, judge_adapter, replay_schedule, write_baseline
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.duties_section import promises_text
-
-REFERENCE_ADAPTER = "raftproof.judging.adapter.reference"
 
 CONFLICTS = {"replay": ["effort", "only", "servers", "seed", "network", "coverage"]}
 
@@ -59,8 +55,10 @@ class AdapterOptions(OptionsRecord):
     )
     replay: Path | None = f.REPLAY
     shrink: bool = f.SHRINK
-    rules: str | None = SUITE.option(
-        "FILE:CLASS", "Test your Python subclass of Raft, such as my_rules.py:MyRaft, instead of an adapter."
+    rules: str | None = JUDGING.option(
+        "FILE:CLASS",
+        "Judge against this design, a Python subclass of Raft such as my_rules.py:MyRaft: its quorums, omissions and "
+        "waivers apply. Without COMMAND, test the design itself.",
     )
     baseline: Path | None = JUDGING.option(
         "FILE",
@@ -127,12 +125,13 @@ def adapter(options: AdapterOptions) -> int:
     Examples:
       raftproof judge adapter ./adapter --fail-fast
       raftproof judge adapter ./adapter --save found
+      raftproof judge adapter ./adapter --rules my_rules.py:MyRaft
       raftproof judge adapter ./adapter --replay found/finding-1-election-safety.json
       raftproof judge adapter ./adapter --write-baseline baseline.toml
       raftproof judge adapter ./adapter --baseline baseline.toml --junit raft.xml
       raftproof judge adapter "python -m raftproof.judging.adapter.reference --mutant commit-old-terms"
     """
-    program = adapter_command(options.command, options.rules)
+    program, design = program_and_design(options)
     f.require_no_conflicts(options, CONFLICTS)
     f.require_outputs(options.save, options.replay, options.json, options.junit, options.new_baseline)
     f.require_replay(options.shrink, options.replay)
@@ -142,10 +141,10 @@ def adapter(options: AdapterOptions) -> int:
     if options.replay is not None:
         with f.progress_line("adapter") as progress:
             judgement = replay_schedule(
-                program, options.replay, progress=progress, **options.keywords_for(replay_schedule)
+                program, options.replay, progress=progress, **options.keywords_for(replay_schedule, rules=design)
             )
     else:
-        judgement = run_suite(program, options)
+        judgement = run_suite(program, design, options)
     is_adapter_faulty = judgement.adapter_errors and judgement.verdict != "reject"
     code = USAGE_ERROR if is_adapter_faulty else exit_code(judgement.conclusion)
     report = replace(adapter_report(judgement), command=command_for_replays(options))
@@ -167,9 +166,10 @@ def command_for_replays(options: AdapterOptions) -> list[str]:
     return ["raftproof", "judge", "adapter", *program, *options.arguments_for("rules", "allow", "baseline", "timeout")]
 
 
-def run_suite(program: str, options: AdapterOptions) -> AdapterJudgement:
+def run_suite(program: Judged, design: Description | None, options: AdapterOptions) -> AdapterJudgement:
     """Judge the adapter. With --save, continue from the findings and the corpus that an earlier run has saved."""
-    keywords = options.keywords_for(judge_adapter, network=parse_network(options.network) if options.network else None)
+    network = parse_network(options.network) if options.network else None
+    keywords = options.keywords_for(judge_adapter, rules=design, network=network)
     if options.save:
         path = options.save / CORPUS_NAME
         keywords.update(earlier=options.save, corpus=read_corpus(path), checkpoint=partial(write_corpus, path=path))
@@ -177,7 +177,7 @@ def run_suite(program: str, options: AdapterOptions) -> AdapterJudgement:
         return judge_adapter(program, progress=progress, **keywords)
 
 
-def extend_baseline(program: str, judgement: AdapterJudgement, file: Path, timeout: float) -> str:
+def extend_baseline(program: Judged, judgement: AdapterJudgement, file: Path, timeout: float) -> str:
     """Add the findings to a baseline, and return what to tell the user."""
     old_entries = len(read_baseline(file).known) if file.is_file() else 0
     with status_on_stderr("judge adapter") as status:
@@ -194,15 +194,14 @@ def extend_baseline(program: str, judgement: AdapterJudgement, file: Path, timeo
     return text
 
 
-def adapter_command(command: str | None, rules: str | None) -> str:
-    """Return the command that starts the adapter. With --rules, our reference adapter runs the user's subclass."""
-    if (command is None) == (rules is None):
-        raise UsageError("expected either the COMMAND that starts an adapter, or --rules FILE.py:CLASS")
-    if command is not None:
-        return command
-    design = design_from_options(None, rules)
-    require_supported(Tool.REFERENCE_ADAPTER, design)
+def program_and_design(options: AdapterOptions) -> tuple[Judged, Description | None]:
+    """Return what to run, and the design to judge it against. Without a command, our reference runs the design."""
+    design = None if options.rules is None else design_from_options(None, options.rules)
+    if options.command is not None:
+        return options.command, design
+    if design is None:
+        raise UsageError("expected the COMMAND that starts an adapter, or --rules FILE.py:CLASS, or both")
     if design.changes_timers:
         timers = design.timers.__name__
         print(f"raftproof: warning: the judge does not run {timers}, but raftproof check does", file=sys.stderr)
-    return shlex.join(interpreter_command("-m", REFERENCE_ADAPTER, *design_options(design)))
+    return design, design

@@ -1,5 +1,6 @@
 """`raftproof judge trace`: check the recorded steps of a cluster against the specification."""
 
+from raftproof.checking.raft.rules_loader import design_from_options
 from raftproof.cli import options as o
 from raftproof.cli.check.cluster_options import parse_network
 from raftproof.cli.exit_codes import exit_code
@@ -22,6 +23,9 @@ def trace(
         "[default: detected]",
     ),
     network: str | None = NETWORK,
+    rules: str | None = JUDGING.option(
+        "FILE:CLASS", "Judge against this design, a Python subclass of Raft: its quorums, omissions and waivers apply."
+    ),
     allow: list[str] | None = ALLOW,
     strict: bool = JUDGING.flag(
         "Reject the trace as soon as it deviates from the specification. Deviations that you permit with --allow do "
@@ -60,10 +64,13 @@ def trace(
     require_writable(json)
     trace_format = known_name("format", format, FORMATS) if format is not None else None
     chosen_network = parse_network(network) if network else None
+    design = None if rules is None else design_from_options(None, rules)
     judgement: JudgementData
     try:
         with counter_on_stderr("judge trace", "events") as progress:
-            judgement = judge_trace(files, trace_format, chosen_network, progress, allow=allow or (), strict=strict)
+            judgement = judge_trace(
+                files, trace_format, chosen_network, progress, rules=design, allow=allow or (), strict=strict
+            )
     except JudgeInterrupt as interrupt:
         judgement = interrupt.judgement
     code = exit_code(judgement.conclusion)

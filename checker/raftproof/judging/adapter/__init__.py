@@ -24,7 +24,7 @@ Talking to an adapter:
 
 - `protocol` defines the requests and responses, and `capabilities` asks which of them an adapter supports.
   `responses` and `late_requests` notice an adapter whose steps do not fit a request.
-- `startup` starts an adapter, and `child_process` manages its child process.
+- `startup` starts an adapter, and `child_process` manages its child process. `wrappers` attaches the contract.
 
 `reference` is not part of the judge: it contains the adapters for our own Raft.
 """

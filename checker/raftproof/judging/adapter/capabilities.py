@@ -6,6 +6,7 @@ from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
 
+from raftimpl.features import Feature
 from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import (
@@ -44,6 +45,18 @@ FEATURES: Mapping[Capability, str] = {
 }
 """The feature that each adapter capability makes testable, in the order in which docs/guides/adapter.md adds them."""
 
+CAPABILITIES_OF_FEATURE: Mapping[str, tuple[Capability, ...]] = {
+    Feature.READS: ("read", "lease_free_reads"),
+    Feature.SNAPSHOTS: ("compact",),
+    Feature.CHANGES: ("change",),
+    Feature.LEARNERS: ("learners",),
+    Feature.JOINT_CONSENSUS: ("change_voters",),
+    Feature.TRANSFERS: ("transfer",),
+    Feature.PRE_VOTE: ("pre_vote",),
+    Feature.CHECK_QUORUM: ("check_quorum",),
+}
+"""The capabilities that no adapter needs if its design omits a feature."""
+
 
 class Capabilities(NamedTuple):
     """What the judge knows about an adapter before testing it, so that it can choose suitable tests.
@@ -59,10 +72,12 @@ class Capabilities(NamedTuple):
     options: DeclaredOptions = {}  # noqa: RUF012
     cannot: Mapping[Capability, str] = {}
 
-    def missing_features(self, observed: Collection[str]) -> list[str]:
+    def missing_features(self, observed: Collection[str], omits: Collection[str] = ()) -> list[str]:
         """Return the features that go untested because the adapter does not declare them, and no run has shown them."""
         by_timers = {"check_quorum", "hears_leader"} if "tick" in self.can else set()
-        return [feature for name, feature in FEATURES.items() if name not in {*self.can, *by_timers, *observed}]
+        omitted = {name for feature in omits for name in CAPABILITIES_OF_FEATURE.get(feature, ())}
+        needless = {*self.can, *by_timers, *observed, *omitted}
+        return [feature for name, feature in FEATURES.items() if name not in needless]
 
 
 def observed_in(record: RunRecord) -> set[Observation]:

@@ -29,7 +29,9 @@ class RunChecker:
         support = record.support
         self._record = record
         self._is_on = checks != "nothing"
-        self.validator = StepValidator(support.header, support.network, only_safety=checks != "specification")
+        self.validator = StepValidator(
+            support.header, support.network, only_safety=checks != "specification", contract=support.contract
+        )
         needs_quorums = "lease_free_reads" in support.can and not self.validator.only_safety
         self._confirmations = self.validator.find(ReadConfirmations) if needs_quorums else None
         history = RunHistory(record.setup.options, support.can, support.clock, support.has_ticks)
@@ -50,7 +52,7 @@ class RunChecker:
         """Note what a server has received. Call this before checking the steps of that event."""
         if event.do == "propose":
             self.validator.client_writes.note_request(event.value)
-        if self._confirmations and self._record.violation is None:
+        if self._confirmations and not (self._record.violation or self.validator.waived_violation):
             if message is not None:
                 self._confirmations.note_delivery(message)
             elif event.do == "read":
@@ -99,4 +101,12 @@ class RunChecker:
         record = self._record
         state = record.states[server]
         applied = record.applied[server] if "applied" in record.support.can else state.last_committed
-        return view_of(server, state, record.logs[server], applied, record.pending[server], record.first_configuration)
+        return view_of(
+            server,
+            state,
+            record.logs[server],
+            applied,
+            record.pending[server],
+            record.first_configuration,
+            record.support.contract.quorums,
+        )

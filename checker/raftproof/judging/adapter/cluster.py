@@ -31,6 +31,7 @@ from raftproof.judging.adapter.protocol import (
 from raftproof.judging.adapter.record import Executed, RunRecord
 from raftproof.judging.adapter.responses import WRITE_EVENTS, mismatch, request_name
 from raftproof.judging.adapter.support import PAUSE_EVENTS, Support
+from raftproof.judging.adapter.wrappers import contract_of
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError, NoResponseError
 from raftproof.oracle.trace_format import Message, TraceStep
@@ -76,7 +77,7 @@ class AdapterCluster:
         self.adapter = adapter
         self.setup = setup
         self.servers = setup.servers
-        self.support = Support(adapter.name, setup, response)
+        self.support = Support(adapter.name, setup, response, contract_of(adapter))
         self.record = RunRecord(setup, self.support)
         self.messages = self.record.messages
         self.clocks = DriftingClocks(self.servers, response.clock.max_drift if response.clock else 0)

@@ -13,6 +13,7 @@ from raftproof.judging.adapter.suite.search import Coverage
 from raftproof.judging.adapter.suite.subject import AdapterSubject
 from raftproof.judging.adapter.suite.tally import SuiteTally
 from raftproof.judging.adapter.suite.totals import Totals
+from raftproof.judging.adapter.wrappers import WrappedAdapter
 from raftproof.judging.campaign.limits import Progress
 from raftproof.judging.campaign.loop import Campaign
 
@@ -35,11 +36,12 @@ class FinishedSuite(NamedTuple):
 
 
 def run_suite(adapter: Adapter, plan: SuitePlan, tasks: Tasks, progress: Progress) -> FinishedSuite:
-    timed = TimedAdapter(adapter, plan.limits)
+    timed = TimedAdapter(WrappedAdapter(adapter, plan.contract), plan.limits)
     tally = SuiteTally(timed, plan)
     checks = FirstChecks(timed, tally)
     searches = chosen_searches(tally)
-    early_end = Campaign(AdapterSubject(adapter), tally, plan.limits, tasks, progress).run(searches, checks.run())
+    subject = AdapterSubject(adapter, plan.contract)
+    early_end = Campaign(subject, tally, plan.limits, tasks, progress).run(searches, checks.run())
     coverage = Coverage()
     for search in searches:
         search.describe(coverage)

@@ -13,7 +13,7 @@ from raftproof.judging.adapter.reproductions.reproduction import (
     reproduction_of,
 )
 from raftproof.judging.adapter.result import AdapterData
-from raftproof.judging.adapter.verdict import deviations_of, lacking_requests
+from raftproof.judging.adapter.verdict import deviations_of, lacking_requests, waived_property_caveats
 from raftproof.judging.findings.deduplication import merge_findings
 from raftproof.judging.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.judging.monitors.validator import AGAINST
@@ -42,6 +42,8 @@ def judgement_of_replay(
         checked=cluster.checker.validator.checked,
         unit="steps",
         against=AGAINST,
+        design=cluster.support.contract.design,
+        contract=cluster.support.contract,
         assumptions=cluster.checker.validator.assumptions,
         violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
         open_conditions=(*errors, *lacking_requests(cluster.support.unsupported)),
@@ -56,5 +58,5 @@ def judgement_of_replay(
         entries=tuple(final_entries(entries, reproductions)),
         reproductions=tuple(reproductions),
         adapter_errors=errors,
-        caveats=("the test was limited to one schedule",),
+        caveats=("the test was limited to one schedule", *waived_property_caveats(cluster.checker.deviations.values())),
     )

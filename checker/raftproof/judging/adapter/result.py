@@ -20,6 +20,7 @@ from raftproof.judging.adapter.suite.search import KitSearch, SweepCoverage
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
 from raftproof.judging.findings.suite_judgement import SuiteData
 from raftproof.judging.findings.symptoms import DeviationKind
+from raftproof.judging.monitors.contract import RAFT_CONTRACT, Contract
 
 
 class SampledPart(NamedTuple):
@@ -67,6 +68,7 @@ class AdapterData(SuiteData[Reproduction]):
         reproductions: All schedules that the judge has kept for the `findings`, including those that a report omits.
         replayed: After a replay, the reproduction of the failure that the schedule was saved for, if it has recurred.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
+        contract: What the library was judged against, which `write_baseline` uses again.
     """
 
     command: str = ""
@@ -91,6 +93,7 @@ class AdapterData(SuiteData[Reproduction]):
     reproductions: tuple[Reproduction, ...] = field(default=(), repr=False)
     replayed: Reproduction | None = field(default=None, repr=False)
     adapter_errors: tuple[str, ...] = ()
+    contract: Contract = field(default=RAFT_CONTRACT, repr=False)
 
     @property
     def met_duties(self) -> tuple[str, ...]:

@@ -12,8 +12,8 @@ the fault itself, with its likely cause:
   kit from measuring the timers.
 """
 
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Literal, NamedTuple
 
@@ -23,6 +23,7 @@ from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.saved_schedules import describe_run
 from raftproof.judging.adapter.self_check_diagnoses import FOLLOWED_MESSAGES
 from raftproof.judging.adapter.self_check_scripts import FAILURES, NotApplicableError, QuestionScripts
+from raftproof.judging.adapter.wrappers import contract_of
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
 from raftspec import properties
 
@@ -49,6 +50,8 @@ LOST_WRITE_ADVICE = (
     "has a bug, and the whole suite of `raftproof judge adapter` shows its cause"
 )
 """The advice for any self-check test that ends with a lost write, for which the test's own advice would mislead."""
+
+DESIGN_ADVICE = "look for the cause in the design's rules, with the whole suite or with `raftproof check --rules`"
 
 DIAGNOSES = (
     Question(
@@ -165,7 +168,8 @@ QUESTIONS = (
     Question(
         QuestionScripts.clock,
         "Do ticks drive the timers as the clock declares?",
-        'with "ticks", pass on each tick and leave the timers alone; derive the election timeouts from the seed',
+        'with "ticks", pass on each tick and leave the timers alone; derive the election timeouts from the seed. '
+        "If the library lets timeouts pass on purpose, allow the duty time-out, or waive it in the design",
     ),
     *DIAGNOSES,
 )
@@ -191,18 +195,20 @@ def run_self_check(
     has_spares: bool,
     is_known: Callable[[Schedule], bool] | None = None,
     observe: Callable[[AdapterCluster], None] = lambda _: None,
+    excused: Collection[str] = (),
 ) -> Iterator[QuestionResult]:
     """Test the adapter itself on a cluster of three servers, and yield the result of each test.
 
     A test can also fail because of a library bug that the user already knows. `is_known` recognises such a run, so that
-    the adapter is not blamed. `observe` gets the last cluster of each test. Raises NoResponseError if the adapter stops
-    responding.
+    the adapter is not blamed. `observe` gets the last cluster of each test. `excused` names the duties that the
+    library need not meet. Raises NoResponseError if the adapter stops responding.
     """
-    scripts = QuestionScripts(adapter, setup.resized(3), has_spares)
+    scripts = QuestionScripts(adapter, setup.resized(3), has_spares, excused)
     for question in QUESTIONS:
         scripts.forget_run()
         result = answer_question(question, scripts, is_known)
-        yield result if question in DIAGNOSES else diagnosed(result, question, scripts)
+        result = result if question in DIAGNOSES else diagnosed(result, question, scripts)
+        yield about_the_design(result, question, scripts) if contract_of(adapter).is_run_by_reference else result
         if scripts.latest:
             observe(scripts.latest)
 
@@ -228,6 +234,18 @@ def answer_question(
     except NotApplicableError as error:
         return result("not_applicable", str(error))
     return result("yes")
+
+
+def about_the_design(result: QuestionResult, question: Question, scripts: QuestionScripts) -> QuestionResult:
+    """Return a test's result if our own adapter runs the user's design, so that only the design can be at fault.
+
+    A design may differ from what a script expects. That counts as a failure only if a property is violated.
+    """
+    if result.answer not in ("no", "not_asked"):
+        return result
+    if result.answer == "no" and (question in DIAGNOSES or scripts.violating_schedule()):
+        return replace(result, advice=DESIGN_ADVICE)
+    return QuestionResult(result.name, result.question, "not_applicable", f"the design differs: {result.reason}")
 
 
 def diagnosed(result: QuestionResult, question: Question, scripts: QuestionScripts) -> QuestionResult:

@@ -1,6 +1,6 @@
 """The scripts with which `self_check` answers its questions about an adapter."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -8,6 +8,7 @@ from typing import NamedTuple
 from raftproof.common.wording import counted
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.liveness import Stall, run_liveness_test
+from raftproof.judging.adapter.liveness.quorums import must_recover
 from raftproof.judging.adapter.protocol import (
     Adapter,
     AdapterError,
@@ -92,6 +93,7 @@ class QuestionScripts:
     A test raises InconclusiveError if it cannot bring the cluster into the situation that it needs.
 
     Attributes:
+        excused: The duties that the user accepts or the design waives. No test blames the adapter for their neglect.
         nondeterminism: The first difference between a test's run and a repetition of that run.
         endless_exchange: The first endless exchange of messages that has kept a test's cluster from making progress.
     """
@@ -99,6 +101,7 @@ class QuestionScripts:
     adapter: Adapter
     setup: ClusterSetup
     has_spares: bool
+    excused: Collection[str] = ()
     latest: AdapterCluster | None = None
     stall: Stall | None = None
     can_commit: bool = True
@@ -157,6 +160,12 @@ class QuestionScripts:
         leader = cluster.record.running_leaders()[0]
         return WorkingCluster(cluster, leader, [server for server in cluster.servers if server != leader])
 
+    def require_failover(self) -> None:
+        """Skip a test in which two of the three servers must elect a leader, unless the contract guarantees that."""
+        cluster = self.begin()
+        is_required = must_recover(cluster.record, frozenset(cluster.servers[1:]))
+        expect(is_required, "the design needs all three servers to elect a leader", NotApplicableError)
+
     def begin_again(self) -> None:
         first_terms = self.empty()
         with suppress(*FAILURES):  # the next question reports them
@@ -198,6 +207,7 @@ class QuestionScripts:
         expect(first != second, f"two different values both have the data {first!r}")
 
     def heartbeat(self) -> None:
+        expect("send-heartbeats" not in self.excused, "the leader need not send heartbeats", NotApplicableError)
         cluster, leader, followers = self.working()
         complete(deliver_until_quiet(cluster, cluster.servers))
         first = len(cluster.messages.sent)
@@ -222,6 +232,7 @@ class QuestionScripts:
             term = max(term, cluster.record.states[follower].term)
 
     def new_leader(self) -> None:
+        self.require_failover()
         expect(
             replaces_leader(*self.working()), "the followers do not elect a new leader when the old leader is isolated"
         )
@@ -240,6 +251,7 @@ class QuestionScripts:
             expect((grant.to, grant.sender, grant.term) in requests, problem)
 
     def truncation(self) -> None:
+        self.require_failover()
         cluster, leader, followers = self.working()
         proposal(cluster, leader)
         expect(replaces_leader(cluster, leader, followers), "this question needs a leader change", InconclusiveError)
@@ -335,7 +347,7 @@ class QuestionScripts:
         return cluster
 
     def clock(self) -> None:
-        check_timers(self.ticking())
+        check_timers(self.ticking(), self.excused)
 
     def options(self) -> None:
         declared = self.begin().support.declared_options
@@ -387,7 +399,7 @@ class QuestionScripts:
             expect(is_passive, f"server {spare} campaigns, although it has never been a member")
 
 
-def check_timers(cluster: AdapterCluster) -> None:
+def check_timers(cluster: AdapterCluster, excused: Collection[str]) -> None:
     """Check that the library's heartbeat interval and election timeout are as long as the adapter declares."""
     clock = cluster.support.declared_clock
     assert clock is not None
@@ -401,15 +413,22 @@ def check_timers(cluster: AdapterCluster) -> None:
         tick_all()
         complete(deliver_until_quiet(cluster, cluster.servers))
     senders = {message.sender for message in cluster.messages.sent[first:]}
-    expect(leader in senders, f"the leader sends nothing in {counted(clock.heartbeat_ticks, 'tick')}")
+    expect(
+        leader in senders or "send-heartbeats" in excused,
+        f"the leader sends nothing in {counted(clock.heartbeat_ticks, 'tick')}",
+    )
     waiting = set(cluster.servers) - {leader}
     for ticks in range(1, clock.max_election_ticks + 1):
         campaigning = {step.server for step in tick_all() if step.event == "timeout"} & waiting
         longest_wait = ticks + clock.heartbeat_ticks - 1
-        is_early = campaigning and longest_wait < clock.min_election_ticks
+        is_early = campaigning and longest_wait < clock.min_election_ticks and "wait-after-a-heartbeat" not in excused
         expect(not is_early, f"a follower campaigns only {counted(longest_wait, 'tick')} after a heartbeat, or sooner")
         waiting -= campaigning
-    expect(not waiting, f"a follower has not campaigned {clock.max_election_ticks} ticks after the last heartbeat")
+    may_wait = "time-out" in excused or "campaign-at-timeout" in excused
+    expect(
+        may_wait or not waiting,
+        f"a follower has not campaigned {clock.max_election_ticks} ticks after the last heartbeat",
+    )
 
 
 def is_flood_growing(cluster: AdapterCluster, leader: str) -> bool:

@@ -7,6 +7,7 @@ from raftproof.judging.adapter.clocks import ASSUMED_CLOCK, TimerKind
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.duties.elections import campaign_at_timeout
 from raftproof.judging.adapter.protocol import AdapterError, AdapterResponse, ClusterSetup, OptionalKind, PauseKind
+from raftproof.judging.monitors.contract import Contract
 
 PAUSE_EVENTS = frozenset(get_args(PauseKind))
 
@@ -15,19 +16,21 @@ class Support:
     """The requests, timers and promises of an adapter in one run. The constructor raises AdapterError.
 
     Attributes:
+        contract: What the run is judged against.
         can: The declared capabilities that apply to this run.
         cannot: The capabilities that the adapter lacks, with its reasons.
         has_ticks: Whether the library's own timers run: in a run with ticks, or always with "own_timers".
         clock: The declared timers if the run has ticks, and otherwise those that the protocol assumes.
         own_promises: The duties that the adapter itself promises for this run.
-        promises: The duties (such as sending heartbeats) that the adapter or the setup makes mandatory for this run.
+        promises: The duties that the adapter or the setup makes mandatory for this run, unless the design waives them.
         unsupported: The kinds of requests that the adapter has refused, with its reasons.
         made_of_ticks: The timers that the adapter cannot fire on request, so that we advance the clock instead.
     """
 
-    def __init__(self, name: str, setup: ClusterSetup, response: AdapterResponse) -> None:
+    def __init__(self, name: str, setup: ClusterSetup, response: AdapterResponse, contract: Contract) -> None:
         assert response.header is not None
         options = setup.options
+        self.contract = contract
         self.implementation = response.implementation or ""
         self.header = response.header
         self.network = setup.network or self.header.network
@@ -40,7 +43,7 @@ class Support:
         self.has_ticks = options.ticks or "own_timers" in self.can
         self.clock = response.clock if response.clock and self.has_ticks else ASSUMED_CLOCK
         self.own_promises = frozenset(response.promises)
-        self.promises = self.own_promises.union(setup.promises)
+        self.promises = self.own_promises.union(setup.promises).difference(contract.waived)
         if "own_timers" in self.cannot:  # the kit does not know how long to wait for a campaign
             self.promises -= {campaign_at_timeout.name}
         if unknown := sorted(self.promises - DUTIES.keys()):

@@ -18,7 +18,8 @@ from raftproof.judging.adapter.suite.totals import Totals
 from raftproof.judging.findings.suite_judgement import REST_OF_THE_SUITE, SkippedPart
 from raftproof.judging.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judging.judgement import Deviation
-from raftproof.judging.monitors.validator import AGAINST
+from raftproof.judging.monitors.validator import AGAINST, CHECKED_PROPERTIES
+from raftspec import properties
 
 NOTABLE_SHARE = 0.1
 """The share of runs ended by known findings above which the report's first line warns that they may hide other bugs."""
@@ -61,6 +62,8 @@ def judgement_of(suite: FinishedSuite, command: str, seconds: float) -> AdapterD
         violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
         seconds=seconds,
         deviations=deviations_of(totals.examples, totals.deviations, totals.new_deviations),
+        design=plan.contract.design,
+        contract=plan.contract,
         command=command,
         capabilities=plan.capabilities,
         findings=findings,
@@ -120,9 +123,16 @@ def find_caveats(suite: FinishedSuite, judgement: AdapterData) -> Iterator[str]:
         idle = suite.coverage.without_runs
         consequence = f", for which {listed(idle)} {'has' if len(idle) == 1 else 'have'} no runs" if idle else ""
         yield f"all clusters began with {counted(plan.servers, 'server')}{consequence}"
-    if untested := [feature for name, feature in MAIN_FEATURES.items() if not totals.statistics[name]]:
+    yield from waived_property_caveats(judgement.deviations)
+    expected = {name: feature for name, feature in MAIN_FEATURES.items() if name not in plan.contract.waived}
+    if untested := [feature for name, feature in expected.items() if not totals.statistics[name]]:
         yield f"no run had {listed(untested, 'or')}"
     yield from counted_caveats(suite, judgement)
+
+
+def waived_property_caveats(deviations: Collection[Deviation]) -> Iterator[str]:
+    if violated := [deviation.guard for deviation in deviations if deviation.guard in CHECKED_PROPERTIES]:
+        yield f"only what clients see was checked after a violation of {listed(violated, 'or')}"
 
 
 def counted_caveats(suite: FinishedSuite, judgement: AdapterData) -> Iterator[str]:
@@ -182,9 +192,13 @@ def open_conditions(suite: FinishedSuite, judgement: AdapterData, errors: Sequen
     # After one failure, most other questions cannot be asked.
     for question in [question for question in judgement.questions if question.answer == "no"] or judgement.questions:
         if question.answer in ("no", "not_asked"):
-            yield f'the adapter did not pass the self-check question "{question.question}"'
+            tested = "design" if suite.plan.contract.is_run_by_reference else "adapter"
+            yield f'the {tested} did not pass the self-check question "{question.question}"'
     if 2 * totals.abandoned_runs > totals.runs and all(deviation.is_allowed for deviation in judgement.deviations):
         yield f"{totals.abandoned_runs:,} of {counted(totals.runs, 'run')} could not be checked to the end"
+    is_unwatched = {properties.AVAILABILITY.name, properties.LIVENESS.name} <= suite.plan.contract.waived.keys()
+    if is_unwatched and totals.runs and not totals.statistics["entries committed"]:
+        yield "no run committed an entry, which no waiver excuses"
     yield from lacking_requests(totals.unsupported)
     yield from suite.coverage.open_conditions
     if not suite.early_end:
@@ -216,7 +230,9 @@ def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
 
 def skipped_parts(suite: FinishedSuite) -> Iterator[SkippedPart]:
     capabilities = suite.plan.capabilities
-    if missing := capabilities.missing_features(suite.observed):  # first: a brief report shows few items
+    if missing := capabilities.missing_features(
+        suite.observed, suite.plan.contract.omits
+    ):  # first: a brief report shows few items
         yield SkippedPart(f"what the adapter does not declare ({listed(missing)})")
     yield from skipped_by_options(suite)
     if "applied" not in capabilities.can:

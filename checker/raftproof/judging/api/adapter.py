@@ -6,8 +6,11 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import cast
 
-from raftimpl.core.raft import MAX_SERVERS
+from raftimpl.core.raft import MAX_SERVERS, Raft
+from raftimpl.description import Description, Tool, describe
+from raftproof.checking.raft.rules_loader import require_supported
 from raftproof.common.argument_checks import checks_arguments, require_number
 from raftproof.common.errors import UsageError, known_name
 from raftproof.common.worker_pool import tasks_on
@@ -20,6 +23,7 @@ from raftproof.judging.adapter.coverage.recording import CoverageRecording
 from raftproof.judging.adapter.coverage.uncovered_code import CodeCoverage
 from raftproof.judging.adapter.judge import FinishedSuite, run_suite
 from raftproof.judging.adapter.protocol import Adapter, ClusterSetup
+from raftproof.judging.adapter.reference.server import ReferenceAdapter, reference_command
 from raftproof.judging.adapter.replay import impossible_events, replay
 from raftproof.judging.adapter.replay_verdict import judgement_of_replay
 from raftproof.judging.adapter.reproductions.reproduction import FIRST_FINDING_REQUESTS, Reproduction, Shrinking
@@ -30,14 +34,20 @@ from raftproof.judging.adapter.startup import AdapterOrCommand, is_command, requ
 from raftproof.judging.adapter.suite.plan import METHODS, SuitePlan
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
 from raftproof.judging.adapter.verdict import judgement_of
+from raftproof.judging.adapter.wrappers import WrappedAdapter
 from raftproof.judging.api.suites import SuiteJudgement
 from raftproof.judging.campaign.limits import Limits, SuiteProgress, require_valid_budget
+from raftproof.judging.designs import contract_for
+from raftproof.judging.monitors.contract import Contract
 from raftproof.judging.monitors.network import network_named
 from raftproof.judging.monitors.validator import AGAINST
 from raftproof.judging.report.adapters import adapter_report
 from raftproof.judging.report.text import findings_text
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
+
+Judged = AdapterOrCommand | type[Raft] | Description
+"""An adapter, or a design that our reference adapter runs."""
 
 NEEDS_LOCAL_PROCESS = "the adapter must be a command that runs on this machine, without --ray"
 
@@ -55,8 +65,9 @@ class AdapterJudgement(AdapterData, SuiteJudgement):  # noqa: D101
 
 @checks_arguments
 def judge_adapter(
-    command: AdapterOrCommand,
+    command: Judged,
     *,
+    rules: type[Raft] | Description | None = None,
     effort: float = 1.0,
     seed: int = 0,
     servers: int | None = None,
@@ -84,7 +95,10 @@ def judge_adapter(
     Args:
         command: The command that starts the adapter (see docs/guides/adapter.md). For a Python library, you can
             instead pass your subclass of `raftproof.kit.Server` or `EventLoopServer`, a function that creates a server
-            from a `Host`, or a `Cluster`. The servers then run in this process, where `timeout` does not apply.
+            from a `Host`, or a `Cluster`. The servers then run in this process, where `timeout` does not apply. If you
+            pass a subclass of `Raft`, our reference adapter runs that design, which is also the default for `rules`.
+        rules: The design that the library must follow instead of Raft: a subclass of `Raft`. Its quorums, omitted
+            features and waivers apply. A waived step is no finding, but the judge still tries to turn it into one.
         effort: How much testing to do: 2 is twice the default. It is measured in steps, not in time.
         seed: The random seed. The same seed produces the same requests.
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
@@ -135,6 +149,7 @@ def judge_adapter(
     setup = ClusterSetup(seed=seed, network=network_named(network))
     methods = tuple(method for method in METHODS if method in only or not only)
     limits = Limits.from_now(fail_fast, max_seconds)
+    command, contract = adapter_and_contract(command, rules)
     reviewed = baseline_with(baseline, allow)
     saved = read_earlier_findings(Path(earlier)) if earlier else {}
     if not is_command(command) and workers is None and ray is None:
@@ -146,15 +161,29 @@ def judge_adapter(
             try:
                 capabilities = capabilities_of(adapter, setup.resized(servers or 3))
             except NoResponseError as error:
-                return without_response(adapter, f"{error}; does the adapter flush its output after each line?")
+                return without_response(
+                    adapter, contract, f"{error}; does the adapter flush its output after each line?"
+                )
             except InconclusiveError as error:
-                return without_response(adapter, f"{error}; see `raftproof docs reference/adapter-protocol`")
+                return without_response(adapter, contract, f"{error}; see `raftproof docs reference/adapter-protocol`")
             corpus = corpus or SavedCorpus()
-            plan = SuitePlan(capabilities, setup, servers, effort, methods, reviewed, limits, corpus, checkpoint, saved)
+            plan = SuitePlan(
+                capabilities, setup, servers, effort, methods, reviewed, limits, corpus, checkpoint, saved, contract
+            )
             suite = run_suite(adapter, plan, tasks, progress)
         measured = code_coverage_of(suite, recording, adapter.name) if suite.parts or coverage else None
     data = judgement_of(suite, adapter.name, time.monotonic() - started)
     return AdapterJudgement.of(replace(data, code_coverage=measured))
+
+
+def adapter_and_contract(judged: Judged, rules: type[Raft] | Description | None) -> tuple[AdapterOrCommand, Contract]:
+    """Return what to run, and what to judge it against. Raises UsageError if a design does not suit the judge."""
+    if not (isinstance(judged, Description) or (isinstance(judged, type) and issubclass(judged, Raft))):
+        return cast(AdapterOrCommand, judged), contract_for(rules)
+    design = describe(judged)
+    require_supported(Tool.REFERENCE_ADAPTER, design)
+    adapter = reference_command(design) if design.name else ReferenceAdapter(design.rules)
+    return adapter, replace(contract_for(rules or design), is_run_by_reference=True)
 
 
 @contextmanager
@@ -181,15 +210,25 @@ def baseline_with(file: str | Path | None, allow: Collection[str]) -> Baseline:
     return Baseline(baseline.known, (*baseline.accept, *entries_for(allow)))
 
 
-def without_response(adapter: Adapter, reason: str) -> AdapterJudgement:
-    return AdapterJudgement(adapter.name, 0, "steps", AGAINST, open_conditions=(reason,), command=adapter.name)
+def without_response(adapter: Adapter, contract: Contract, reason: str) -> AdapterJudgement:
+    return AdapterJudgement(
+        adapter.name,
+        0,
+        "steps",
+        AGAINST,
+        open_conditions=(reason,),
+        design=contract.design,
+        command=adapter.name,
+        contract=contract,
+    )
 
 
 @checks_arguments
 def replay_schedule(
-    command: AdapterOrCommand,
+    command: Judged,
     schedule: str | Path | SavedSchedule,
     *,
+    rules: type[Raft] | Description | None = None,
     baseline: str | Path | None = None,
     allow: Collection[str] = (),
     timeout: float = RESPONSE_TIMEOUT_S,
@@ -203,9 +242,10 @@ def replay_schedule(
 
     Args:
         command: The command that starts the adapter, the program that connects the library to raftproof. You can also
-            pass a server class, which runs in this process; see `judge_adapter`.
+            pass a server class or a design, which runs in this process; see `judge_adapter`.
         schedule: A file written by `raftproof judge adapter --save`, or a saved schedule from the result of
             `judge_adapter`, such as `judgement.findings[0].main.saved`.
+        rules: The design to judge against; see `judge_adapter`. A schedule that was saved with a design needs one.
         baseline: A file that lists known findings, which do not affect the verdict; see `write_baseline`.
         allow: The deviations from the specification to accept, such as "campaign-as-learner", in addition to those in
             `baseline`. docs/reference/guards.md lists the names.
@@ -234,12 +274,17 @@ def replay_schedule(
     started = time.monotonic()
     reviewed = baseline_with(baseline, allow)
     saved = schedule if isinstance(schedule, SavedSchedule) else read_schedule(Path(schedule))
-    with running(command, timeout) as adapter:
+    command, contract = adapter_and_contract(command, rules)
+    if saved.design and not contract.design:  # a file must never decide which code is imported
+        advice = "name that design with --rules, or else raftproof:Raft"
+        raise UsageError(f"the schedule was judged against the design {saved.design!r}: {advice}")
+    with running(command, timeout) as started_adapter:
+        adapter = WrappedAdapter(started_adapter, contract)
         try:
             entries = [checked for checked, _ in check_entries(adapter, reviewed.known)]
             run = replay(adapter, saved.schedule)
         except InconclusiveError as error:
-            return without_response(adapter, str(error))
+            return without_response(adapter, contract, str(error))
         judgement = judgement_of_replay(run, reviewed.accept, entries)
         found = next((found for found in judgement.reproductions if is_saved_in(found, saved)), None)
         if shrink and found:
@@ -271,7 +316,7 @@ def is_saved_in(found: Reproduction, saved: SavedSchedule) -> bool:
 
 @checks_arguments
 def write_baseline(
-    command: AdapterOrCommand, judgement: AdapterJudgement, file: str | Path, *, timeout: float = RESPONSE_TIMEOUT_S
+    command: Judged, judgement: AdapterJudgement, file: str | Path, *, timeout: float = RESPONSE_TIMEOUT_S
 ) -> int:
     """Add the findings of a judgement to a baseline, so that later runs fail only for new ones.
 
@@ -280,7 +325,7 @@ def write_baseline(
 
     Args:
         command: The adapter that was judged; see `judge_adapter`.
-        judgement: The result of `judge_adapter` or `replay_schedule`.
+        judgement: The result of `judge_adapter` or `replay_schedule`. Its design applies to the entries too.
         file: The baseline, which need not exist. Its entries and comments stay as they are, except that an undecided
             entry gets a new schedule if it describes one of the findings.
         timeout: How long to wait for each response from the adapter, in seconds.
@@ -307,8 +352,8 @@ def write_baseline(
     old = baseline_with(file if Path(file).is_file() else None, allow=())
     update = BaselineUpdate([], {})
     if judgement.reproductions:
-        with running(command, timeout) as adapter:
+        with running(adapter_and_contract(command, None)[0], timeout) as adapter:
             reviewed = Baseline(old.known, old.accept + judgement.accepted)
-            update = baseline_update(adapter, judgement.reproductions, reviewed)
+            update = baseline_update(WrappedAdapter(adapter, judgement.contract), judgement.reproductions, reviewed)
     update_baseline(Path(file), update)
     return len(update.added) + len(update.renewed)

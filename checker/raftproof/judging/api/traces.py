@@ -3,11 +3,14 @@
 from collections.abc import Callable, Collection, Iterable, Sequence
 from pathlib import Path
 
+from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import known_name
 from raftproof.common.line_reader import Record
 from raftproof.common.wording import find_name
 from raftproof.judging.api.judgement import Judgement
+from raftproof.judging.designs import contract_for
 from raftproof.judging.judgement import JudgeInterrupt
 from raftproof.judging.monitors.network import network_named
 from raftproof.judging.trace.etcd.validator import GUESS_NAMES
@@ -24,6 +27,7 @@ def judge_trace(
     network: Network | str | None = None,
     progress: Callable[[int, float], None] | None = None,
     *,
+    rules: type[Raft] | Description | None = None,
     allow: str | Collection[str] = (),
     strict: bool = False,
     observe: Callable[[Validator, str], None] | None = None,
@@ -42,6 +46,8 @@ def judge_trace(
         network: The kind of network to assume. Defaults to the kind that the trace declares, or else "duplicating",
             which may lose, duplicate and reorder messages.
         progress: Called regularly with the number of events checked and the elapsed seconds.
+        rules: The design that the servers must follow instead of Raft: a subclass of `Raft`. Its quorums, omitted
+            features and waivers apply. Traces in the etcd format cannot be judged against a design.
         allow: Which deviations from the specification to tolerate. For example, "campaign-as-learner" lets a non-voter
             start an election. docs/reference/guards.md lists the names, and explains how to tolerate a whole group.
             For the etcd format, `allow` instead names the guesses to accept, which docs/reference/traces.md lists.
@@ -53,14 +59,14 @@ def judge_trace(
     Returns:
         A judgement with one of these verdicts:
 
-        - "accept": every step follows the specification, or is tolerated by `allow`.
+        - "accept": every step follows the specification, or is tolerated by `allow` or by a waiver.
         - "deviates": a step deviates from the specification, but no safety property is violated.
         - "reject": a safety property is violated, or a step deviates in a strict check (see `strict`).
         - "inconclusive": the check could not be completed, or the acceptance would rest on a guess.
 
     Raises:
         FormatError: The file cannot be read, or a line or record is invalid.
-        UsageError: The format, the network or a name in `allow` is unknown.
+        UsageError: The format, the network or a name in `allow` is unknown, or the design cannot be used.
 
     Examples:
         A server forgets its term in a crash.
@@ -83,8 +89,9 @@ def judge_trace(
     allow = [allow] if isinstance(allow, str) else allow
     allow = [find_name(name, GUESS_NAMES) or name for name in allow]
     allowed_guards([name for name in allow if name not in GUESS_NAMES])  # report a typo before opening the file
+    contract = contract_for(rules)
     try:
-        return Judgement.of(check_trace(source, format, network, progress, allow, strict, observe))
+        return Judgement.of(check_trace(source, format, network, progress, allow, strict, observe, contract))
     except JudgeInterrupt as interrupt:
         interrupt.judgement = Judgement.of(interrupt.judgement)
         raise

@@ -69,7 +69,7 @@ class RunFailure:
         """Return the cause of the failure, and all steps of the run."""
         waiting = self._waiting_places()  # before further runs replace the servers
         found = reproduction_of(self.run, self.symptom, REPLAY, find_turning_point(self.run))
-        return run_text(found, waiting, self.adapter.measured_timing, columns)
+        return run_text(found, waiting, self.adapter.measured_timing, columns, self.run.record.support.contract.design)
 
     def _waiting_places(self) -> dict[str, list[str]] | None:
         """For a stall, return where the threads wait, which reveals a deadlock between servers or a lost signal."""
@@ -89,9 +89,9 @@ class RunFailure:
         def must_stop() -> bool:
             return adapter.callbacks >= last_callback
 
-        plainest = plainest_run(adapter, self.run, self.symptom, schedule, must_stop)
+        plainest = plainest_run(self.run, self.symptom, schedule, must_stop)
         found = reproduction_of(plainest, self.symptom, REPLAY)
-        shrinking = Shrinking(adapter, found, MAX_SHRINKING_REQUESTS, must_stop)
+        shrinking = Shrinking(self.run.cluster.adapter, found, MAX_SHRINKING_REQUESTS, must_stop)
         try:
             shrinking.run()
         except BaseException as stop:
@@ -107,9 +107,9 @@ class RunFailure:
 
     def _explain_shrunk(self, found: Reproduction, columns: int) -> Explanation | None:
         """Narrate a shrunk run, or return None if its script fails unlike the original run."""
-        example = as_script(self.adapter, found.saved.schedule)
+        example = as_script(self.run.cluster.adapter, found.saved.schedule)
         # The narration comes from the script itself, which shows that the script fails when it is pasted.
-        short_run = example.run(self.adapter)
+        short_run = example.run(self.run.cluster.adapter)
         # Hypothesis calls a test flaky if it raises an exception at another line than before.
         is_alike = short_run.record.traceback[-1:] == self.run.record.traceback[-1:]
         if not (is_alike and schedule_showing(short_run, found.symptom)):
@@ -120,12 +120,13 @@ class RunFailure:
 
 
 def plainest_run(
-    adapter: Cluster, run: FinishedRun, symptom: Symptom, schedule: RandomSchedule, must_stop: Callable[[], bool]
+    run: FinishedRun, symptom: Symptom, schedule: RandomSchedule, must_stop: Callable[[], bool]
 ) -> FinishedRun:
     """Return a run with the same symptom that is a better start for shrinking, or else `run` itself.
 
     A run with ticks shrinks badly, because few ticks can be removed. But most bugs do not depend on time.
     """
+    adapter = run.cluster.adapter
     if run.record.setup.options.ticks:
         seeds = range(schedule.seed, schedule.seed + RUNS_WITHOUT_TICKS)
         others = (replace(schedule, seed=seed).run(adapter, may_tick=False) for seed in seeds if not must_stop())

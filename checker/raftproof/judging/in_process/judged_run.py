@@ -10,6 +10,7 @@ from raftimpl.core.raft import Raft
 from raftproof.common.errors import UsageError
 from raftproof.common.wording import listed
 from raftproof.judging.adapter.baseline.file_format import AcceptedDeviation, entries_for, is_accepted
+from raftproof.judging.adapter.capabilities import CAPABILITIES_OF_FEATURE
 from raftproof.judging.adapter.duties.timers import time_out
 from raftproof.judging.adapter.liveness import NEEDED_REQUESTS
 from raftproof.judging.adapter.protocol import AdapterError
@@ -17,11 +18,14 @@ from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import FinishedRun, replay
 from raftproof.judging.adapter.reproductions.reproduction import deviation_symptoms, violation_symptom
 from raftproof.judging.adapter.suite.capability_checks import needed_checks, run_capability_checks
-from raftproof.judging.adapter.verdict import NO_DATA_RACES
+from raftproof.judging.adapter.verdict import NO_DATA_RACES, waived_property_caveats
+from raftproof.judging.adapter.wrappers import WrappedAdapter
+from raftproof.judging.designs import contract_for
 from raftproof.judging.findings.symptoms import Symptom
 from raftproof.judging.in_process.failures import RunFailure
 from raftproof.judging.in_process.mistakes import find_mistakes
 from raftproof.judging.in_process.schedules import RandomSchedule, WrittenSchedule
+from raftproof.judging.monitors.contract import Contract
 from raftproof.kit import Cluster
 from raftproof.oracle.errors import InconclusiveError
 
@@ -71,7 +75,7 @@ class JudgedRun:
 
         If the run neglected a duty that belongs to a feature, that feature is tested again in a cluster without faults.
         """
-        adapter, cluster = self.adapter, self.run.cluster
+        adapter, cluster = self.run.cluster.adapter, self.run.cluster
         features = needed_checks(cluster.support.can, cluster.record.duty_counts)
         for schedule in run_capability_checks(adapter, cluster.setup, cluster.support.can, features):
             if failure := self._failure_of(replay(adapter, schedule)):
@@ -99,11 +103,13 @@ class JudgedRun:
         support = self.run.record.support
         if "threads" in support.can:
             yield NO_DATA_RACES
-        if "read" not in support.can:
+        if "read" not in support.can and "reads" not in support.contract.omits:
             yield NO_READS
         if skips_time_out(self.adapter, self.run):
             yield NO_TIME_OUT
-        if untested := [feature for method, feature in OPTIONAL_FEATURES.items() if method not in support.can]:
+        yield from waived_property_caveats(self.run.cluster.checker.deviations.values())
+        omitted = {name for feature in support.contract.omits for name in CAPABILITIES_OF_FEATURE.get(feature, ())}
+        if untested := [text for method, text in OPTIONAL_FEATURES.items() if method not in {*support.can, *omitted}]:
             yield f"not tested: {listed(untested)}; see `raftproof docs reference/kits`"
         for request, reason in support.unsupported.items():
             if request in ("propose", "crash"):
@@ -127,11 +133,13 @@ class JudgedRun:
         return [event.number for event in planned if event.number not in executed]
 
 
-def judge_run(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule, allow: Collection[str]) -> JudgedRun:
+def judge_run(
+    adapter: Cluster, schedule: RandomSchedule | WrittenSchedule, allow: Collection[str], rules: type[Raft] | None
+) -> JudgedRun:
     """Play a schedule, and check every step. `allow` names the deviations and the neglected duties to accept."""
     __tracebackhide__ = True
     allowed = entries_for(allow)
-    run = checked_run(adapter, schedule)
+    run = checked_run(adapter, schedule, contract_for(rules))
     if skips_time_out(adapter, run):
         allowed = entries_for([*allow, time_out.name])
     return JudgedRun(adapter, schedule, run, allowed)
@@ -148,13 +156,13 @@ def cluster_of(server: Any) -> Cluster:
     return LAST_CLUSTER[0]
 
 
-def checked_run(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule) -> FinishedRun:
+def checked_run(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule, contract: Contract) -> FinishedRun:
     """Run a schedule. Raise UsageError if the result would say more about the adapter than about the library."""
     __tracebackhide__ = True
     adapter.error = None
     threads = set(threading.enumerate())
     try:
-        run = schedule.run(adapter)
+        run = schedule.run(WrappedAdapter(adapter, contract))
     except AdapterError as error:  # the run could not begin
         raise mistake_of(adapter, str(error)) from None
     except InconclusiveError as error:
@@ -170,7 +178,7 @@ def checked_run(adapter: Cluster, schedule: RandomSchedule | WrittenSchedule) ->
         raise UsageError(f"a server has started a real {name}, which is not simulated: expected a ThreadedServer")
     if symptom and symptom.kind != "panic" and adapter._may_have_event_loop:  # a real clock may be to blame
         with adapter._runtime.patches.refusing_originals():
-            replay(adapter, run.schedule, "nothing", patience=1)
+            replay(run.cluster.adapter, run.schedule, "nothing", patience=1)
     return run
 
 
@@ -202,5 +210,5 @@ def symptoms_of(run: FinishedRun, allowed: Sequence[AcceptedDeviation]) -> Itera
     examples = run.cluster.checker.deviations
     deviations = [symptom for symptom, _ in deviation_symptoms(run.record)]
     for symptom in sorted(deviations, key=lambda symptom: not examples[symptom.requirement].is_unsafe):
-        if symptom.deviation and not is_accepted(symptom.deviation, allowed):
+        if symptom.deviation and not (examples[symptom.requirement].waiver or is_accepted(symptom.deviation, allowed)):
             yield symptom

@@ -11,6 +11,7 @@ There are two state trackers. `reported_states` believes the servers, and `speci
    `divergences` follows a state that stays wrong after a deviation.
 
 The monitors ask whether the safety properties still hold: see `safety`, `linearizable_reads` and `read_quorums`.
+A design changes the `contract`, which `omitted_features` and `client_view` help to check.
 
 The monitors accept these steps, although Figure 2 does not have them:
 

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from raftproof.judging.monitors.contract import Quorums
 from raftproof.judging.monitors.missing_servers import MissingServers, UnprovedDeviation
 from raftproof.judging.monitors.network import MAX_REMEMBERED
 from raftproof.judging.monitors.properties import EntryId, violation
@@ -160,7 +161,8 @@ class AcknowledgedWrites:
         has_repeated_values: Whether some acknowledgement had several entries to choose from.
     """
 
-    def __init__(self, is_recording: bool = False) -> None:
+    def __init__(self, quorums: Quorums, is_recording: bool) -> None:
+        self._quorums = quorums
         self.last_index = 0
         self.doubts: dict[str, str] = {}
         self.has_repeated_values = False
@@ -222,7 +224,12 @@ class AcknowledgedWrites:
             return sum(
                 committed.contains(entry.at, entry.term)
                 or is_committed(
-                    entry, step.server, servers, logs, missing.possible_holders(entry) if trusts_missing else ()
+                    entry,
+                    step.server,
+                    servers,
+                    logs,
+                    missing.possible_holders(entry) if trusts_missing else (),
+                    self._quorums,
                 )
                 for entry in writes.free
             )
@@ -358,6 +365,7 @@ def is_committed(
     servers: Mapping[str, SpecServer],
     logs: Mapping[str, SpecLog],
     presumed: Collection[str],
+    quorums: Quorums,
 ) -> bool:
     """Return whether an entry can never be overwritten: a quorum stores it, and would elect no server without it.
 
@@ -375,5 +383,6 @@ def is_committed(
     own = servers[server]
     changes = [own.log.last_change(own.commit_index), *own.log.changes_after(own.commit_index)]
     return any(
-        members.is_quorum(ahead) for members in filter(None, [own.configuration, *map(own.configuration_at, changes)])
+        quorums.commits(ahead, members)
+        for members in filter(None, [own.configuration, *map(own.configuration_at, changes)])
     )

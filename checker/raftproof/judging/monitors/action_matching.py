@@ -1,5 +1,6 @@
 """Find the actions of the specification that a step takes, and check the messages that it sends."""
 
+from collections.abc import Callable
 from functools import partial
 
 import msgspec
@@ -41,7 +42,15 @@ class ActionMatcher:
     """Reproduces steps with actions of the specification, and notes each deviation."""
 
     def __init__(self, cluster: ClusterState) -> None:
-        self.actions = ActionEvaluator(when_appended=cluster.when_appended, changed_at=last_change_of_voters)
+        quorums = cluster.contract.quorums
+        constants: dict[str, Callable[..., bool]] = {
+            "is_quorum": quorums.elects,
+            "is_commit_quorum": quorums.commits,
+            "may_follow": quorums.may_follow,
+        }
+        self.actions = ActionEvaluator(
+            when_appended=cluster.when_appended, quorums=constants, changed_at=last_change_of_voters
+        )
         self.actions.servers = cluster.names
         self.deliveries = Deliveries(cluster, self.actions)
         self.matches: dict[str, ReportedMatches] = {}

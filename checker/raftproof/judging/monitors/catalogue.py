@@ -5,6 +5,7 @@ from typing import Protocol
 
 from raftproof.judging.monitors.cluster_state import ClusterState
 from raftproof.judging.monitors.linearizable_reads import LinearizableReads
+from raftproof.judging.monitors.omitted_features import OmittedFeatures
 from raftproof.judging.monitors.read_quorums import ReadConfirmations
 from raftproof.judging.monitors.safety import Acknowledgements, Safety, SentEntries, StoredEntries
 from raftproof.oracle.server_state import SpecServer
@@ -21,7 +22,7 @@ class Monitor(Protocol):
         """
 
 
-DEVIATION_MONITORS: tuple[Callable[[ClusterState], Monitor], ...] = (ReadConfirmations,)
+DEVIATION_MONITORS: tuple[Callable[[ClusterState], Monitor], ...] = (ReadConfirmations, OmittedFeatures)
 """The monitors that only report deviations. They come first, so that a rejected step has its deviations."""
 
 SAFETY_MONITORS: tuple[Callable[[ClusterState], Monitor], ...] = (

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from raftproof.common.wording import counted
 from raftproof.judging.monitors.acknowledged_writes import AcknowledgedWrites
+from raftproof.judging.monitors.contract import Contract
 from raftproof.judging.monitors.current_step import CurrentStep, TraceFile
 from raftproof.judging.monitors.deviation_log import DeviationLog
 from raftproof.judging.monitors.divergences import Divergences
@@ -43,9 +44,11 @@ class ClusterState:
         allow: Collection[str],
         strict: bool,
         reports_deviations: bool,
+        contract: Contract,
     ) -> None:
         members = msg.TraceConfiguration(frozenset(header.servers), learners=frozenset(header.learners))
         self.file = file
+        self.contract = contract
         self.network = header.network
         self.has_pending_writes = header.pending_writes
         self.when_appended = header.configuration_from == "appended"
@@ -55,11 +58,12 @@ class ClusterState:
         self.pasts = defaultdict[str, ServerPast](ServerPast)
         self.remembers_past = True
         self.properties = SafetyProperties()
-        self.client_writes = AcknowledgedWrites(is_recording=file is not None)
-        self.missing = MissingServers(self.names, self.servers, self.properties, file.has_ended if file else None)
+        self.client_writes = AcknowledgedWrites(contract.quorums, is_recording=file is not None)
+        has_ended = file.has_ended if file else None
+        self.missing = MissingServers(self.names, self.servers, self.properties, has_ended, contract.quorums)
         self.current = CurrentStep(file)
-        self.deviations = DeviationLog(self.current, self.missing, allow, strict, reports_deviations)
-        self.divergences = Divergences(self.deviations, self.when_appended)
+        self.deviations = DeviationLog(self.current, self.missing, allow, strict, reports_deviations, contract)
+        self.divergences = Divergences(self.deviations, self.when_appended, contract.quorums)
         self.queue_steps = Counter[bool]()
         self._first_term = 0
 

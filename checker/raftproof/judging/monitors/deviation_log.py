@@ -4,6 +4,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from raftproof.judging.judgement import Deviation
+from raftproof.judging.monitors.contract import Contract
 from raftproof.judging.monitors.current_step import CurrentStep
 from raftproof.judging.monitors.missing_servers import MissingServers
 from raftproof.oracle.actions import StepViolation
@@ -20,7 +21,13 @@ class DeviationLog:
     """
 
     def __init__(
-        self, current: CurrentStep, missing: MissingServers, allow: Collection[str], strict: bool, is_enabled: bool
+        self,
+        current: CurrentStep,
+        missing: MissingServers,
+        allow: Collection[str],
+        strict: bool,
+        is_enabled: bool,
+        contract: Contract,
     ) -> None:
         self.by_guard: dict[str, Deviation] = {}
         self.false_guards: dict[JudgedGuard, StepViolation] = {}
@@ -31,6 +38,7 @@ class DeviationLog:
         self._current = current
         self._missing = missing
         self._allowed = allowed_guards(allow)
+        self._waiver_of = contract.waiver_of
 
     def begin_step(self) -> None:
         if self.false_guards:
@@ -44,7 +52,7 @@ class DeviationLog:
         guard = guard_of(violation)
         if guard in self.false_guards:
             return  # a guard counts once per step, even if the message to each follower violates it
-        is_allowed = guard.name in self._allowed
+        is_allowed = self._is_allowed(guard)
         if not is_allowed and (missing := self._missing.could_justify(violation, self._current.step)):
             self._missing.excuse(self._current.where, missing)
             return
@@ -76,7 +84,11 @@ class DeviationLog:
             first,
             guard.name,
             guard.is_needed,
-            is_allowed=guard.name in self._allowed,
+            is_allowed=self._is_allowed(guard),
             is_harmless=guard.is_harmless,
             origin=self._origins.get(guard.name),
+            waiver=self._waiver_of(guard.name),
         )
+
+    def _is_allowed(self, guard: JudgedGuard) -> bool:
+        return guard.name in self._allowed or self._waiver_of(guard.name) is not None

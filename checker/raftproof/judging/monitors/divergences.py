@@ -20,6 +20,7 @@ from functools import partial
 from typing import NamedTuple
 
 from raftproof.judging.judgement import Deviation
+from raftproof.judging.monitors.contract import Quorums
 from raftproof.judging.monitors.deviation_log import DeviationLog
 from raftproof.oracle import trace_format as msg
 from raftproof.oracle.action_sequence import ActionSequence
@@ -57,7 +58,8 @@ class WrongVote(NamedTuple):
 class Divergences:
     """The lasting differences between the servers and the specification. `deviations` receives what they cause."""
 
-    def __init__(self, deviations: DeviationLog, when_appended: bool) -> None:
+    def __init__(self, deviations: DeviationLog, when_appended: bool, quorums: Quorums) -> None:
+        self._quorums = quorums
         self.members: dict[str, WrongMembers] = {}
         self._deviations = deviations
         self._when_appended = when_appended
@@ -119,7 +121,7 @@ class Divergences:
         if known and known.term == after.current_term:
             if before.is_vote_kept and before.voted_for == after.voted_for:
                 deviations.note_origin("no-up-to-date-check", known.origin)
-            if before.candidate and after.configuration.is_quorum(after.votes_granted | {step.server}):
+            if before.candidate and self._quorums.elects(after.votes_granted | {step.server}, after.configuration):
                 deviations.note_origin("lead-without-a-quorum", known.origin)
         is_unvoted_campaign = after.candidate and after.voted_for is None
         if root := deviations.root_of("UpdateTerm.role" if is_unvoted_campaign else KEPT_VOTE):
@@ -146,9 +148,9 @@ class Divergences:
         change = next((new for index, new in after.log.changes if index > before.log.last and had_members), None)
         match guard:
             case "lead-without-a-quorum":
-                return members.is_quorum(after.votes_granted)
+                return self._quorums.elects(after.votes_granted, members)
             case "commit-without-a-quorum" | "commit-by-the-members-of-the-entry":
-                return members.is_quorum(after.matching(after.commit_index) | {step.server})
+                return self._quorums.commits(after.matching(after.commit_index) | {step.server}, members)
             case "campaign-as-learner":
                 return members.is_voter(step.server)
             case "change-two-servers":

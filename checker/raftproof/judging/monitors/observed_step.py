@@ -494,9 +494,9 @@ class ObservedStep(ActionSequence):
         if violation.guard not in QUORUM_GUARDS or state.role != "leader":
             return False
         if violation.action == "BecomeLeader":
-            return now.configuration.is_quorum(now.votes_granted | (state.votes or frozenset()))
+            return self._actions.is_quorum(now.votes_granted | (state.votes or frozenset()), now.configuration)
         claimed = {server for server, index in (state.match or {}).items() if index >= state.commit}
-        return now.configuration.is_quorum(now.matching(state.commit) | claimed | {self.n})
+        return self._actions.is_commit_quorum(now.matching(state.commit) | claimed | {self.n}, now.configuration)
 
     def _with_specific_name(self, violation: StepViolation) -> StepViolation:
         """Give `violation` a more specific name if it is a known special case, and otherwise return it unchanged.
@@ -520,7 +520,9 @@ class ObservedStep(ActionSequence):
                 return StepViolation(UNCHANGED, violation.reason, "log-changes-without-entries")
             case "AdvanceCommitIndex", "commit-without-a-quorum":
                 members = now.configuration_at(now.log.last_change(state.commit))
-                if members is not None and members.is_quorum(now.matching(state.commit) | {self.n}):
+                if members is not None and self._actions.is_commit_quorum(
+                    now.matching(state.commit) | {self.n}, members
+                ):
                     return StepViolation(
                         violation.action,
                         f"{violation.reason}; a quorum of {members} does",

@@ -25,6 +25,7 @@ from raftproof.common.wording import counted
 from raftproof.judging.judgement import Deviation
 from raftproof.judging.monitors.action_matching import ActionMatcher
 from raftproof.judging.monitors.cluster_state import ClusterState
+from raftproof.judging.monitors.contract import Quorums
 from raftproof.judging.monitors.deviation_log import DeviationLog
 from raftproof.judging.monitors.late_messages import MAX_STATES_WHILE_WRITING, PastState, ServerPast, find_unsent
 from raftproof.judging.monitors.observed_step import ObservedStep
@@ -83,7 +84,7 @@ class PendingWrites:
             cluster.deviations.note(violation)
         self._check_queued_sends(sequence, step, own_step)
         leader = now if now.leader else sequence.led
-        counted_itself = own_count(step.server, start, leader) if leader else 0
+        counted_itself = own_count(step.server, start, leader, cluster.contract.quorums) if leader else 0
         writes.check_guarantees(step, now, cluster.pasts[step.server], counted_itself, cluster.deviations)
         cluster.queue_steps[writes.is_within_queue_model(step)] += 1
         if cluster.file is not None:
@@ -347,13 +348,13 @@ def log_after(log: SpecLog, change: msg.LogChange | None) -> SpecLog:
     return log.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
 
 
-def own_count(name: str, before: SpecServer, leader: SpecServer) -> int:
+def own_count(name: str, before: SpecServer, leader: SpecServer, quorums: Quorums) -> int:
     """Return the leader's new commit index if the leader had to count itself to reach a quorum, and otherwise 0.
 
     A leader that counts itself must have the entries up to that index on its own disk.
     """
     others = leader.matching(leader.commit_index) - {name}
     configurations = (before.configuration, leader.configuration)
-    needs_itself = not any(members.is_quorum(others) for members in configurations)
-    is_enough = any(members.is_quorum(others | {name}) for members in configurations)
+    needs_itself = not any(quorums.commits(others, members) for members in configurations)
+    is_enough = any(quorums.commits(others | {name}, members) for members in configurations)
     return leader.commit_index if leader.commit_index > before.commit_index and needs_itself and is_enough else 0

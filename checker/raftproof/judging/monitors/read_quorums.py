@@ -11,6 +11,7 @@ or the reader may have used during the read. As for commits, half of the voters 
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from raftproof.judging.monitors.cluster_state import ClusterState
@@ -79,7 +80,8 @@ class ReadConfirmations:
         confirming = find_confirming(on_round_trips, answer.applied)
         # The members may change during a read, and no step shows when the library has counted.
         counting = [point for point in on_round_trips if point.state.leader or point.server == server]
-        if any(members.is_quorum(confirming) for members in possible_configurations(counting)):
+        is_confirmed = partial(self._cluster.contract.quorums.commits, confirming)
+        if any(map(is_confirmed, possible_configurations(counting))):
             return
         leader = next((point for point in counting if point.state.leader), counting[0])
         reason = (
@@ -87,9 +89,7 @@ class ReadConfirmations:
             f"{msg.in_braces(confirming)}, which is no quorum of {leader.state.configuration}"
         )
         self._cluster.deviations.note(StepViolation("ConfirmRead", reason, UNCONFIRMED_READ))
-        self._cluster.divergences.trace_to_members(
-            UNCONFIRMED_READ, leader.server, lambda members: members.is_quorum(confirming)
-        )
+        self._cluster.divergences.trace_to_members(UNCONFIRMED_READ, leader.server, is_confirmed)
 
 
 def find_round_trips(reader: str, points: Sequence[CausalPoint]) -> list[CausalPoint]:

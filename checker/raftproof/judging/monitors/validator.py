@@ -7,7 +7,9 @@ from msgspec.structs import replace
 
 from raftproof.judging.judgement import Deviation, Violation
 from raftproof.judging.monitors.catalogue import DEVIATION_MONITORS, SAFETY_MONITORS
+from raftproof.judging.monitors.client_view import ClientView
 from raftproof.judging.monitors.cluster_state import ClusterState
+from raftproof.judging.monitors.contract import RAFT_CONTRACT, Contract
 from raftproof.judging.monitors.current_step import TraceFile
 from raftproof.judging.monitors.missing_servers import UnknownSnapshotError
 from raftproof.judging.monitors.network import NETWORKS
@@ -19,8 +21,26 @@ from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server_state import SpecServer
+from raftspec import properties
 
 AGAINST = "the specification (raftspec.raft) and the safety properties in Figure 3 of the Raft paper"
+
+CHECKED_PROPERTIES = frozenset(
+    checked.name
+    for checked in (
+        properties.ELECTION_SAFETY,
+        properties.LEADER_APPEND_ONLY,
+        properties.LOG_MATCHING,
+        properties.LEADER_COMPLETENESS,
+        properties.TERMS_NEVER_GO_BACK,
+        properties.COMMIT_INDEX_NEVER_GOES_BACK,
+        properties.ONE_VOTE_PER_TERM,
+        properties.APPLIED_ENTRIES_STAY,
+        properties.ACKNOWLEDGED_ENTRIES_STAY,
+        properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
+    )
+)
+"""The properties that the monitors check, and that a design can waive."""
 
 DURABILITY = {
     False: "servers write to disk before sending messages, but a leader may send entries before they reach its disk",
@@ -45,6 +65,7 @@ class StepValidator:
         checked: The number of steps that were judged and not rejected.
         deviations: The guards violated so far, by name.
         assumptions: The premises under which an accepted run is safe.
+        waived_violation: The first violation of a waived property. After it, only what clients see is checked.
     """
 
     def __init__(
@@ -56,10 +77,11 @@ class StepValidator:
         allow: Collection[str] = (),
         strict: bool = False,
         file: TraceFile | None = None,
+        contract: Contract = RAFT_CONTRACT,
     ) -> None:
         assert not (only_safety and file), "only the specification can make up for the steps that a file lacks"
         header = replace(header, network=network or header.network)
-        self.cluster = ClusterState(header, file, allow, strict, reports_deviations=not only_safety)
+        self.cluster = ClusterState(header, file, allow, strict, reports_deviations=not only_safety, contract=contract)
         self.only_safety = only_safety
         self.checked = 0
         self.deviations = self.cluster.deviations.by_guard
@@ -69,6 +91,9 @@ class StepValidator:
         self._tracker: StateTracker = ReportedStates(self.cluster) if only_safety else Specification(self.cluster)
         monitors = SAFETY_MONITORS if only_safety else DEVIATION_MONITORS + SAFETY_MONITORS
         self._monitors = [create(self.cluster) for create in monitors]
+        self.waived_violation: Violation | None = None
+        self._waived_properties = CHECKED_PROPERTIES.intersection(contract.waived)
+        self._client_view = ClientView(self.cluster) if self._waived_properties else None
 
     @property
     def step_deviations(self) -> Sequence[Deviation]:
@@ -94,6 +119,19 @@ class StepValidator:
         cluster.current.begin(self.checked + 1, step, before)
         cluster.deviations.begin_step()
         try:
+            if self.waived_violation is None:
+                self._judge_if_known(step, before, is_known)
+            if self._client_view:
+                self._client_view.check(step)
+        except StepViolation as violation:
+            return cluster.current.describe(violation)
+        self.checked += 1
+        return None
+
+    def _judge_if_known(self, step: msg.TraceStep, before: SpecServer | None, is_known: bool) -> None:
+        """Check as much of a step as its server's log allows. A violation of a waived property is only a deviation."""
+        cluster = self.cluster
+        try:
             if is_known:
                 self._judge(step, before)
             else:
@@ -101,9 +139,10 @@ class StepValidator:
         except UnknownSnapshotError as error:  # the other servers may still prove a violation
             cluster.missing.unknown_logs[step.server] = f"{error} ({cluster.current.where})"
         except StepViolation as violation:
-            return cluster.current.describe(violation)
-        self.checked += 1
-        return None
+            if violation.action not in self._waived_properties:
+                raise
+            self.waived_violation = cluster.current.describe(violation)
+            cluster.deviations.note(StepViolation(violation.action, violation.reason, violation.action))
 
     def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
         """Check one step, and raise StepViolation if it is wrong. `before` is None for a server's first step."""

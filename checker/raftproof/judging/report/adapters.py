@@ -8,7 +8,7 @@ from pathlib import Path
 
 from raftproof.common.report.junit import JunitCase
 from raftproof.common.report.model import ReportRow
-from raftproof.common.wording import counted, listed, listed_briefly, printable, server_phrase
+from raftproof.common.wording import counted, listed, listed_briefly, printable, sentence, server_phrase
 from raftproof.judging.adapter.baseline.file_format import is_accepted, severity_of
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.protocol import StackFrame
@@ -31,6 +31,7 @@ from raftproof.judging.report.content import (
     statistics_remark,
 )
 from raftproof.judging.report.coverage_sections import unseen_code_section, unseen_code_summary, unseen_input_sections
+from raftproof.judging.report.designs import design_lines, design_rows, waiver_advice
 from raftproof.judging.report.duties_section import duty_details, duty_sections, duty_summary, times_neglected
 from raftproof.judging.report.narrators.schedules import names_of, narrate_schedule
 from raftproof.judging.report.recheck_sections import (
@@ -41,7 +42,7 @@ from raftproof.judging.report.recheck_sections import (
     known_sections,
 )
 from raftproof.judging.report.traces import beyond_queue_model_text, queue_model_rows
-from raftproof.oracle.guards import GUARDS
+from raftproof.oracle.guards import GUARDS, NEVER_WAIVED
 from raftspec import properties
 
 MAX_SHOWN_KINDS = 4
@@ -77,7 +78,7 @@ def adapter_report(judgement: AdapterData) -> FindingsReport:
     }
     return FindingsReport(
         judgement,
-        command=["raftproof", "judge", "adapter", judgement.command],
+        command=list(command_words(judgement)),
         findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement)),
         sections=list(coverage_sections(judgement)),
         overview=list(overview_sentences(judgement)),
@@ -87,7 +88,16 @@ def adapter_report(judgement: AdapterData) -> FindingsReport:
         checks=[*entry_tests(judgement), *checks_of(judgement)],
         details=details,
         featured=judgement.replayed,
+        has_own_adapter=not judgement.contract.is_run_by_reference,
     )
+
+
+def command_words(judgement: AdapterData) -> Iterator[str]:
+    yield from ("raftproof", "judge", "adapter")
+    if not judgement.contract.is_run_by_reference:
+        yield judgement.command
+    if judgement.design:
+        yield from ("--rules", judgement.design.rules or f"FILE.py:{judgement.design.name}")
 
 
 def shown_reproduction(found: Reproduction, judgement: AdapterData | None) -> ShownReproduction:
@@ -246,6 +256,8 @@ def deviation_facts(found: Reproduction, judgement: AdapterData) -> Iterator[Rep
         yield ReportRow("unsafe", f"the safety proof relies on this guard; {harm}")
     elif guard in GUARDS and not GUARDS[guard].is_harmless:
         yield ReportRow("risk", NEUTRAL_MEANS)
+    if judgement.design and guard in (*GUARDS, *DUTIES) and guard not in NEVER_WAIVED:
+        yield ReportRow("waive", f"if this is intended, {waiver_advice(judgement.design.name, guard)}")
     yield ReportRow("accept", f"with --write-baseline FILE, or everywhere with --allow {guard}")
 
 
@@ -279,7 +291,9 @@ def adapter_facts(judgement: AdapterData) -> Iterator[ReportRow]:
     for question in judgement.questions:
         if question.answer == "no":
             reason = printable(question.reason)
-            yield ReportRow("failed", f"{question.question} {reason}\n{condition}. If not, {question.advice}.")
+            is_own = not judgement.contract.is_run_by_reference
+            advice = f"{condition}. If not, {question.advice}." if is_own else sentence(question.advice)
+            yield ReportRow("failed", f"{question.question} {reason}\n{advice}")
             if question.schedule and question is first_failure:  # later failures often have the same cause
                 yield ReportRow("schedule", "\n".join(["of the last run for this question:", *question.schedule]))
         elif question.answer == "known":
@@ -294,7 +308,8 @@ def adapter_facts(judgement: AdapterData) -> Iterator[ReportRow]:
 def self_check_summary(judgement: AdapterData) -> str:
     answers = [question.answer for question in judgement.questions]
     applicable = len(answers) - answers.count("not_applicable")
-    passed = f"The adapter passed {answers.count('yes')} of {counted(applicable, 'self-check question')}"
+    tested = "design" if judgement.contract.is_run_by_reference else "adapter"
+    passed = f"The {tested} passed {answers.count('yes')} of {counted(applicable, 'self-check question')}"
     if unanswered := answers.count("not_asked") + answers.count("known"):
         return f"{passed} and failed {answers.count('no')}; {unanswered} could not be answered."
     for question in judgement.questions:
@@ -320,6 +335,7 @@ def overview_sentences(judgement: AdapterData) -> Iterator[str]:
         yield f"The random runs continued from a saved corpus of {states}."
     if steps := judgement.queue_steps[False]:
         yield f"Pending writes: {beyond_queue_model_text(steps)}."
+    yield from design_lines(judgement)
     yield from duty_summary(judgement)
     allowed = {entry.guard for entry in judgement.accepted}
     if accepted := [
@@ -366,6 +382,8 @@ def coverage_sections(judgement: AdapterData) -> Iterator[CoverageSection]:
         yield CoverageSection("Sampled", facts, statistics_remark(judgement))
     if rows := list(queue_model_rows(judgement.queue_steps[True], judgement.queue_steps[False])):
         yield CoverageSection("Pending writes", [ReportRow(label, text) for label, text in rows])
+    if judgement.design and (declared := list(design_rows(judgement))):
+        yield CoverageSection(f"The design {judgement.design.name}", declared)
     yield from duty_sections(judgement)
     if judgement.accepted:
         yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))

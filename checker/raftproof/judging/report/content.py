@@ -164,6 +164,7 @@ class FindingsReport:
         checks: The tests for JUnit XML, besides the verdict, the findings and the things skipped.
         details: Additional JSON fields that are specific to this judge.
         featured: A reproduction that the user has asked for, and whose steps even a brief report therefore shows.
+        has_own_adapter: Whether the user has written the adapter, so that a mistake in it is theirs to fix.
     """
 
     judgement: SuiteData[Any]
@@ -177,6 +178,7 @@ class FindingsReport:
     checks: Sequence[JunitCase] = ()
     details: Mapping[str, Any] = field(default_factory=dict)
     featured: AnyReproduction | None = None
+    has_own_adapter: bool = True
 
     @property
     def reproductions(self) -> list[ShownReproduction]:

@@ -9,10 +9,12 @@ from raftproof.common.wording import sentence
 from raftproof.judging.adapter.duties.elections import campaign_at_timeout
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.verdict import NO_DATA_RACES
+from raftproof.judging.judgement import JudgedDesign
 from raftproof.judging.report.adapters import NEUTRAL_MEANS, reason_of, shown_reproduction
+from raftproof.judging.report.designs import waiver_advice
 from raftproof.judging.report.text import INDENT, narration_block, row_lines
 from raftproof.narration.terminal_layout import SEE_THE_PAGE
-from raftproof.oracle.guards import GUARDS
+from raftproof.oracle.guards import GUARDS, NEVER_WAIVED
 
 
 def run_headline(found: Reproduction) -> str:
@@ -20,7 +22,11 @@ def run_headline(found: Reproduction) -> str:
 
 
 def run_text(
-    found: Reproduction, waiting: Mapping[str, Sequence[str]] | None, timing: Sequence[float] | None, columns: int
+    found: Reproduction,
+    waiting: Mapping[str, Sequence[str]] | None,
+    timing: Sequence[float] | None,
+    columns: int,
+    design: JudgedDesign | None,
 ) -> str:
     """Describe a failed run as `raftproof judge adapter` does, but without the traceback, which pytest shows itself.
 
@@ -38,6 +44,8 @@ def run_text(
         rows = [*thread_rows(waiting), *rows] if kind == "stall" else [*rows, *thread_rows(waiting)]
     if kind == "deviation":
         rows.append(advice_row(requirement))
+        if design and requirement not in NEVER_WAIVED:
+            rows.append(ReportRow("waive", f"Or declare it for all tools: {waiver_advice(design.name, requirement)}."))
     lines = narration_block("", replace(shown, rows=rows, traceback=()), [], columns)
     return "\n".join(line.removesuffix(SEE_THE_PAGE) for line in lines)
 

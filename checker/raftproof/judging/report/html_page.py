@@ -51,7 +51,7 @@ def report_page(report: FindingsReport) -> str:
         label: reproduction for finding in report.findings for label, reproduction in finding.reproductions.items()
     }
     return findings_html(
-        text(f"{judgement.verdict.upper()}: {judgement.subject}"),
+        text(f"{judgement.verdict.upper()}: {judgement.title}"),
         {label: Page(reproduction.narration) for label, reproduction in shown.items() if reproduction.narration},
         above="\n".join(findings_part(report)),
         below="\n".join(coverage_part(report)),
@@ -64,7 +64,7 @@ def text(words: str) -> str:
 
 def findings_part(report: FindingsReport) -> Iterator[str]:
     judgement = report.judgement
-    yield f'<h1><span class="verdict {judgement.verdict}">{judgement.verdict}</span> {text(judgement.subject)}</h1>'
+    yield f'<h1><span class="verdict {judgement.verdict}">{judgement.verdict}</span> {text(judgement.title)}</h1>'
     yield f"<p>{text(sentence(suite_summary(judgement)))}</p>"
     yield table(ReportRow("", line.strip()) for line in further_condition_lines(judgement))
     if len(report.findings) > 1:
@@ -86,7 +86,7 @@ def coverage_part(report: FindingsReport) -> Iterator[str]:
         yield f"<section><h2>Self-check</h2><p>{report.self_check[0]}</p>{table(report.self_check[1])}</section>"
     for title, rows, remark, listings in report.sections:
         ending = "".join(map(listing_html, listings)) or f'<p class="quiet">{text(remark)}</p>'
-        yield f"<section><h2>{title}</h2>{table(rows)}{ending}</section>"
+        yield f"<section><h2>{text(title)}</h2>{table(rows)}{ending}</section>"
     assumed = "; ".join(judgement.assumptions)
     yield f"<footer>{text(f'Checked against {judgement.against}. Assuming: {assumed}.')}</footer>"
 

@@ -52,7 +52,8 @@ def terminal_text(report: JudgementReport) -> str:
 
 
 def document_of(judgement: JudgementData) -> dict[str, Any]:
-    names = [field.name for field in fields(JudgementData) if field.name != "open_conditions"]
+    hidden = ("open_conditions",) if judgement.design else ("open_conditions", "design")
+    names = [field.name for field in fields(JudgementData) if field.name not in hidden]
     return {
         **judgement.conclusion.to_dict(),
         **{name: getattr(judgement, name) for name in names},
@@ -62,7 +63,7 @@ def document_of(judgement: JudgementData) -> dict[str, Any]:
 
 
 def headline_of(judgement: JudgementData, summary: str) -> str:
-    return f"{judgement.verdict.upper()}: {judgement.subject}: {summary} ({judgement.seconds:.1f} s)"
+    return f"{judgement.verdict.upper()}: {judgement.title}: {summary} ({judgement.seconds:.1f} s)"
 
 
 def verdict_lines(judgement: JudgementData, summary: str) -> list[str]:

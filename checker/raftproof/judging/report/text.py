@@ -154,7 +154,8 @@ def rejection_lines(report: FindingsReport) -> Iterator[str]:
     They warn if the bug may be in the adapter rather than the library, or if the suite ended early.
     """
     if report.self_check and report.self_check[1]:
-        yield from hanging_lines(f"{report.self_check[0]} The findings may explain that, or the adapter has a mistake.")
+        doubt = ", or the adapter has a mistake" if report.has_own_adapter else ""
+        yield from hanging_lines(f"{report.self_check[0]} The findings may explain that{doubt}.")
     for name, reason in report.judgement.skipped:
         if name == REST_OF_THE_SUITE:
             yield from hanging_lines(f"The suite has ended early ({reason}), so there may be more findings.")

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from raftproof.common.wording import counted, sentence
 from raftproof.judging.judgement import Details, JudgementData, Violation, with_caveats
+from raftproof.judging.report.designs import design_lines
 from raftproof.judging.report.judgements import JudgementReport, passed_text, scope_lines, stop_lines, titled
 from raftproof.judging.trace.statistics import EtcdTraceDetails, TraceDetails
 
@@ -19,6 +20,7 @@ def trace_report(judgement: JudgementData, is_brief: bool = False) -> JudgementR
     paragraphs = [
         list(stop_lines(judgement, state_lines(judgement.violation) if judgement.violation else ())),
         list(deviation_lines(judgement, is_brief)),
+        list(design_lines(judgement)),
         [*(overview_lines if is_brief else statistics_lines)(judgement.details), *scope_lines(judgement)],
     ]
     return JudgementReport(judgement, trace_summary(judgement), paragraphs, NOT_COVERED, is_brief)
@@ -27,7 +29,8 @@ def trace_report(judgement: JudgementData, is_brief: bool = False) -> JudgementR
 def trace_summary(judgement: JudgementData) -> str:
     if judgement.violation:
         return judgement.violation.where
-    names = [f"{one.guard}, which is allowed" if one.is_allowed else one.guard for one in judgement.unsafe]
+    unsafe = [deviation for deviation in judgement.unsafe if not deviation.waiver]
+    names = [f"{one.guard}, which is allowed" if one.is_allowed else one.guard for one in unsafe]
     there_are = "there is an unsafe deviation" if len(names) == 1 else "there are unsafe deviations"
     warnings = [f"{there_are} ({'; '.join(names)})"] if names else []
     if judgement.open_conditions:
@@ -48,7 +51,7 @@ def deviation_lines(judgement: JudgementData, is_brief: bool) -> Iterator[str]:
     elif judgement.deviations:
         lines = [line for deviation in judgement.deviations for line in deviation.lines()]
         yield from titled("Deviations from the specification", lines)
-    if judgement.unsafe and not judgement.violation:
+    if any(not deviation.waiver for deviation in judgement.unsafe) and not judgement.violation:
         yield UNSAFE_MEANS
 
 

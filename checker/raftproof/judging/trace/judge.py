@@ -10,6 +10,7 @@ from raftproof.common.errors import FormatError, UsageError
 from raftproof.common.line_reader import Lines, Record, open_lines, record_lines
 from raftproof.common.saved_files import FileKind, explain_wrong_kind
 from raftproof.judging.judgement import JudgeInterrupt, JudgementData, Violation, describe_allowed, describe_unallowed
+from raftproof.judging.monitors.contract import RAFT_CONTRACT, Contract
 from raftproof.judging.monitors.current_step import TraceFile
 from raftproof.judging.monitors.validator import AGAINST
 from raftproof.judging.trace.etcd.validator import GUESS_NAMES, EtcdTraceValidator
@@ -39,6 +40,7 @@ def check_trace(
     allow: Collection[str] = (),
     strict: bool = False,
     observe: Callable[[Validator, str], None] | None = None,
+    contract: Contract = RAFT_CONTRACT,
 ) -> JudgementData:
     """Judge a trace; `judge_trace` explains the arguments. After Ctrl-C, raises JudgeInterrupt."""
     started = time.monotonic()
@@ -47,7 +49,7 @@ def check_trace(
     is_interrupted = False
     with open_recording(source, format) as (lines, recording, header):
         file = TraceFile(lines, recording.has_ended, recording.is_merged)
-        validator = create_validator(header, file, network, allow, strict)
+        validator = create_validator(header, file, network, allow, strict, contract)
         try:
             violation = judge_lines(validator, lines, recording, observe, progress)
         except InconclusiveError as inconclusive:
@@ -72,6 +74,7 @@ def check_trace(
         seconds=time.monotonic() - started,
         deviations=tuple(validator.deviations.values()),
         caveats=() if violation or conditions else (*validator.caveats, *describe_allowed(allowable, allow)),
+        design=contract.design,
     )
     if is_interrupted:
         raise JudgeInterrupt(judgement)
@@ -167,10 +170,18 @@ def open_trace(source: str | Path | Iterable[Record]) -> Iterator[Lines]:
 
 
 def create_validator(
-    header: TraceHeader | None, file: TraceFile, network: Network | None, allow: Collection[str], strict: bool
+    header: TraceHeader | None,
+    file: TraceFile,
+    network: Network | None,
+    allow: Collection[str],
+    strict: bool,
+    contract: Contract,
 ) -> Validator:
     if header is not None:
-        return TraceValidator(header, network, file, allow, strict)
+        return TraceValidator(header, network, file, allow, strict, contract)
+    if contract.design and contract.differs_from_raft:
+        advice = "record the trace in raftproof's format"
+        raise UsageError(f"cannot judge a trace in the etcd format against {contract.design.name}: {advice}")
     for name in allow:
         if name not in GUESS_NAMES:
             expected = " or ".join(GUESS_NAMES)

@@ -9,6 +9,7 @@ from raftproof.common.line_reader import Lines
 from raftproof.common.saved_files import FileKind, parse_signature
 from raftproof.common.wording import counted
 from raftproof.judging.judgement import OpenCondition, Violation
+from raftproof.judging.monitors.contract import Contract
 from raftproof.judging.monitors.current_step import TraceFile
 from raftproof.judging.monitors.network import without_id
 from raftproof.judging.monitors.specification import Specification
@@ -31,9 +32,15 @@ class TraceValidator:
     """The guesses that `--allow` could accept. There are none, because this trace format reports the whole state."""
 
     def __init__(
-        self, header: msg.TraceHeader, network: Network | None, file: TraceFile, allow: Collection[str], strict: bool
+        self,
+        header: msg.TraceHeader,
+        network: Network | None,
+        file: TraceFile,
+        allow: Collection[str],
+        strict: bool,
+        contract: Contract,
     ) -> None:
-        self._steps = StepValidator(header, network, allow=allow, strict=strict, file=file)
+        self._steps = StepValidator(header, network, allow=allow, strict=strict, file=file, contract=contract)
         self._cluster = self._steps.cluster
         self._specification = self._steps.find(Specification)
         self.assumptions = self._steps.assumptions
@@ -71,6 +78,10 @@ class TraceValidator:
         caveats = list(cluster.properties.find_caveats(set(cluster.names) - cluster.servers.keys()))
         if gap := cluster.missing.describe_gap():
             caveats.append(gap)
+        if waived := self._steps.waived_violation:
+            caveats.append(
+                f"only what clients see was checked after {waived.where}, which violates {waived.requirement}"
+            )
         if cluster.properties.lacks_data:
             caveats.append('no entry has "data", so the commands were not compared')
         if entry := cluster.properties.copy_without_data:

@@ -20,7 +20,7 @@ from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.wording import counted, find_name, spelling_key
 from raftproof.oracle.actions import ACTIONS, MEANINGS, GuardViolation, StepViolation
 from raftproof.oracle.duty_names import DUTY_NAMES
-from raftproof.oracle.guards import GUARDS, UNCOMMITTED_WRITE
+from raftproof.oracle.guards import GUARDS, SERVED_FEATURE, UNCOMMITTED_WRITE
 from raftspec import properties
 
 MAJORITY_STORAGE = "Majority Storage"
@@ -79,6 +79,8 @@ def waivable_name(given: str) -> str:
         raise UsageError(f"cannot waive {name}: to commit on fewer disks than a majority, waive {MAJORITY_STORAGE!r}")
     if name in (*SEEN_BY_CLIENTS, UNCOMMITTED_WRITE):
         raise UsageError(f"cannot waive {name}, because clients rely on it")
+    if name == SERVED_FEATURE:
+        raise UsageError(f"cannot waive {name}: remove the feature from `omits` instead")
     if name in ESSENTIAL_SITUATIONS:
         raise UsageError(f"cannot waive {name!r}, because a design that does nothing is vacuous")
     return name

@@ -131,7 +131,7 @@ def new_failures_in(
     tried: set[Schedule] = set()
     while waiting:
         failure = waiting.pop(0)
-        if failure.symptom.deviation and is_accepted(failure.symptom.deviation, accepted):
+        if failure.is_waived or (failure.symptom.deviation and is_accepted(failure.symptom.deviation, accepted)):
             continue
         if not (match := failure.pattern.find_match(known)):
             yield failure

@@ -1,10 +1,11 @@
 """A server's current state as the adapter reports it, and the membership configurations that it may be using."""
 
 from collections.abc import Collection, Sequence
-from functools import lru_cache
+from functools import cache, lru_cache
 from itertools import pairwise
 from typing import NamedTuple
 
+from raftproof.judging.monitors.contract import Quorums
 from raftproof.oracle.trace_format import TraceConfiguration, TracedEntry, TraceState
 
 Changes = tuple[tuple[int, TraceConfiguration], ...]
@@ -14,20 +15,16 @@ Changes = tuple[tuple[int, TraceConfiguration], ...]
 class PossibleMembers:
     """Answers questions about voters and quorums when a server may be using any of several configurations."""
 
-    def __init__(self, configurations: tuple[TraceConfiguration, ...]) -> None:
+    def __init__(self, configurations: tuple[TraceConfiguration, ...], quorums: Quorums) -> None:
         self.configurations = configurations
         self.voters = frozenset.intersection(*(members.voters for members in configurations))
         self.possible_voters = frozenset().union(*(members.voters | members.outgoing for members in configurations))
         self.members = frozenset.intersection(
             *(members.voters | members.outgoing | members.learners for members in configurations)
         )
-        self._quorums: dict[frozenset[str], int] = {}
-
-    def count_quorums(self, servers: frozenset[str]) -> int:
-        """Return the number of configurations in which `servers` form a quorum."""
-        if servers not in self._quorums:
-            self._quorums[servers] = sum(members.is_quorum(servers) for members in self.configurations)
-        return self._quorums[servers]
+        # A duty must hold for both kinds of flexible quorums, so each test uses the kind that demands less of a server.
+        self.is_quorum = cache(lambda servers: all(quorums.elects(servers, members) for members in configurations))
+        self.may_be_quorum = cache(lambda servers: any(quorums.commits(servers, members) for members in configurations))
 
 
 possible_members = lru_cache(1_000)(PossibleMembers)
@@ -103,10 +100,10 @@ class ReportedServer(NamedTuple):
         return not any(is_listed(server, members) for _, members in self.changes)
 
     def is_quorum(self, servers: Collection[str]) -> bool:
-        return self.possible.count_quorums(frozenset(servers)) == len(self.configurations)
+        return self.possible.is_quorum(frozenset(servers))
 
     def may_be_quorum(self, servers: Collection[str]) -> bool:
-        return self.possible.count_quorums(frozenset(servers)) > 0
+        return self.possible.may_be_quorum(frozenset(servers))
 
     def was_removed(self, server: str) -> bool:
         """Return whether any entry in this server's log removes `server`, even if a later entry adds it again."""
@@ -120,7 +117,13 @@ def is_listed(server: str, members: TraceConfiguration) -> bool:
 
 
 def view_of(
-    name: str, state: TraceState, log: Sequence[TracedEntry], applied: int, pending: int, first: TraceConfiguration
+    name: str,
+    state: TraceState,
+    log: Sequence[TracedEntry],
+    applied: int,
+    pending: int,
+    first: TraceConfiguration,
+    quorums: Quorums,
 ) -> ReportedServer:
     """Build a `ReportedServer` from a server's state and log. `first` is the cluster's initial configuration."""
     changes = ((0, first), *[(index, entry.configuration) for index, entry in enumerate(log, 1) if entry.configuration])
@@ -129,5 +132,5 @@ def view_of(
     if state.configuration is not None and state.configuration not in configurations:
         configurations += (state.configuration,)
     return ReportedServer(
-        name, state, log[-1].term if log else 0, applied, pending, changes, possible_members(configurations)
+        name, state, log[-1].term if log else 0, applied, pending, changes, possible_members(configurations, quorums)
     )

@@ -6,6 +6,7 @@ from typing import Any, Literal, NamedTuple
 from raftproof.judging.adapter.liveness.fair_schedule import FairSchedule, tells_hearing
 from raftproof.judging.adapter.liveness.quorums import members_of, once_removed_servers
 from raftproof.judging.adapter.schedules.macro_steps import last_position
+from raftspec import properties
 
 Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "stability", "change", "transfer"]
 
@@ -53,7 +54,8 @@ class LivenessGoals:
         self._start = len(self._record.executed)
         self._write: PendingWrite | None = None
         self._readers: list[str] | None = None
-        self._tests_reads = "read" in self._record.support.can
+        self._waived = self._record.support.contract.waived
+        self._tests_reads = "read" in self._record.support.can and "reads answered" not in self._waived
 
     def write_instead_of_reading(self) -> None:
         """Give up on an unanswered read and require another write, to find out whether replication is stuck too."""
@@ -72,6 +74,9 @@ class LivenessGoals:
         state = self._record.states[leader]
         configuration = self._record.latest_configuration(leader)
         members = [server for server in self._schedule.live if server in members_of(configuration)]
+        if properties.LIVENESS.name in self._waived:  # Availability remains, which concerns only the leader's commit
+            unmet = self._request_write(leader, [leader])
+            return unmet if unmet and unmet.goal == "commit" else None
         if self._write is None:  # old entries must not depend on a new write to be replicated or committed
             committed = self._record.logs[leader][: state.commit]
             if behind := [server for server in members if self._record.logs[server][: state.commit] != committed]:
@@ -81,7 +86,11 @@ class LivenessGoals:
                 return unmet
         if unmet := self._request_write(leader, members):
             return unmet
-        if configuration.outgoing and "change_voters" in self._record.support.can:
+        if (
+            configuration.outgoing
+            and "change_voters" in self._record.support.can
+            and "joint changes" not in self._waived
+        ):
             return UnmetGoal("joint consensus", leader)
         return self._request_reads(leader, members) if self._tests_reads else None
 
@@ -140,7 +149,8 @@ class LivenessGoals:
         read to the leader, it must answer.
         """
         if self._readers is None:
-            self._readers = [leader, *[server for server in members if server != leader][-1:]]
+            others = [server for server in members if server != leader and "forward-reads" not in self._waived]
+            self._readers = [leader, *others[-1:]]
         while self._readers:
             reader = self._readers[0]
             first = len(self._record.steps)

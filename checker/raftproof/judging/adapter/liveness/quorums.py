@@ -6,6 +6,7 @@ from itertools import combinations, pairwise
 from raftproof.judging.adapter.record import RunRecord
 from raftproof.judging.adapter.schedules.macro_steps import last_position
 from raftproof.oracle import trace_format as msg
+from raftspec import properties
 
 
 def removed_servers(record: RunRecord) -> set[str]:
@@ -48,7 +49,12 @@ def required_quorums(record: RunRecord, live: Collection[str]) -> set[msg.TraceC
 
 
 def must_recover(record: RunRecord, live: frozenset[str]) -> bool:
-    return all(configuration.is_quorum(live) for configuration in required_quorums(record, live))
+    """Return whether the contract guarantees progress while only the `live` servers run."""
+    contract = record.support.contract
+    configurations = required_quorums(record, live)
+    if properties.RECOVERY.name in contract.waived or properties.AVAILABILITY.name in contract.waived:
+        return all(members_of(configuration) <= live for configuration in configurations)
+    return all(contract.quorums.elects(live, configuration) for configuration in configurations)
 
 
 def live_sets(record: RunRecord, fits: Callable[[frozenset[str]], bool] = bool) -> Iterator[frozenset[str]]:

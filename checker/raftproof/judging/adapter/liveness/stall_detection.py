@@ -292,6 +292,14 @@ class LivenessTest:
         events = self._record.executed[self._start : end]
         return StalledCluster(self._record, self._schedule.live, events).find_obstacle(unmet)
 
+    def _requirement_of(self, goal: Goal) -> str | None:
+        """Return the name of the property that a missed goal violates, or None if the design waives it."""
+        required = [PROPERTY_OF_GOAL.get(goal, properties.LIVENESS)]
+        if required == [properties.AVAILABILITY]:  # with that waiver, all servers are up, so liveness applies too
+            required.append(properties.LIVENESS)
+        waived = self._record.support.contract.waived
+        return next((checked.name for checked in required if checked.name not in waived), None)
+
     def _stall(self, unmet: UnmetGoal, end: int | None = None) -> Stall | None:
         """Report that the cluster is stuck: set the run's `violation`, and return the details.
 
@@ -299,7 +307,8 @@ class LivenessTest:
         does not guarantee progress with the servers that are up, nothing is reported, and the result is None.
         """
         cluster, schedule = self._cluster, self._schedule
-        if not schedule.is_progress_required():
+        requirement = self._requirement_of(unmet.goal)
+        if requirement is None or not schedule.is_progress_required():
             return None
         reason = unmet_goal = PROBLEMS[unmet.goal].format(unmet.server)
         if advice := cluster.support.cannot.get("own_timers"):  # timers fired at the wrong pace can stall any library
@@ -316,8 +325,7 @@ class LivenessTest:
         reason += f": {cause}" if cause and cause.is_promised else ""
         reason += ", until it has been elected again" if unmet.goal == "change" else ""
         without = f" without {listed(schedule.down)}" if schedule.down else ""
-        requirement = PROPERTY_OF_GOAL.get(unmet.goal, properties.LIVENESS)
-        self._record.violation = Violation(f"the liveness test{without}", "no more faults", requirement.name, reason)
+        self._record.violation = Violation(f"the liveness test{without}", "no more faults", requirement, reason)
         obstacle = self._obstacles.get(unmet) or self._find_obstacle(unmet, end)
         return Stall(unmet.goal, schedule.down, self._start, loop, unmet_goal, obstacle, cause)
 

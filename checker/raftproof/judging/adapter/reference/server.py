@@ -4,6 +4,7 @@ It is also the template for adapters in Python: docs/guides/adapter.md explains 
 """
 
 import argparse
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache, partial
 from typing import Any, ClassVar
@@ -11,12 +12,13 @@ from typing import Any, ClassVar
 from raftimpl import trace_encoding
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftimpl.description import Tool, describe
+from raftimpl.description import Description, Tool, describe
 from raftimpl.design import disk_after_write, term_of
 from raftproof.checking.raft.mutants import MUTANTS
-from raftproof.checking.raft.rules_loader import design_from_options, design_suffix, require_supported
+from raftproof.checking.raft.rules_loader import design_from_options, design_options, design_suffix, require_supported
 from raftproof.checking.raft.state_machine import applied_after, saved, whole
 from raftproof.common.errors import RaftproofError
+from raftproof.common.safe_imports import interpreter_command
 from raftproof.judging.adapter.duties.catalogue import DUTIES
 from raftproof.judging.adapter.reference.timers import CLOCK, ReferenceTimers
 from raftproof.kit import Cluster, Host, Json, Server, serve
@@ -85,9 +87,11 @@ class ReferenceServer(Server):
         self._step(core.HeartbeatTimeout())
 
     def propose(self, value: str) -> None:
-        if self.server.leader_id is None:
+        has_leader = self.server.leader_id is not None
+        self.server, outputs = self.raft.step(self.server, core.ClientRequest(value.encode()))
+        if not has_leader or core.RefuseNoLeader() in outputs:
             self.host.refuse(value)
-        self._step(core.ClientRequest(value.encode()))
+        self._execute(outputs)
 
     def receive(self, sender: str, message: core.Message) -> None:
         hears_leader = self.host.hears_leader
@@ -184,6 +188,11 @@ class ReferenceAdapter(Cluster):
     def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
         require_supported(Tool.REFERENCE_ADAPTER, describe(variant))
         super().__init__(name, partial(LeaseFreeServer, variant))
+
+
+def reference_command(design: Description) -> str:
+    """Return the command that starts the reference adapter for a design that has a name."""
+    return shlex.join(interpreter_command("-m", __package__, *design_options(design)))
 
 
 def main() -> None:

@@ -138,6 +138,11 @@ class ObservedFailure(NamedTuple):
     length: int
     pattern: FailurePattern
 
+    @property
+    def is_waived(self) -> bool:
+        """Whether this is a deviation that the design allows."""
+        return bool(self.symptom.deviation and self.run.record.support.contract.waiver_of(self.symptom.requirement))
+
     def reproduction(self, found_by: str) -> Reproduction:
         return reproduction_of(self.run, self.symptom, found_by)
 

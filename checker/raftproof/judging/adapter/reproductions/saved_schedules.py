@@ -100,6 +100,8 @@ class SavedSchedule(StoredSchedule, frozen=True):
     numbered_steps: tuple[SavedStep, ...]
     requests: tuple[dict[str, Any], ...] = ()
     """The raw requests that the adapter received, to repeat the run without raftproof. A replay uses `events`."""
+    design: str | None = None
+    """The design that the run was judged against, if that differs from Raft: its `--rules`, or its class's name."""
     is_repeated: bool = True
     """Whether the failure occurred again when the same requests were replayed."""
     liveness_test_start: int | None = None
@@ -127,7 +129,7 @@ def saved_schedule(
 ) -> SavedSchedule:
     """Convert the first `end` events of a run to the file format. `marks` contains annotations by step number."""
     record, stall = run.record, run.stall
-    setup = record.setup
+    setup, design = record.setup, record.support.contract.design
     requests = [*record.request_counts, len(record.requests)][end]
     has_failed = violation.requirement in FAILURE_REQUIREMENTS
     saved_steps = [
@@ -144,6 +146,7 @@ def saved_schedule(
         implementation=record.support.implementation,
         header=record.support.header,
         trace=tuple(step.reported for step in steps if step.reported),
+        design=(design.rules or design.name) if design and record.support.contract.differs_from_raft else None,
         spares=setup.spares,
         options=setup.options,
         promises=setup.promises,

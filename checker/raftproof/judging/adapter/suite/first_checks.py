@@ -66,7 +66,8 @@ class FirstChecks:
         has_spares = "change" in self._plan.capabilities.can
         known = patterns_of(self._tally.entries)
         is_known = partial(ends_in_known_violation, self._adapter, known) if known else None
-        for answer in run_self_check(self._adapter, self._plan.setup, has_spares, is_known, self._observe):
+        excused = {*self._plan.contract.waived, *(entry.guard for entry in self._plan.baseline.accept)}
+        for answer in run_self_check(self._adapter, self._plan.setup, has_spares, is_known, self._observe, excused):
             self.questions.append(answer)
             yield Status(news=[f"self-check failed: {answer.question}"] if answer.answer == "no" else [])
 

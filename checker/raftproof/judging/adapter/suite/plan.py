@@ -11,6 +11,7 @@ from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
 from raftproof.judging.campaign.limits import Limits
+from raftproof.judging.monitors.contract import RAFT_CONTRACT, Contract
 
 Method = Literal["self-check", "scripts", "sweep", "random", "ticks"]
 """A value of --only."""
@@ -38,6 +39,7 @@ class SuitePlan:
     corpus: SavedCorpus = field(default_factory=SavedCorpus)
     checkpoint: Callable[[SavedCorpus], None] | None = None
     earlier: Mapping[Path, SavedSchedule] = field(default_factory=dict)
+    contract: Contract = RAFT_CONTRACT
 
     @property
     def requests(self) -> float:

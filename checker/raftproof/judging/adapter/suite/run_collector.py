@@ -31,6 +31,7 @@ from raftproof.judging.adapter.suite.run_statistics import statistics_of
 from raftproof.judging.adapter.suite.stall_confirmation import SuspectedStall, confirm_stall
 from raftproof.judging.adapter.suite.totals import Totals
 from raftproof.judging.adapter.suite.triage import MAX_VARIANTS
+from raftproof.judging.adapter.wrappers import WrappedAdapter
 from raftproof.judging.campaign.limits import OutOfTimeError
 from raftproof.judging.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, Symptom
 
@@ -46,14 +47,13 @@ RARE_LEADER_TEST_CHANCE = LEADER_TEST_CHANCE / 3
 """The share of the liveness tests of `end` that also check GOALS_OF_A_LEADER. It is low because these are slow."""
 
 
-class CountingAdapter:
+class CountingAdapter(WrappedAdapter):
     """Wraps an adapter in order to count its requests, and to report progress regularly."""
 
     def __init__(self, adapter: Adapter, totals: Totals, while_busy: Callable[[], None] | None) -> None:
+        super().__init__(adapter)
         self._while_busy = while_busy
-        self.name = adapter.name
         self._totals = totals
-        self._ask = adapter.ask
 
     def ask(self, request: Mapping[str, Any]) -> Any:
         self._totals.requests += request["do"] != "play"
@@ -126,7 +126,8 @@ class RunCollector:
         """Return whether a failure must be reported, because the user's baseline does not cover it."""
         kind = failure.symptom.deviation
         return not (
-            failure.pattern.find_match(self.batch.knowledge.known)
+            failure.is_waived
+            or failure.pattern.find_match(self.batch.knowledge.known)
             or (kind and is_accepted(kind, self.batch.knowledge.accepted))
         )
 
@@ -139,9 +140,10 @@ class RunCollector:
         return [lead for lead in (*self.batch.knowledge.leads, *self.result.leads) if lead.guard not in shown]
 
     def note_leads(self, cluster: AdapterCluster, theme: Theme) -> None:
-        """Remember the theme of some reigns, if they have deviated in a way that the baseline does not accept."""
+        """Remember the theme of some reigns, if they have deviated in a way that is new or only waived."""
         for guard, deviation in cluster.checker.deviations.items():
-            if guard in self.totals.new_deviations and not (deviation.is_neglect or deviation.is_harmless):
+            is_followed = deviation.waiver or guard in self.totals.new_deviations
+            if is_followed and not (deviation.is_neglect or deviation.is_harmless):
                 self.result.leads.append(Lead(guard, theme, cluster.setup, len(cluster.record.requests)))
 
     def add_run(self, run: FinishedRun) -> None:
@@ -203,7 +205,7 @@ class RunCollector:
                 continue
             if symptom.deviation:
                 self._prepare_escalation(failure, unsafe)
-                if is_accepted(symptom.deviation, self.batch.knowledge.accepted):
+                if failure.is_waived or is_accepted(symptom.deviation, self.batch.knowledge.accepted):
                     continue
             self._add_new(failure, is_confirmed or symptom.kind != "stall")
 
@@ -251,7 +253,7 @@ class RunCollector:
             self.after_deviations += liveness_tests_after(cluster, failure.length, requirement)
         example = self.totals.examples[requirement]
         may_harm = not (example.is_harmless or example.is_neglect)
-        if example.is_unsafe or (may_harm and self.is_new(failure)):
+        if example.is_unsafe or (may_harm and (failure.is_waived or self.is_new(failure))):
             unsafe.add(requirement)
             for symptom, length in deviation_symptoms(cluster.record):
                 if symptom == failure.symptom:

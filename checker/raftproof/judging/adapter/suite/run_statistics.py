@@ -5,7 +5,7 @@ anything.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from raftproof.judging.adapter.coverage.inputs import BASIC_REQUESTS
 from raftproof.judging.adapter.record import RunRecord
@@ -74,11 +74,12 @@ def activities_of(step: TraceStep, before: TraceState) -> Iterator[str]:
         yield "snapshots installed"
 
 
-def never_happened(totals: Totals, can: frozenset[str]) -> list[str]:
+def never_happened(totals: Totals, can: frozenset[str], waived: Collection[str]) -> list[str]:
     """Return what the adapter supports but no run has shown, such as "snapshots installed" or "reads answered".
 
     This may mean that the adapter silently ignores some requests.
     """
     undeclared = set(NEEDED_REQUESTS.values()) - BASIC_REQUESTS - can
     lacking = {*undeclared, *totals.unsupported, *(["restart"] if "crash" in totals.unsupported else [])}
-    return [name for name, do in NEEDED_REQUESTS.items() if do not in lacking and not totals.statistics[name]]
+    expected = (name for name, do in NEEDED_REQUESTS.items() if do not in lacking and name not in waived)
+    return [name for name in expected if not totals.statistics[name]]

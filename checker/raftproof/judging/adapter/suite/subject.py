@@ -11,21 +11,24 @@ from raftproof.judging.adapter.replay import END_OF_RUN
 from raftproof.judging.adapter.suite.batches import Batch, BatchResult
 from raftproof.judging.adapter.suite.run_collector import RunCollector
 from raftproof.judging.adapter.suite.totals import Totals
+from raftproof.judging.adapter.wrappers import WrappedAdapter
 from raftproof.judging.campaign.interfaces import InterruptedBatch, Subject
 from raftproof.judging.campaign.limits import OUT_OF_TIME, OutOfTimeError
+from raftproof.judging.monitors.contract import Contract
 from raftproof.oracle.errors import NoResponseError
 
 
 class AdapterSubject(Subject[Batch, BatchResult]):
     """An adapter as the subject of a campaign. Each worker starts its own copy of an adapter that is a command."""
 
-    def __init__(self, adapter: Adapter) -> None:
+    def __init__(self, adapter: Adapter, contract: Contract) -> None:
         self._adapter = adapter
+        self._contract = contract
         if isinstance(adapter, AdapterProcess):
-            self.in_worker = partial(execute_in_worker, adapter.name, adapter.timeout, adapter.recording)
+            self.in_worker = partial(execute_in_worker, adapter.name, adapter.timeout, adapter.recording, contract)
 
     def execute(self, batch: Batch, while_busy: Callable[[], None] | None = None) -> BatchResult:
-        runs = RunCollector(self._adapter, batch, while_busy)
+        runs = RunCollector(WrappedAdapter(self._adapter, self._contract), batch, while_busy)
         try:
             batch.run(runs)
         except UnsupportedSetupError as error:
@@ -53,5 +56,7 @@ def adapter_of_worker(command: str, timeout: float, recording: CoverageRecording
     return adapter
 
 
-def execute_in_worker(command: str, timeout: float, recording: CoverageRecording | None, batch: Batch) -> BatchResult:
-    return AdapterSubject(adapter_of_worker(command, timeout, recording)).execute(batch)
+def execute_in_worker(
+    command: str, timeout: float, recording: CoverageRecording | None, contract: Contract, batch: Batch
+) -> BatchResult:
+    return AdapterSubject(adapter_of_worker(command, timeout, recording), contract).execute(batch)

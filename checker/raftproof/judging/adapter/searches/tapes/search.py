@@ -108,7 +108,7 @@ class TapeSearch(AdapterSearch):
         conditions = coverage.open_conditions
         if totals.played_tapes and not totals.played_steps:
             conditions.append(f"the adapter played {counted(totals.played_tapes, 'random run')} without a single step")
-        if missing := never_happened(totals, can):
+        if missing := never_happened(totals, can, self.plan.contract.waived):
             coverage.skipped.append(SkippedPart("events that never happened", ", ".join(missing)))
         large = [part for part in own if max(part.cluster_sizes, default=0) >= 3]  # less can happen in smaller clusters
         if sum(part.steps for part in large) >= ENOUGH_STEPS:
