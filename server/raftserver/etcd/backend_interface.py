@@ -77,6 +77,9 @@ class Backend(Protocol):
     async def confirm_read(self) -> None:
         """Wait until this server has applied all writes acknowledged before the call (ReadIndex)."""
 
+    def read_timeout_cause(self) -> str:
+        """Return what the oldest call of `confirm_read` is waiting for."""
+
     async def move_leader(self, member: int) -> None:
         """Transfer leadership, and wait until the member leads."""
 

@@ -74,8 +74,10 @@ async def failure_of(backend: Backend, check: str) -> str | None:
         try:
             async with asyncio.timeout(READ_TIMEOUT_S):
                 await backend.confirm_read()
-        except (RequestError, TimeoutError) as error:
-            return str(error) or "no quorum has confirmed a read"
+        except RequestError as error:
+            return str(error)
+        except TimeoutError:
+            return f"a read has timed out: {backend.read_timeout_cause()}"
     return "not supported for learner" if check == "non_learner" and backend.is_learner else None
 
 

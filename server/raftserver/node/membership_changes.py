@@ -30,6 +30,8 @@ from raftserver.node.membership import MembershipView, Proposal
 from raftserver.node.storage.data_dir import DataDir
 from raftserver.node.transport.tcp import TcpTransport
 
+IN_SNAPSHOT = "this node has caught up through a snapshot, which does not tell whether it contains the change"
+
 
 class MemberChanges:
     """Requests membership changes through one node. The async methods raise RequestFailedError."""
@@ -70,7 +72,9 @@ class MemberChanges:
         if request.change in [Change(server, Membership.REMOVED) for server in removed]:
             return True  # a follower never gets the entry that removes it: see `Driver.on_removed`
         if outcome.cancelled() or not outcome.done():
-            raise OutcomeUnknownError(Reason.STOPPED if driver.is_stopping else Reason.TIMED_OUT)
+            if driver.is_stopping:
+                raise OutcomeUnknownError(Reason.STOPPED)
+            raise OutcomeUnknownError(Reason.TIMED_OUT, IN_SNAPSHOT)
         return outcome.result()
 
     async def publish_move(self, directory: DataDir) -> None:
@@ -116,7 +120,7 @@ class MemberChanges:
             async with asyncio.timeout(self._driver.timing.request_timeout):
                 yield
         except TimeoutError:
-            raise OutcomeUnknownError(Reason.TIMED_OUT) from None
+            raise OutcomeUnknownError(Reason.TIMED_OUT, self._driver.timeout_cause()) from None
 
 
 def valid_urls(*urls: str) -> tuple[str, ...]:

@@ -68,6 +68,9 @@ class LocalBackend:
         self._waiting.clear()
         return response
 
+    def read_timeout_cause(self) -> str:
+        return "the backend is slow"
+
     async def confirm_read(self) -> None:
         if self.delay:
             await asyncio.sleep(self.delay)

@@ -37,7 +37,7 @@ def test_health(trouble: str) -> None:
     async def scenario(one: Served) -> None:
         assert await one.http("GET", "/health") == (200, '{"health":"true","reason":""}')
         setattr(one.backend, trouble, 0 if trouble == "leader" else 60)
-        reason = "RAFT NO LEADER" if trouble == "leader" else "RANGE ERROR:no quorum has confirmed a read"
+        reason = "RAFT NO LEADER" if trouble == "leader" else "RANGE ERROR:a read has timed out: the backend is slow"
         assert await one.http("GET", "/health") == (503, f'{{"health":"false","reason":"{reason}"}}\n')
 
     run(scenario)

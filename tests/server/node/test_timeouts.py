@@ -2,14 +2,19 @@
 
 import asyncio
 from collections.abc import Awaitable
+from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
 import pytest
 
+from raftimpl.core.types import ClientRequest
+from raftserver.etcd.health_checks import failure_of
+from raftserver.etcd.server.node_backend import NodeBackend
+from raftserver.etcd.store.machine import StoreMachine
 from raftserver.node import OutcomeUnknownError, Reason, Timing
-from raftserver.node.driver.pending_requests import IN_QUEUE
-from raftserver.node.driver.timeout_causes import NO_QUORUM
+from raftserver.node.driver.pending_requests import IN_QUEUE, Stage
+from raftserver.node.driver.timeout_causes import NO_QUORUM, OWN_CAUSES
 from tests.server.node.simulated import SMALL, Host, Hosts, Items, StoredItems, on_hosts
 from tests.server.node.test_late_retries import send_new
 
@@ -126,3 +131,24 @@ async def test_a_transfer_of_the_leadership_is_named(hosts: Hosts) -> None:
     transfer = asyncio.ensure_future(a.process.call(a.node.transfer_leadership("c")))
     assert "a transfer of the leadership" in await cause_of(a.propose("x"))
     await asyncio.gather(transfer, return_exceptions=True)
+
+
+@on_hosts
+async def test_a_membership_change_names_what_it_waits_for(hosts: Hosts) -> None:
+    [a] = await hosts.begin(Items, timing=TIMING)
+    a.node.driver._is_stale_change = lambda input: isinstance(input, ClientRequest)  # only reads succeed
+    await a.items()
+    assert await cause_of(a.process.call(a.node.add_member("http://b:1"))) == NO_QUORUM
+
+
+@on_hosts
+async def test_a_health_probe_does_not_blame_the_quorum_for_a_busy_machine(hosts: Hosts) -> None:
+    [a] = await hosts.begin(Items)
+    await a.restart(StoreMachine)
+    await a.process.call(a.node.read())
+    a.node.driver.applier.run_between_entries(iter([Future()]))
+
+    async def probe() -> str | None:
+        return await failure_of(NodeBackend(a.node, 0), "linearizable_read")
+
+    assert await a.process.call(probe()) == f"a read has timed out: {OWN_CAUSES[Stage.APPLY]}"

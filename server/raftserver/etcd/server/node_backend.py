@@ -94,6 +94,9 @@ class NodeBackend:
     async def confirm_read(self) -> None:
         await with_etcd_errors(self.node.read())
 
+    def read_timeout_cause(self) -> str:
+        return self.node.driver.read_timeout_cause()
+
     @property
     def store(self) -> Store:
         return self.node.machine.store

@@ -216,6 +216,10 @@ class Driver:
         """Return what a request that needs a commit, such as a membership change, is waiting for."""
         return self._timeout_causes.explain(Stage.APPLY if self.applier.queued_reads else Stage.COMMIT)
 
+    def read_timeout_cause(self) -> str:
+        """Return what the oldest pending read is waiting for."""
+        return self._proposer.explain_read()
+
     def require_own_loop(self) -> None:
         if os.getpid() != self._process:
             raise RequestRefusedError(Reason.WRONG_LOOP, FORKED)
