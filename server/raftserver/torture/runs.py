@@ -17,6 +17,7 @@ from random import Random
 
 from raftproof import Conclusion
 from raftproof.server_support.checker import design_of, design_options, leaves_connected_majority
+from raftproof.server_support.files import write_file
 from raftproof.server_support.judges import merge_traces
 from raftproof.server_support.reports import BaseResult
 from raftserver.etcd.server.process import Build
@@ -249,14 +250,16 @@ async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
         if plan.cut:
             await check_and_end_cut(cluster, plan.cut, client)
         violations = [violation async for violation in liveness_violations(cluster, client(FINAL_CLIENT))]
-    finally:
-        replicas = await cluster.end()
+    except BaseException:
+        await cluster.abandon()  # without the final checks, so that Ctrl-C takes effect at once
+        raise
+    replicas = await cluster.end()
     parts = [trace.splitlines(keepends=True) for trace in cluster.traces()]
     trace = list(merge_traces(parts, cluster.names[: plan.servers], shlex.join(plan.command)))
     cluster.counts.update(count_events(trace))
-    (directory / HISTORY_FILE).write_bytes(b"".join(history.lines))
-    (directory / TRACE_FILE).write_bytes(b"".join(trace))
-    (directory / FAULTS_FILE).write_text("".join(f"{fault}\n" for fault in faults), encoding="utf-8")
+    write_file(directory / HISTORY_FILE, b"".join(history.lines))
+    write_file(directory / TRACE_FILE, b"".join(trace))
+    write_file(directory / FAULTS_FILE, "".join(f"{fault}\n" for fault in faults))
     return TortureRun(
         seed=plan.seed,
         repeat=plan.command,

@@ -159,6 +159,15 @@ class VirtualCluster(SimulatedCluster):
             self.switched_off.add(server)
             self.report_stop(server, error)
 
+    async def abandon(self) -> None:
+        """Stop all servers and faults, without any check."""
+        for task in self._faults:
+            task.cancel()
+        self.switched_off.update(self._all)
+        for server in self._all:
+            server.kill()
+        await asyncio.sleep(1)  # for their tasks to unwind
+
     async def end(self) -> list[Replica]:
         """Stop all servers, and run the disaster recovery checks. Return the replicas of the servers that were up."""
         for server in self._drivers():

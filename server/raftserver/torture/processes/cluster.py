@@ -97,8 +97,20 @@ class RealCluster(GatewayClient):
         if await poll_until_gone(self.lacks_leader, self.liveness_timeout_s):
             self.report("liveness", "there is no leader after the start of the cluster")
 
+    async def abandon(self) -> None:
+        """Kill all servers, and delete their disks."""
+        await self._stop()
+        self._remove_disks()
+
     async def end(self) -> list[Replica]:
         """Kill all servers; return the replicas that result from their snapshots and whole logs."""
+        await self._stop()
+        try:
+            return [self._replica(server) for server in range(self.servers)]
+        finally:
+            self._remove_disks()
+
+    async def _stop(self) -> None:
         for server in list(self.processes):
             await self.kill(server)
         await asyncio.gather(*self._watching)
@@ -106,11 +118,10 @@ class RealCluster(GatewayClient):
             await proxy.stop()
         for disk in self.disks:
             disk.free()
-        try:
-            return [self._replica(server) for server in range(self.servers)]
-        finally:
-            for disk in self.disks:
-                disk.remove()
+
+    def _remove_disks(self) -> None:
+        for disk in self.disks:
+            disk.remove()
 
     def _replica(self, server: int) -> Replica:
         configuration = configuration_of(options_of(self.options(server), "options"))
