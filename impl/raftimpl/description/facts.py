@@ -1,6 +1,7 @@
 """The description of a subclass of `Raft`."""
 
 import dis
+import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, fields
@@ -9,16 +10,17 @@ from inspect import getmembers, isfunction
 from typing import Any
 
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import ServerState
+from raftimpl.core.types import Apply, ServerState
 from raftimpl.description.idle_names import idle_names
 from raftimpl.description.lineage import BaseClass, is_declared_design, is_ours, lineage_of
-from raftimpl.description.omissions import served_in_trial, unserved_in_trial
+from raftimpl.description.omissions import WORK, served_in_trial, unserved_in_trial
 from raftimpl.description.quorums import COMMIT_RULES, FlexibleQuorums, flexible_quorums, trial_rules
-from raftimpl.description.trial import classes_in_trial, keeps_members_outside_the_log
+from raftimpl.description.trial import TrialRun, classes_in_trial, keeps_members_outside_the_log
 from raftimpl.design import own_field_names
 from raftimpl.features import Feature, omitted_by
 from raftimpl.timed_design import TimedDesign
 from raftimpl.timers import Timers, timers_of
+from raftspec.properties import LIVENESS
 
 
 @dataclass(frozen=True)
@@ -57,6 +59,12 @@ class Description:
     def title(self) -> str:
         """The name of the class."""
         return self.rules.__name__
+
+    @property
+    def public_name(self) -> str:
+        """The name that servers compare and store. Unlike `location`, it does not change when the file moves."""
+        is_namesake = self.title == Raft.__name__ and self.rules is not Raft
+        return f"{self.rules.__module__}.{self.title}" if is_namesake else self.title
 
     @property
     def is_standard(self) -> bool:
@@ -159,6 +167,19 @@ class Description:
         """Whether the members live outside the log, so that only the rule `configuration` knows them."""
         return self.changes("configuration") and keeps_members_outside_the_log(self.rules)
 
+    @cached_property
+    def has_witness(self) -> bool:
+        """Whether, on purpose, some server of a short trial run applies none of the commands that another applies."""
+        appliers = set()
+        with suppress(Exception):  # the tool reports what is wrong with the rules
+            run = TrialRun(trial_rules(self.rules, 3, {}))
+            for server in range(3) if self.is_declared else ():
+                for state, outputs in run.give(server, WORK * 2):
+                    if any(isinstance(output, Apply) and output.entry.command for output in outputs):
+                        appliers.add(state.id)
+            return 0 < len(appliers) < 3
+        return False
+
     # Omitted features
 
     @cached_property
@@ -185,6 +206,12 @@ class Description:
         """The features that the design seems to lack, whether or not it says so. A timer may only delay an answer."""
         return frozenset() if self.is_timed else unserved_in_trial(self.rules)
 
+    @property
+    def lacks_reads(self) -> bool:
+        """Whether the design omits reads, or answers none and has waived its liveness instead."""
+        is_excused = self.waives(LIVENESS.name)
+        return Feature.READS in self.omits or (is_excused and Feature.READS in self.unserved_features)
+
     @cached_property
     def _returns_no_configuration(self) -> bool:
         """Whether the design opts out of membership changes, by defining `configuration_after` as `return None`.
@@ -205,6 +232,11 @@ class Description:
     def waivers(self) -> Mapping[str, str]:
         """The checks that do not apply to the design, each with its reason, exactly as the class spells them."""
         return getattr(self.rules, "waivers", {})
+
+    def waives(self, *names: str) -> bool:
+        """Return whether the design waives one of these properties, whatever its case and punctuation."""
+        waived = {re.sub(r"[\W_]", "", str(name).lower()) for name in self.waivers}
+        return any(re.sub(r"[\W_]", "", name.lower()) in waived for name in names)
 
     @property
     def specification(self) -> object | None:

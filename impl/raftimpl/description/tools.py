@@ -8,6 +8,7 @@ from raftimpl.additions import core_class, describe_addition
 from raftimpl.core import types as core
 from raftimpl.description.facts import Description
 from raftimpl.description.omissions import still_served_text
+from raftimpl.features import Feature
 
 Trait = Callable[[Description], Iterable[str]]
 """Yields a phrase, such as "has its own timers", for each part of a design that is of some kind."""
@@ -44,6 +45,16 @@ def extended_entries_or_outputs(design: Description) -> Iterator[str]:
     return (f"has {describe_addition(cls)}" for cls in added)
 
 
+def witness(design: Description) -> Iterator[str]:
+    if design.has_witness:
+        yield "has a server that applies no commands"
+
+
+def no_forwarding(design: Description) -> Iterator[str]:
+    if Feature.FORWARDING in design.omits:
+        yield "omits forwarding"
+
+
 class Limits(NamedTuple):
     """What a tool cannot run, and the words of its refusal. `action` contains "{}" for the name of the design."""
 
@@ -70,8 +81,13 @@ class Tool(Limits, Enum):
     )
     SERVER = (
         "run {} on a server",
-        (own_timers, own_members, own_messages, durable_fields, classes_beyond_the_state),
-        "a server can store and send only Raft's own data",
+        (own_timers, own_members, own_messages, durable_fields, classes_beyond_the_state, witness),
+        "a server can store and send only Raft's own data, and keeps a whole copy of the state",
+    )
+    ETCD_SERVER = (  # in addition to SERVER
+        "serve etcd's API with {}",
+        (no_forwarding,),
+        "etcd's clients send their requests to any server; use the library, raftserver.node",
     )
 
 
