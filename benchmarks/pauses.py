@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import CheckQuorum
+from raftimpl.description import describe
 from raftimpl.timers import Timers, TimerState
 from raftproof.checking.raft.mutants.timing import TimersForgettingSilences, TimersRestartedByPause
 from raftproof.cli.options import parse_directed_cut
@@ -136,9 +137,9 @@ async def disturbed(scenario: PauseScenario, rules: type[Raft], seed: int) -> As
     """Yield the servers at the moment when the scenario's faults begin, with the leader first."""
     random = Random(seed)
     network = VirtualNetwork(random)
-    build = Build(raft=rules, directory=SimulatedDataDir, listener=VirtualListener)
+    build = Build(directory=SimulatedDataDir, listener=VirtualListener)
     members = initial_member_options(scenario.servers, pre_vote=scenario.pre_vote)
-    servers = [VirtualServer(options, build, network, str(seed)) for options in members]
+    servers = [VirtualServer(options, build, network, str(seed), describe(rules)) for options in members]
     for server in servers:
         server.start()
     for server in servers:

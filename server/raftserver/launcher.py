@@ -124,7 +124,9 @@ def server_names(servers: int) -> list[str]:
 
 
 @contextmanager
-def local_cluster(ports: Sequence[Ports], data_dir: Path | None) -> Iterator[list[ServerProcess]]:
+def local_cluster(
+    ports: Sequence[Ports], data_dir: Path | None, more_options: Sequence[str] = ()
+) -> Iterator[list[ServerProcess]]:
     """Run a server for each pair of ports while the block runs. Without `data_dir`, their data is deleted afterwards.
 
     Raises UsageError if the directory is unusable, or belongs to another cluster.
@@ -135,7 +137,7 @@ def local_cluster(ports: Sequence[Ports], data_dir: Path | None) -> Iterator[lis
     directory = data_dir or temporary_directory("raftproof-cluster-", "--data-dir")
     servers: list[ServerProcess] = []
     try:
-        servers = start_cluster(directory, ports)
+        servers = start_cluster(directory, ports, more_options)
         yield servers
     finally:
         stop_servers(servers)

@@ -8,7 +8,7 @@ distributions have one version, and change together.
     interpreters    starting Python without importing from the current folder
     reports         results and their text
     judges          the judges for the recordings of a torture run
-    checker         what torture shares with the model checker: variants of Raft, workers and lasting faults
+    checker         what servers and torture share with the model checker: designs, mutants, workers and lasting faults
     user_tests      what a test of the user's own code needs
 
 This file imports nothing, and only `judges` and `checker` may load numpy or Z3, because a server must start quickly.

@@ -38,6 +38,7 @@ def cluster(
     port_spacing: int = CLUSTER.option(
         "N", "The difference between the port numbers of consecutive servers.", default=10_000
     ),
+    rules: str | None = CLUSTER.option("FILE:CLASS", "Run your subclass of Raft, such as my_rules.py:MyRaft."),
 ) -> int:
     """Run an etcd-compatible cluster on this machine until you press Ctrl-C.
 
@@ -52,14 +53,20 @@ def cluster(
     Examples:
       raftserver cluster
       raftserver cluster --servers 5 --data-dir my-cluster
+      raftserver cluster --rules my_rules.py:MyRaft
     """
     require_range("--servers", servers, 1, MAX_SERVERS)
     ports = [launcher.Ports(client_port + n * port_spacing, peer_port + n * port_spacing) for n in range(servers)]
     given = f"--client-port {client_port}, --peer-port {peer_port}, --port-spacing {port_spacing}"
     require_ports([port for pair in ports for port in pair], f"{given}: {servers} servers need")
+    if rules is not None:
+        from raftproof.server_support.checker import server_design  # loads the model checker, which is slow
+
+        server_design(rules)  # one error, instead of one from each server
+    options = () if rules is None else (f"--rules={rules}",)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # like Ctrl-C, so that the servers are stopped
     try:
-        with launcher.local_cluster(ports, data_dir) as running:
+        with launcher.local_cluster(ports, data_dir, options) as running:
             for name in sorted(set(launcher.server_names(servers)) - {server.name for server in running}):
                 advice = "it counts as a failed member unless you remove it with `etcdctl member remove`"
                 print(f"{name} is not started, because its data was deleted; {advice}", file=sys.stderr)

@@ -10,7 +10,7 @@ import typer
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof import UsageError
-from raftproof.server_support.checker import design_from_options, torture_workers
+from raftproof.server_support.checker import server_design, torture_workers
 from raftproof.server_support.commands import (
     JSON,
     OUTPUT,
@@ -99,6 +99,7 @@ def torture(
       raftserver torture --seconds 60 --seed 1
       raftserver torture --simulated --seconds 600 --servers 5
       raftserver torture --simulated --cut '0-2,1>0' --runs 5
+      raftserver torture --simulated --rules my_rules.py:MyRaft --runs 3
       raftserver torture --simulated --mutant sends-before-sync --seed 1
     """
     require_range("--servers", servers, 1, MAX_SERVERS)
@@ -114,13 +115,13 @@ def torture(
     if mutant == "list":
         typer.echo(mutant_list())
         return SUCCESS
-    variant = design_from_options(mutant, rules).name
-    broken = mutant_named(variant) if variant else None
-    plan = TorturePlan(seed_or_random(seed), servers, broken, None if simulated else seconds, faults, links)
+    design = server_design(rules)
+    broken = mutant_named(mutant) if mutant else None
+    plan = TorturePlan(seed_or_random(seed), servers, broken, None if simulated else seconds, faults, links, design)
     if not simulated:
         runs = runs or 1
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C, so that no server outlives this process
-    with torture_workers(workers, ray, variant) as tasks:
+    with torture_workers(workers, ray, design) as tasks:
         series = collect_runs(plan, run_series(plan, runs, seconds, keep, tasks))
     code = exit_code(series.conclusion)
     write_document("torture", torture_document(series), json)

@@ -26,6 +26,7 @@ class Measurements(NamedTuple):
     """The ids of the members whose data is known to differ from this server's."""
     peer_certificates: tuple[Certificate, ...] = ()
     throttled_s: float = 0.0
+    rules: str = "Raft"
 
 
 class Backend(Protocol):
@@ -76,6 +77,9 @@ class Backend(Protocol):
 
     async def confirm_read(self) -> None:
         """Wait until this server has applied all writes acknowledged before the call (ReadIndex)."""
+
+    def require_reads(self) -> None:
+        """Raise RequestError if the server's rules offer its clients no linearizable reads of keys."""
 
     def read_timeout_cause(self) -> str:
         """Return what the oldest call of `confirm_read` is waiting for."""

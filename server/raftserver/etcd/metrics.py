@@ -115,6 +115,9 @@ class Metrics(Collector):
         versions = GaugeMetricFamily("etcd_server_version", "Which version this is.", labels=["server_version"])
         versions.add_metric([ETCD_VERSION], 1)
         yield versions
+        rules = GaugeMetricFamily("raftproof_server_rules", "Which rules the server runs.", labels=["name"])
+        rules.add_metric([counts.rules], 1)
+        yield rules
         certificates = (*self._expiry.certificates, *counts.peer_certificates)
         yield expiry_metric("raftproof_certificate_expiry_timestamp_seconds", certificates)
         yield self._exceeded_budgets()

@@ -9,9 +9,9 @@ from typing import Any, NamedTuple, Self, overload
 
 from msgspec.structs import replace
 
-from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
+from raftimpl.core.raft import Raft
 from raftimpl.core.types import JointChange
-from raftimpl.description import Tool, describe, refusal
+from raftimpl.features import Feature
 from raftserver.common.json_logging import logger
 from raftserver.common.net.listener import Listener
 from raftserver.common.net.tls import TlsFiles
@@ -31,7 +31,7 @@ from raftserver.node.errors import (
 from raftserver.node.limits import Limits, Timing, valid
 from raftserver.node.machine import result_of_read
 from raftserver.node.membership import MembershipView
-from raftserver.node.membership_changes import MemberChanges, valid_urls
+from raftserver.node.membership_changes import NEEDED_TO_JOIN, MemberChanges, valid_urls
 from raftserver.node.records import Member
 from raftserver.node.status import NodeStatus, Readiness, status_of
 from raftserver.node.storage.data_dir import DataDir
@@ -45,7 +45,6 @@ from raftserver.node.transport.tls import client_context
 class Parts(NamedTuple):
     """The component classes and system calls that a node uses. Mutants and simulations replace some of them."""
 
-    raft: type[Raft] = Raft
     driver: type[Driver] = Driver
     directory: type[DataDir] = DataDir
     transport: type[TcpTransport] = TcpTransport
@@ -135,6 +134,7 @@ class Node[Machine]:
         timing: Timing | None = None,
         limits: Limits | None = None,
         force_new_cluster: bool = False,
+        rules: type[Raft] = Raft,
     ) -> Node[Machine]:
         """Start a node and recover its state from the data directory. Returns without waiting for a leader.
 
@@ -159,9 +159,13 @@ class Node[Machine]:
             force_new_cluster: Make this node the only member, to recover from the permanent loss of a majority.
                 Commands that never reached this node are lost. Use this option once, and omit it on later starts. As a
                 precaution, the node refuses to start if a quorum of the old cluster is still reachable.
+            rules: Your subclass of `Raft`, to run a design. Nodes whose classes have different names refuse each other,
+                and a data directory opens only with the rules that have written it. A request that needs a feature
+                which the design omits raises RequestRefusedError.
 
         Raises:
-            ConfigurationError: An argument is invalid, the port is in use, or the cluster refuses this node.
+            ConfigurationError: An argument is invalid, the port is in use, the cluster refuses this node, or the node
+                cannot run the `rules`.
             DiskError: The data directory is unusable.
             RemovedError: The node was removed from its cluster in an earlier run.
             StateMachineError: The state machine failed to restore the stored snapshot or to replay the log.
@@ -170,6 +174,7 @@ class Node[Machine]:
             timing=valid(timing or Timing(), Timing),
             limits=valid(limits or Limits(), Limits),
             force_new_cluster=force_new_cluster,
+            design=bootstrap.valid_design(rules),
         )
         return await cls.open(machine, configuration, Parts())
 
@@ -178,8 +183,7 @@ class Node[Machine]:
         cls, machine: Callable[..., Machine], configuration: NodeConfiguration, parts: Parts
     ) -> Node[Machine]:
         """Start a node from a `NodeConfiguration` that you have built yourself. Most programs use `start` instead."""
-        if reason := refusal(Tool.SERVER, describe(parts.raft)):
-            raise ConfigurationError(reason)
+        bootstrap.require_runnable(configuration)
         system = parts.system
         machine = bootstrap.valid_machine(machine)
         members, is_new = await bootstrap.identity(machine, configuration, parts.directory, system)
@@ -189,7 +193,7 @@ class Node[Machine]:
             directory = files.enter_context(
                 closing(parts.directory.create_or_open(configuration.data_dir, members, system))
             )
-            bootstrap.log_opened(directory, configuration.data_dir, is_new)
+            bootstrap.log_opened(directory, configuration, is_new)
             new_machine = files.enter_context(bootstrap.opened_machine(machine, directory, system))
             tls = configuration.tls
             dialer = Dialer(
@@ -210,24 +214,18 @@ class Node[Machine]:
             recorder = parts.open_trace(members)
             if recorder:
                 files.callback(recorder.close)
-            timing = configuration.timing
-            limits = configuration.limits
-            # All options are passed, as in the proof of the code: it says nothing about the defaults of other rules.
-            pre_vote = configuration.pre_vote
-            raft = parts.raft(
-                members.initial_size, limits.append_entries, MAX_APPEND_BYTES, spares=0, pre_vote=pre_vote
-            )
             driver = parts.driver(
-                raft,
+                bootstrap.new_rules(configuration),
                 members.number,
                 new_machine,
                 directory,
                 transport,
-                timing,
-                limits,
+                configuration.timing,
+                configuration.limits,
                 system.random,
                 recorder,
                 members.servers,
+                configuration.design,
             )
             bootstrap.abandon_interrupted_force(directory, members, driver.replica)
             has_moved = bootstrap.has_moved(configuration, system)
@@ -401,10 +399,16 @@ class Node[Machine]:
             only until your next `await`, because the node may then modify or replace it.
 
         Raises:
-            RequestFailedError: The request has timed out, or the node has stopped.
+            RequestFailedError: The request has timed out, the node has stopped, or the rules omit reads.
             TypeError: The result of `function` cannot be copied, or you omitted `function` when reading a
                 `DiskMachine`.
         """
+        self.driver.require_features(Feature.READS)
+        result: Machine | T = await self.inspect(function)
+        return result
+
+    async def inspect(self, function: Callable[[Machine], Any] | None = None) -> Any:
+        """Like `read`, but it also works if the rules omit reads. For servers and tests; not part of the public API."""
         await self.driver.confirm_read()
         self.driver.require_serving()  # a later command may have left the machine half changed
         replica = self.driver.replica
@@ -511,6 +515,7 @@ class Node[Machine]:
         Call this method on the leader. `to` is the name or id of the voter that should take over. The call returns as
         soon as there is a new leader, even if a different voter won the election.
         """
+        self.driver.require_features(Feature.TRANSFERS)
         number = self.driver.membership_view.find(to).number
         if number not in self.driver.membership_view.configuration.voters:
             raise RequestRefusedError(Reason.NOT_A_VOTER, str(to))
@@ -519,6 +524,8 @@ class Node[Machine]:
     async def resign(self) -> None:
         """If this node is the leader, try to transfer leadership to the voter with the longest log."""
         self.driver.require_own_loop()
+        if Feature.TRANSFERS in self.configuration.design.omits:
+            return
         state = self.driver.state
         voters = self.driver.raft.configuration(state).voters - {state.id} - self.driver.comparison.unfit_peers
         others = list(filter(self.driver.has_answered, voters))
@@ -597,6 +604,7 @@ class Node[Machine]:
         member begins as a non-voting learner, and becomes a voter automatically once it has caught up. Pass
         `learner=True` to keep it a learner until you call `promote_member` or `change_voters`.
         """
+        self.driver.require_features(*NEEDED_TO_JOIN)
         id = self.driver.random.randrange(1, 2**64)
         peer_urls = valid_urls(*urls)
         most = self.configuration.max_learners
@@ -605,6 +613,7 @@ class Node[Machine]:
 
     async def promote_member(self, member: int | str) -> None:
         """Promote a learner to a voter. The request is refused if the learner has not caught up yet."""
+        self.driver.require_features(Feature.CHANGES)
         read_s = await self._changes.measure_read(member)
         timeout_s = self.driver.timing.election_timeout
         await self._changes.commit(lambda view: membership.promotion(view, member, read_s, timeout_s))
@@ -630,6 +639,7 @@ class Node[Machine]:
         remove = list(remove)
         if not (add or remove):
             return
+        self.driver.require_features(Feature.CHANGES, Feature.JOINT_CONSENSUS)
         reads_s = await asyncio.gather(*map(self._changes.measure_read, add))
         timeout_s = self.driver.timing.election_timeout
 

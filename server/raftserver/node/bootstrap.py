@@ -12,7 +12,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.core.types import Configuration, Log, Persist, Snapshot
+from raftimpl.description import Description, Tool, describe, refusal
+from raftimpl.features import Feature
 from raftserver.common.json_logging import logger
 from raftserver.common.net.tls import TlsFiles
 from raftserver.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name
@@ -26,6 +29,7 @@ from raftserver.node.storage.data_dir import DataDir
 from raftserver.node.storage.files import SYSTEM_CALLS, SystemCalls
 from raftserver.node.storage.identity import Members, is_new_directory, recorded_members
 from raftserver.node.storage.markers import require_may_rejoin
+from raftserver.node.transport.admission import different_rules
 from raftserver.node.transport.dialer import NO_INCARNATIONS, AppliedClusterId, Dialer, ask
 from raftserver.node.transport.protocol import NO_CONNECTION, VERSION, Handshake, HandshakeAnswer
 from raftserver.node.transport.tls import client_context, require_usable
@@ -87,6 +91,35 @@ def require_type(name: str, value: object, kind: type | UnionType, expected: str
         raise ConfigurationError(f"invalid {name} {value!r}: expected {expected}")
 
 
+def valid_design(rules: type[Raft]) -> Description:
+    """Return the description of the argument `rules`. Raises ConfigurationError."""
+    if not (isinstance(rules, type) and issubclass(rules, Raft)):
+        raise ConfigurationError(f"invalid rules {rules!r}: expected a subclass of raftimpl.core.Raft")
+    return describe(rules)
+
+
+def require_runnable(configuration: NodeConfiguration) -> None:
+    """Raise ConfigurationError unless a node can run its design. Otherwise it must not bootstrap or join a cluster."""
+    design = configuration.design
+    timing = configuration.timing
+    if not isinstance(design.waivers, Mapping):
+        raise ConfigurationError(f"invalid {design.title}.waivers: expected a dict from each name to its reason")
+    try:
+        design.timers(new_rules(configuration), timing.heartbeat_interval, timing.election_timeout)
+    except Exception as error:
+        raise ConfigurationError(f"cannot create the rules {design.title}: {error!r}") from error
+    if reason := refusal(Tool.SERVER, design):
+        raise ConfigurationError(reason)
+
+
+def new_rules(configuration: NodeConfiguration) -> Raft:
+    design = configuration.design
+    servers = configuration.members.initial_size
+    pre_vote = configuration.pre_vote and Feature.PRE_VOTE not in design.omits
+    # All options are passed, as in the proof of the code: it says nothing about the defaults of other rules.
+    return design.rules(servers, configuration.limits.append_entries, MAX_APPEND_BYTES, spares=0, pre_vote=pre_vote)
+
+
 def is_disk_machine(machine: Callable[..., Any]) -> bool:
     """Return whether a class or function makes a `DiskMachine`: it needs one argument, the directory."""
     may_be_one = hasattr(machine, "applied_index") or not isinstance(machine, type)
@@ -125,9 +158,11 @@ async def identity(
     machine: Callable[..., Any], configuration: NodeConfiguration, directory_class: type[DataDir], system: SystemCalls
 ) -> tuple[Members, bool]:
     """Return the identity with which a server opens its data directory, and whether the directory is new."""
-    members = configuration.members
+    members = replace(configuration.members, rules=configuration.design.public_name)
+    configuration = configuration._replace(members=members)
     if is_new_directory(configuration.data_dir, system):
         return await first_identity(configuration), True
+    await claim_directory(configuration, directory_class, system)
     if not configuration.force_new_cluster:
         require_may_rejoin(configuration.data_dir, system)
         return members, False
@@ -136,6 +171,27 @@ async def identity(
         await require_lost_quorum(configuration, directory, system)
         with opened_machine(machine, directory, system) as new_machine:
             return await force_new_cluster(directory, members, new_machine, has_moved(configuration, system)), False
+
+
+async def claim_directory(
+    configuration: NodeConfiguration, directory_class: type[DataDir], system: SystemCalls
+) -> None:
+    """Record the rules in a restored directory. Raises ConfigurationError if a directory belongs to other rules.
+
+    What stored votes and entries promise depends on the rules. For example, an entry that a small quorum has committed
+    would be lost in an election by a majority.
+    """
+    path = configuration.data_dir
+    rules = configuration.members.rules
+    recorded = recorded_members(path, system)
+    if recorded and recorded.rules is None:
+        with closing(directory_class.create_or_open(path, recorded, system)) as directory:
+            await directory.record_members(replace(recorded, rules=rules))
+    elif recorded and recorded.rules != rules:
+        raise ConfigurationError(
+            f"{path} was written with the rules {recorded.rules}, but this server runs {rules}: start it with its"
+            " earlier `rules`. To change the rules of a cluster, restore a backup into new directories"
+        )
 
 
 async def first_identity(configuration: NodeConfiguration) -> Members:
@@ -154,7 +210,9 @@ async def bootstrap(configuration: NodeConfiguration) -> Members:
     As in etcd, peers that do not respond are ignored, because in a new cluster they may not have started yet.
     """
     own = configuration.members
-    question = Handshake(VERSION, own.cluster_id, own.number, NO_SERVER, NO_INCARNATIONS, initial_member=own.me)
+    question = Handshake(
+        VERSION, own.cluster_id, own.number, NO_SERVER, NO_INCARNATIONS, initial_member=own.me, rules=own.rules
+    )
     await ask_others(configuration, question)
     return own
 
@@ -162,11 +220,16 @@ async def bootstrap(configuration: NodeConfiguration) -> Members:
 async def join(configuration: NodeConfiguration) -> Members:
     """Return the identity of the member that was added with the peer URLs of this server."""
     me = configuration.me
-    question = Handshake(VERSION, 0, NO_SERVER, NO_SERVER, NO_INCARNATIONS, joins_at=me.peer_urls)
+    rules = configuration.members.rules
+    question = Handshake(VERSION, 0, NO_SERVER, NO_SERVER, NO_INCARNATIONS, joins_at=me.peer_urls, rules=rules)
     reasons: dict[str, str] = {}
     for attempt in range(JOIN_ATTEMPTS):
         await asyncio.sleep(attempt * configuration.timing.election_timeout)
         for url, answer in (await ask_others(configuration, question)).items():
+            if answer.admission and answer.admission.rules != rules:  # version 0.4.0 does not compare them
+                raise ConfigurationError(
+                    different_rules(f"the server at {url}", answer.admission.rules, me.name, rules)
+                )
             if answer.admission:
                 return answer.admission.with_me(replace(answer.admission.me, name=me.name))
             reasons[url] = f"{url}: {answer.refusal}"
@@ -240,7 +303,9 @@ async def require_lost_quorum(configuration: NodeConfiguration, directory: DataD
         running = list(compress(peers, await asyncio.gather(*map(is_running, peers))))
     can_rejoin = own.generation == configuration.members.generation and not directory.is_salvaged
     usable = {*running, own.number} if can_rejoin else set(running)
-    if running and all(len(voters & usable) >= majority(len(voters)) for voters in last.voter_sets):
+    quorums = configuration.design.quorums
+    needed = quorums.commit_size if quorums else majority
+    if running and all(len(voters & usable) >= needed(len(voters)) for voters in last.voter_sets):
         advice = "start without that option" if can_rejoin else "replace this member instead"
         raise ConfigurationError(
             f"`force_new_cluster=True` would destroy a cluster that still has a quorum (running:"
@@ -324,11 +389,12 @@ def has_moved(configuration: NodeConfiguration, system: SystemCalls) -> bool:
     return bool(recorded and me.name in configuration.given_urls and set(recorded.me.peer_urls) != set(me.peer_urls))
 
 
-def log_opened(directory: DataDir, path: Path, is_new: bool) -> None:
+def log_opened(directory: DataDir, configuration: NodeConfiguration, is_new: bool) -> None:
+    rules = configuration.design.public_name
     if is_new:
-        logger.info("created the data directory", directory=str(path))
+        logger.info("created the data directory", directory=str(configuration.data_dir), rules=rules)
     else:
         log = directory.durable.log
-        logger.info("loaded the data directory", last_term=log.last_term, last_index=log.last_index)
+        logger.info("loaded the data directory", last_term=log.last_term, last_index=log.last_index, rules=rules)
     if directory.repaired:
         logger.warning("truncated an incomplete write at the end of the log", repaired=directory.repaired)

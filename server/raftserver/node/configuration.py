@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 from msgspec.structs import replace
 
 from raftimpl.core.raft import MAX_SERVERS
+from raftimpl.description import STANDARD, Description
 from raftserver.common.net.tls import TlsFiles
 from raftserver.node.errors import ConfigurationError
 from raftserver.node.limits import Limits, Timing
@@ -49,6 +50,7 @@ class NodeConfiguration(NamedTuple):
         client_urls: The client URLs that the node announces to the other servers.
         given_urls: The peer URLs from the options, by member name. Members may have moved to these URLs.
         listen_option: The option name that error messages use for `listen_urls`.
+        design: The rules that the node runs, as `raftimpl.description.describe` returns them for a subclass of `Raft`.
     """
 
     members: Members
@@ -65,6 +67,7 @@ class NodeConfiguration(NamedTuple):
     client_urls: tuple[str, ...] = ()
     given_urls: Mapping[str, tuple[str, ...]] = {}
     listen_option: str = "the URL"
+    design: Description = STANDARD
 
     @property
     def me(self) -> Member:

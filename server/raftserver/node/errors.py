@@ -71,6 +71,7 @@ class Reason(enum.Enum):
     WRONG_LOOP = "the node belongs to another event loop"
     DIVERGED = "the node's copy of the state has diverged"
     DISPUTED = "the nodes' copies of the state differ, and this one may be wrong"
+    OMITTED = "the cluster's rules omit a feature that the request needs"
     NOT_LEADER = "this node is not the leader"
     NOT_A_VOTER = "the member is not a voter"
     INVALID_URLS = "the URLs of the member are invalid"

@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 
 from raftimpl.core.types import Change, JointChange, Membership
+from raftimpl.features import Feature
 from raftserver.common.json_logging import logger
 from raftserver.node import membership
 from raftserver.node.configuration import NodeConfiguration, parse_url
@@ -30,6 +31,9 @@ from raftserver.node.membership import MembershipView, Proposal
 from raftserver.node.storage.data_dir import DataDir
 from raftserver.node.transport.tcp import TcpTransport
 
+NEEDED_TO_JOIN = (Feature.CHANGES, Feature.LEARNERS, Feature.FORWARDING)
+"""A new member begins as a learner, and itself asks the leader to publish its name and to promote it."""
+
 IN_SNAPSHOT = "this node has caught up through a snapshot, which does not tell whether it contains the change"
 
 
@@ -44,6 +48,7 @@ class MemberChanges:
     async def commit[Decision: (Proposal, JointChange)](self, decide: Callable[[MembershipView], Decision]) -> Decision:
         """Commit and return the change that `decide` produces. If another change commits first, call `decide` again."""
         driver = self._driver
+        driver.require_features(Feature.CHANGES)
         async with self._in_time():
             while True:
                 await driver.confirm_read()  # a decision on an old view would only be dropped by the leader
@@ -66,6 +71,8 @@ class MemberChanges:
         request = request_for(proposal, driver.replica.last_change, driver.random.getrandbits(63))
         with driver.pending_changes.awaiting(request) as outcome:
             while not (outcome.done() or driver.is_stopping):
+                if Feature.FORWARDING in driver.design.omits and not driver.is_leader:
+                    raise OutcomeUnknownError(Reason.NOT_LEADER, "it has lost its office during the change")
                 driver.enqueue(request)  # again after a timeout: the leader drops a second copy as stale
                 await asyncio.wait([outcome], timeout=driver.timing.election_timeout)
         removed = driver.membership_view.configuration.removed
@@ -88,6 +95,11 @@ class MemberChanges:
         def decide(view: MembershipView) -> Proposal:
             return membership.move(view, me.id, me.peer_urls)
 
+        if not self._driver.design.omits.isdisjoint((Feature.CHANGES, Feature.FORWARDING)):
+            logger.warning("the rules cannot tell the cluster this server's new address: give it to all other servers")
+            with suppress(DiskError):
+                await directory.record_members(self._configuration.members)
+            return
         at_start = published_urls()
         while not self._driver.is_stopping:
             with suppress(RequestFailedError, DiskError):  # the driver stops at an error of the disk

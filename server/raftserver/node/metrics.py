@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 
-from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, InfoMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from raftserver.common.net.metrics import expiry_metric
@@ -32,6 +32,7 @@ class NodeCollector(Collector):
             ("raft_pending_commands", "Its commands that wait for their result.", status.pending_commands),
         ):
             yield GaugeMetricFamily(name, text, int(value))
+        yield InfoMetricFamily("raft_rules", "The rules that it runs.", {"name": status.rules})
         yield CounterMetricFamily("raft_leader_changes", "The new leaders since its start.", status.leader_changes)
         yield expiry_metric("raft_certificate_expiry_timestamp_seconds", status.certificates)
         yield CounterMetricFamily(

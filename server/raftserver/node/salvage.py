@@ -103,7 +103,7 @@ def new_identity(path: Path, log: Log, replica: Replica, name: str | None, syste
     number = 1 + max(last.members | last.removed if last else replica.sessions, default=0)
     initial_size = 1 if last else number  # they count only until the first change
     me = Member(number, system.random.randrange(1, 2**64), name, ())
-    return Members(system.random.randrange(1, 2**64), number, initial_size, (me,))
+    return Members(system.random.randrange(1, 2**64), number, initial_size, (me,), rules=None)
 
 
 def write_entries(files: Files, path: Path, identity: wal.Identity, log: Log, term: int) -> None:

@@ -6,10 +6,12 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from raftimpl.core.types import Role
+from raftimpl.features import Feature
 from raftserver.common.net.certificates import Certificate
 from raftserver.node.driver.driver import Driver
 from raftserver.node.driver.work_queue import running_clock
 from raftserver.node.errors import RequestFailedError
+from raftserver.node.storage.identity import STANDARD_RULES
 
 READY_ELECTION_TIMEOUTS = 4
 """How long a node counts as ready after a successful request, in election timeouts.
@@ -64,6 +66,8 @@ class NodeStatus(NamedTuple):
         certificates: The TLS certificates and authorities that the node has loaded. Each has a `file`, a `subject`, and
             the Unix times `valid_from` and `expires_at`.
         throttled_s: For how many seconds in total this node has held back writes so that a new member could catch up.
+        rules: The name of the class of the node's rules. If they omit reads or forwarding, the node makes no test
+            reads, and `is_ready` only says that it knows a live leader.
     """
 
     role: str
@@ -81,6 +85,7 @@ class NodeStatus(NamedTuple):
     is_disputed: bool = False
     certificates: tuple[Certificate, ...] = ()
     throttled_s: float = 0.0
+    rules: str = STANDARD_RULES
 
     @property
     def is_stopped(self) -> bool:
@@ -127,6 +132,8 @@ class Readiness:
     async def keep_checking(self) -> None:
         """Make a linearizable read once per election timeout, until cancelled."""
         driver = self._driver
+        if driver.design.lacks_reads or Feature.FORWARDING in driver.design.omits:
+            await self._keep_watching_leader()
         while True:
             try:
                 await self.catch_up(is_health_check=True)
@@ -138,6 +145,15 @@ class Readiness:
                 await asyncio.wrap_future(on_disk.thread.submit(lambda: None))
             self.on_served()
             await asyncio.sleep(driver.timing.election_timeout)
+
+    async def _keep_watching_leader(self) -> None:
+        """Check only that there is a leader, because test reads would fill the log or be refused."""
+        while True:
+            if self._driver.live_leader is None:
+                self.is_unresponsive = True
+            else:
+                self.on_served()
+            await asyncio.sleep(self._driver.timing.heartbeat_interval)
 
 
 def status_of(driver: Driver, readiness: Readiness, certificates: tuple[Certificate, ...]) -> NodeStatus:
@@ -162,6 +178,7 @@ def status_of(driver: Driver, readiness: Readiness, certificates: tuple[Certific
         driver.comparison.is_disputed,
         certificates,
         driver.throttle.throttled_s,
+        driver.design.public_name,
     )
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from raftproof import Conclusion, Verdict
-from raftproof.server_support.checker import design_of, design_suffix, leaves_connected_majority
+from raftproof.server_support.checker import design_options, design_suffix
 from raftproof.server_support.judges import success_caveats
 from raftproof.server_support.reports import (
     BaseResult,
@@ -26,6 +26,7 @@ from raftproof.server_support.reports import (
 from raftserver.torture.checks import HISTORY_FILE, TRACE_FILE
 from raftserver.torture.lasting_cuts import cut_text
 from raftserver.torture.mutants import MUTANTS
+from raftserver.torture.promises import design_caveats
 from raftserver.torture.runs import STEADY_UNDER_CUT, TorturePlan, TortureRun
 from raftserver.torture.simulated.host import NAMES
 
@@ -113,8 +114,9 @@ def cluster_text(plan: TorturePlan) -> str:
     kind = "simulated" if plan.seconds is None else "real processes"
     if plan.cut:
         kind += f", cut {cut_text(plan.cut, NAMES)}"
-    design = design_of(plan.mutant.name if plan.mutant else None)
-    return f"{counted(plan.servers, 'server')}, {kind}{design_suffix(design)}"
+    if plan.mutant:
+        kind += f", mutant {plan.mutant.name}"
+    return f"{counted(plan.servers, 'server')}, {kind}{design_suffix(plan.design)}"
 
 
 def totals(runs: Sequence[TortureRun]) -> dict[str, Counter[str]]:
@@ -129,8 +131,10 @@ def totals(runs: Sequence[TortureRun]) -> dict[str, Counter[str]]:
 def cut_summary(plan: TorturePlan, runs: Sequence[TortureRun]) -> str:
     steady = sum(run.counts[STEADY_UNDER_CUT] for run in runs)
     summary = f"while the cut lasted, writes resumed and continued in {steady} of {counted(len(runs), 'run')}"
-    if leaves_connected_majority(plan.cut, plan.servers):
+    if plan.must_survive_cut:
         return summary
+    if not plan.design.is_standard:
+        return f"{summary}; this was not required, because the design promises no progress under this cut"
     return f"{summary}; this was not required, because no majority is fully connected"
 
 
@@ -142,8 +146,9 @@ def find_caveats(series: TortureSeries) -> Iterator[str]:
     yield from success_caveats(totals(runs)["operations"], sum((run.successes for run in runs), Counter()))
     if not plan.cut and not any(run.faults for run in runs):
         yield "no fault was injected"
-    if plan.cut and not leaves_connected_majority(plan.cut, plan.servers):
+    if plan.cut and not plan.must_survive_cut:
         yield "progress under the cut was not required"
+    yield from design_caveats(plan.design, plan.servers)
     if plan.seconds is not None:
         yield f"{len(SIMULATED_CHECKS)} of {len(CHECKS)} checks run only with --simulated"
 
@@ -154,7 +159,7 @@ def torture_text(series: TortureSeries, verbose: bool) -> str:
     overview: list[Block] = [Paragraph(sentence(cut_summary(plan, runs)))] if runs and plan.cut else []
     if runs:
         overview += detail_blocks(runs) if verbose else summary_blocks(series)
-    violations = [violation_blocks(run) for run in runs if run.violations]
+    violations = [violation_blocks(run, plan) for run in runs if run.violations]
     return keep_verdict_on_screen(render([Paragraph(verdict_line(series))], overview, *violations))
 
 
@@ -206,7 +211,7 @@ def detail_blocks(runs: Sequence[TortureRun]) -> Iterator[Block]:
         yield Paragraph(check, "  - ")
 
 
-def violation_blocks(run: TortureRun) -> Iterator[Block]:
+def violation_blocks(run: TortureRun, plan: TorturePlan) -> Iterator[Block]:
     """Yield the violations of a run, and the commands that repeat and judge it."""
     yield f"Seed {run.seed}: {run.verdict}"
     for violation in run.violations:
@@ -221,7 +226,7 @@ def violation_blocks(run: TortureRun) -> Iterator[Block]:
         return
     yield "  To check its recordings again:"
     yield f"    raftproof judge history {shlex.quote(str(run.directory / HISTORY_FILE))} --format json --model etcd"
-    yield f"    raftproof judge trace {shlex.quote(str(run.directory / TRACE_FILE))}"
+    yield f"    raftproof judge trace {shlex.join([str(run.directory / TRACE_FILE), *design_options(plan.design)])}"
 
 
 def torture_document(series: TortureSeries) -> dict[str, Any]:

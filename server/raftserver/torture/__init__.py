@@ -10,6 +10,7 @@ leases and watches. Read `runs` first. In a run,
 
 A simulated run then continues with `library`, for the parts of a node that the servers do not use.
 
+With a design, `promises` says which faults are left out, and which servers must make progress alone.
 `series` repeats this with further seeds. `mutants` defines broken servers, which show that the checks find bugs.
 `state_machine` runs a state machine of your own. Like `etcd` and `library`, it builds on the machines in `simulated`,
 and reports `violations`.

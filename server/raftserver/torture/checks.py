@@ -6,6 +6,7 @@ from pathlib import Path
 
 import msgspec
 
+from raftimpl.description import STANDARD, Description
 from raftproof import FormatError, judge_trace
 from raftproof.server_support.judges import judge_etcd_history
 from raftserver.etcd.store.errors import RequestError
@@ -33,14 +34,18 @@ LIBRARY_LOG_FILE = "library.log"
 """The file in which a simulated run logs its library nodes and their faults, in virtual time."""
 
 
-def judge_files(directory: Path, changes: Changes | None = None) -> Iterator[TortureViolation]:
+def judge_files(
+    directory: Path, changes: Changes | None = None, design: Description = STANDARD
+) -> Iterator[TortureViolation]:
     """Judge the trace of the servers, then the history of the clients, in a directory.
+
+    The `design` is the contract for the trace, but no design changes what clients may see.
 
     After an outage, many writes that have timed out take effect at once. The store's `changes` tell their order.
     If a faulty store fits no order, there can be too many to try. Then the history is inconclusive.
     """
     try:
-        trace = judge_trace(directory / TRACE_FILE)
+        trace = judge_trace(directory / TRACE_FILE, rules=design)
     except FormatError as error:
         yield TortureViolation("trace", f"contradictory trace: {error}")
     else:

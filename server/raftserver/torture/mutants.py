@@ -10,8 +10,9 @@ from unittest.mock import patch
 from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import Apply, Entry, Input, Output, ReadReady, Restore, Role, Send, Snapshot
-from raftproof.server_support.checker import core_mutants, find_variant
+from raftimpl.core.types import Apply, Entry, Input, Output, ReadReady, Restore, Role, Send, ServerState, Snapshot, Step
+from raftimpl.description import Description
+from raftproof.server_support.checker import core_mutants, design_of, mutant_name
 from raftserver.common.time_slicing import Steps
 from raftserver.etcd.server.node_backend import NodeBackend
 from raftserver.etcd.server.process import Build
@@ -45,10 +46,6 @@ class ServerMutant(NamedTuple):
     name: str
     broken: type[Any]
 
-    def __reduce__(self) -> tuple[Any, ...]:
-        """A worker gets the name, because a class that combines a mutant with custom rules cannot be pickled."""
-        return mutant_named, (self.name,)
-
     @property
     def description(self) -> str:
         return (self.broken.__doc__ or "").splitlines()[0]
@@ -57,12 +54,18 @@ class ServerMutant(NamedTuple):
     def build(self) -> Build:
         """The classes of the server. With a wrong rule in the core, the server does not check itself."""
         if issubclass(self.broken, Raft):
-            return Build(raft=self.broken, driver=UncheckedDriver)
+            return Build(driver=UncheckedDriver)
         broken = self.broken
         for helper, (owner, attribute) in HELPERS.items():
             if issubclass(self.broken, helper):
                 broken = type(f"Mutant{owner.__name__}", (owner,), {attribute: self.broken})
         return Build._make(broken if issubclass(broken, correct) else correct for correct in Build())
+
+    def planted_in(self, design: Description) -> Description:
+        """Return the rules that the server runs instead of a design that was loaded by its location, or Raft."""
+        if not issubclass(self.broken, Raft):
+            return design
+        return design_of(f"{self.name}+{design.location}" if design.location else self.name)
 
 
 class ReordersOutputs(Driver):
@@ -346,7 +349,8 @@ class KeepsQuietInDisputes(DataDir):
 class UncheckedDriver(Driver):
     """A server without its built-in checks, so that the checks of torture must find the bug."""
 
-    require = staticmethod(lambda before, step: None)
+    def require(self, before: ServerState, step: Step) -> None:
+        pass
 
 
 DRIVER_MUTANTS: Mapping[str, type[Any]] = {
@@ -382,11 +386,9 @@ DRIVER_MUTANTS: Mapping[str, type[Any]] = {
 }
 """Mutants of the code around the core."""
 
-MUTANT_CLASSES = {**DRIVER_MUTANTS, **core_mutants()}
-
-MUTANTS = {name: ServerMutant(name, broken) for name, broken in MUTANT_CLASSES.items()}
+MUTANTS = {name: ServerMutant(name, broken) for name, broken in {**DRIVER_MUTANTS, **core_mutants()}.items()}
 
 
 def mutant_named(name: str) -> ServerMutant:
-    """Return the mutant or the custom rules with that name. Raises UsageError for an unknown name."""
-    return ServerMutant(*find_variant(name, MUTANT_CLASSES, "raftserver torture --mutant list prints all names"))
+    """Return the mutant with that name. Raises UsageError for an unknown name."""
+    return MUTANTS[mutant_name(name, MUTANTS, "raftserver torture --mutant list prints all names")]

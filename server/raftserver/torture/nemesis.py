@@ -8,6 +8,9 @@ from itertools import product
 from random import Random
 from typing import Generic, NamedTuple, TypeVar
 
+from raftimpl.description import Description
+from raftimpl.features import Feature
+
 Link = tuple[int, int]
 """A one-way network link, as the positions of its sender and its receiver."""
 
@@ -75,9 +78,16 @@ class FaultKind(NamedTuple, Generic[Target]):  # noqa: UP046 (mypy infers no var
     """The relative frequency of this kind of fault in random schedules."""
     inject: Callable[[Target, Fault], Awaitable[None]]
     """A coroutine function that starts a fault in a cluster, waits for the fault's duration, and ends it."""
+    needs: tuple[Feature, ...] = ()
+    """The features without which a cluster cannot have this kind of fault."""
 
 
 type FaultKinds[Target] = Mapping[str, FaultKind[Target]]
+
+
+def kinds_for[Target](design: Description, kinds: FaultKinds[Target]) -> FaultKinds[Target]:
+    """Return the kinds of fault that need no feature which a design omits."""
+    return {name: kind for name, kind in kinds.items() if design.omits.isdisjoint(kind.needs)}
 
 
 def schedule[Target](

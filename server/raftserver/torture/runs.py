@@ -15,8 +15,10 @@ from itertools import chain, islice
 from pathlib import Path
 from random import Random
 
+from raftimpl.core.types import Configuration
+from raftimpl.description import STANDARD, Description
 from raftproof import Conclusion
-from raftproof.server_support.checker import design_of, design_options, leaves_connected_majority
+from raftproof.server_support.checker import connected_groups, design_options
 from raftproof.server_support.files import write_file
 from raftproof.server_support.judges import merge_traces
 from raftproof.server_support.reports import BaseResult
@@ -39,10 +41,11 @@ from raftserver.torture.etcd.faults import FAULT_KINDS as SIMULATED_FAULT_KINDS
 from raftserver.torture.lasting_cuts import cut_text, find_outage
 from raftserver.torture.library import fault_phases
 from raftserver.torture.mutants import ServerMutant
-from raftserver.torture.nemesis import Fault, Link, schedule
+from raftserver.torture.nemesis import Fault, Link, kinds_for, schedule
 from raftserver.torture.polling import poll_until_gone
 from raftserver.torture.processes.cluster import RealCluster
 from raftserver.torture.processes.faults import FAULT_KINDS as REAL_FAULT_KINDS
+from raftserver.torture.promises import must_progress, tolerates_cuts
 from raftserver.torture.requests import get_all
 from raftserver.torture.simulated import virtual_time
 from raftserver.torture.simulated.faults import BASIC_FAULT_KINDS
@@ -86,6 +89,8 @@ class TorturePlan:
     """How many faults of its schedule a simulated run injects; None for all. No other random choice depends on it."""
     cut: frozenset[Link] = frozenset()
     """Links that stay cut during all other faults. The members then never change, so that the topology is fixed."""
+    design: Description = STANDARD
+    """The rules of the servers, and the contract of the checks. Real processes load them from their location."""
 
     @property
     def random_seed(self) -> str:
@@ -96,15 +101,27 @@ class TorturePlan:
     def schedule(self) -> tuple[Fault, ...]:
         if self.seconds is None:
             servers = self.servers + SPARES
-            kinds = BASIC_FAULT_KINDS if self.cut else SIMULATED_FAULT_KINDS
+            kinds = BASIC_FAULT_KINDS if self.cut else kinds_for(self.design, SIMULATED_FAULT_KINDS)
             return schedule(self.random_seed, servers, VIRTUAL_SECONDS, FAULTS_PER_SIMULATION, kinds)[: self.faults]
         faults = max(1, int(self.seconds / REAL_SECONDS_PER_FAULT))
         real_kinds = {name: kind for name, kind in REAL_FAULT_KINDS.items() if not (self.cut and name == "replacement")}
-        return schedule(self.random_seed, self.servers, self.seconds, faults, real_kinds)
+        return schedule(self.random_seed, self.servers, self.seconds, faults, kinds_for(self.design, real_kinds))
 
     @property
     def build(self) -> Build:
         return self.mutant.build if self.mutant else Build()
+
+    @property
+    def running_design(self) -> Description:
+        """The design with the mutant's bug, if that is in the core."""
+        return self.mutant.planted_in(self.design) if self.mutant else self.design
+
+    @property
+    def must_survive_cut(self) -> bool:
+        """Whether the servers must keep writing while the `cut` lasts."""
+        members = Configuration(frozenset(range(self.servers)))
+        groups = connected_groups(self.cut, self.servers)
+        return tolerates_cuts(self.design) and any(must_progress(self.design, group, members) for group in groups)
 
     @property
     def command(self) -> tuple[str, ...]:
@@ -113,7 +130,8 @@ class TorturePlan:
         if self.cut:
             cluster += ["--cut", cut_text(self.cut, NAMES)]
         if self.mutant:
-            cluster += design_options(design_of(self.mutant.name))
+            cluster += ["--mutant", self.mutant.name]
+        cluster += design_options(self.design)
         if self.seconds is not None:
             return ("raftserver", "torture", *seed, "--seconds", f"{self.seconds:g}", *cluster)
         faults = () if self.faults in (None, FAULTS_PER_SIMULATION) else ("--faults", str(self.faults))
@@ -178,14 +196,14 @@ def torture_servers(plan: TorturePlan, directory: Path, max_violations: int | No
             run = simulate(plan, run_cluster(plan, directory), directory / LOG_FILE)
         except virtual_time.OutOfStepsError as error:
             return unfinished_run(plan, directory, error)
-    violations = chain(run.violations, judge_files(directory, run.changes))
+    violations = chain(run.violations, judge_files(directory, run.changes, plan.design))
     return replace(run, violations=list(islice(violations, max_violations)))
 
 
 def torture_library(plan: TorturePlan, directory: Path) -> TortureRun:
     """Run the second part of a simulated run, with nodes of the library."""
     faults = fault_phases.draw_faults(plan.random_seed, plan.servers, FAULTS_PER_SIMULATION)[: plan.faults]
-    work = fault_phases.run_library(plan.random_seed, plan.servers, plan.build.parts, faults)
+    work = fault_phases.run_library(plan.random_seed, plan.servers, plan.running_design, plan.build.parts, faults)
     try:
         cluster = simulate(plan, work, directory / LIBRARY_LOG_FILE)
     except virtual_time.OutOfStepsError as error:
@@ -232,9 +250,12 @@ async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
     faults = plan.schedule
     cluster: VirtualCluster | RealCluster
     if plan.seconds is None:
-        cluster = VirtualCluster(plan.random_seed, plan.servers, plan.build, history, SIMULATED_FAULT_KINDS)
+        cluster = VirtualCluster(
+            plan.random_seed, plan.servers, plan.running_design, plan.build, history, SIMULATED_FAULT_KINDS
+        )
     else:
-        cluster = RealCluster(directory, plan.servers, plan.mutant.name if plan.mutant else None, REAL_FAULT_KINDS)
+        mutant = plan.mutant.name if plan.mutant else None
+        cluster = RealCluster(directory, plan.servers, plan.design, mutant, REAL_FAULT_KINDS)
 
     def client(number: int) -> WorkloadClient:
         return WorkloadClient(number, Random(f"{plan.random_seed}/client {number}"), cluster, history)
@@ -248,7 +269,7 @@ async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
             for number in range(CLIENTS):
                 tasks.create_task(client(number).run(end))
         if plan.cut:
-            await check_and_end_cut(cluster, plan.cut, client)
+            await check_and_end_cut(cluster, plan, client)
         violations = [violation async for violation in liveness_violations(cluster, client(FINAL_CLIENT))]
     except BaseException:
         await cluster.abandon()  # without the final checks, so that Ctrl-C takes effect at once
@@ -275,7 +296,7 @@ async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
 
 
 async def check_and_end_cut(
-    cluster: VirtualCluster | RealCluster, cut: frozenset[Link], new_client: Callable[[int], WorkloadClient]
+    cluster: VirtualCluster | RealCluster, plan: TorturePlan, new_client: Callable[[int], WorkloadClient]
 ) -> None:
     """End all faults except the cut, and check that writes continue. Then heal the cut for the final checks."""
     if isinstance(cluster, RealCluster):
@@ -285,8 +306,8 @@ async def check_and_end_cut(
     clients = [new_client(CLIENTS + server) for server in range(cluster.servers)]
     problem = await find_outage(lambda at: clients[at].fails_to_write(at), cluster.servers, cluster.election_timeout_s)
     cluster.counts[STEADY_UNDER_CUT] += not problem
-    if problem and leaves_connected_majority(cut, cluster.servers):
-        cluster.report("lasting cuts", f"while the cut {cut_text(cut, NAMES)} lasts, {problem}")
+    if problem and plan.must_survive_cut:
+        cluster.report("lasting cuts", f"while the cut {cut_text(plan.cut, NAMES)} lasts, {problem}")
     cluster.set_lasting_cut(())
 
 
@@ -327,7 +348,7 @@ async def liveness_violations(
                 "liveness", f"after {timeout_s:g} s without faults no write succeeds at {cluster.name_of(server)}"
             )
             return
-        if await client.perform(get_all(), server) is None:
+        if not cluster.design.lacks_reads and await client.perform(get_all(), server) is None:
             yield TortureViolation("liveness", f"no read succeeds at {cluster.name_of(server)}")
             return
     leases = await poll_until_gone(cluster.leases, timeout_s)

@@ -34,3 +34,28 @@ def test_a_file_does_not_silently_drop_the_authority_of_a_variable(
     file.write_text("\n".join([*lines, f"listen-{prefix or 'client-'}urls: https://localhost:1"]))
     assert main(["serve", "--config-file", str(file)]) == (0 if is_in_file else 2)
     assert (f"set {prefix}trusted-ca-file in the file" in capsys.readouterr().err) != is_in_file
+
+
+@pytest.mark.parametrize("source", ["argument", "variable", "file"])
+def test_the_option_rules_selects_the_design(source: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    rules = "tests.server.node.test_designs:Own"
+    started = []
+    monkeypatch.setattr(process, "run", lambda configuration: started.append(configuration.of_node.design.title) or 0)
+    monkeypatch.setenv("ETCD_RULES", rules if source == "variable" else "")
+    file = tmp_path / "config"
+    file.write_text(f"rules: {rules}")
+    arguments = {"argument": ["--rules", rules], "variable": [], "file": ["--config-file", str(file)]}
+    assert (main(["serve", *arguments[source]]), started) == (0, ["Own"])
+
+
+@pytest.mark.parametrize("command", ["serve", "cluster", "torture"])
+@pytest.mark.parametrize(
+    ("rules", "problem"),
+    [("missing.py:Rules", "there is no file"), ("examples.designs.witness:Witness", "applies no commands")],
+)
+def test_unusable_rules_get_one_line(
+    command: str, rules: str, problem: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main([command, "--rules", rules]) == 2
+    [line] = capsys.readouterr().err.splitlines()
+    assert problem in line

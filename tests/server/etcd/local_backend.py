@@ -68,6 +68,9 @@ class LocalBackend:
         self._waiting.clear()
         return response
 
+    def require_reads(self) -> None:
+        pass
+
     def read_timeout_cause(self) -> str:
         return "the backend is slow"
 

@@ -9,12 +9,12 @@ import pytest
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.description import describe
 from raftimpl.timers import Timers, TimerState
 from raftproof.cli.options import parse_directed_cut
-from raftproof.server_support.checker import draw_cut, leaves_connected_majority
+from raftproof.server_support.checker import draw_cut
 from raftserver.report.torture import TortureSeries, torture_text
 from raftserver.torture.lasting_cuts import cut_text, find_outage
-from raftserver.torture.mutants import ServerMutant
 from raftserver.torture.runs import STEADY_UNDER_CUT, TorturePlan, torture_servers
 from raftserver.torture.simulated.host import NAMES
 from raftserver.torture.simulated.virtual_time import run
@@ -40,7 +40,7 @@ def test_a_random_cut_spares_its_quorum_and_can_be_given_as_an_option() -> None:
     for seed in range(50):
         cut = draw_cut(Random(seed), 5, (0, 2, 4))
         assert all({1, 3} & set(link) for link in cut)
-        assert leaves_connected_majority(cut, 5)
+        assert TorturePlan(seed, 5, cut=cut).must_survive_cut
         assert parse_directed_cut(cut_text(cut, NAMES), NAMES) == cut
 
 
@@ -79,7 +79,7 @@ def test_no_other_fault_heals_a_cut_and_an_expected_outage_is_reported(tmp_path:
 
 
 def test_an_outage_of_a_connected_majority_is_a_violation(tmp_path: Path) -> None:
-    plan = TorturePlan(1, 3, ServerMutant("all", NeedsAllServers), faults=0, cut=parse_directed_cut("0-1,0-2", NAMES))
+    plan = TorturePlan(1, 3, design=describe(NeedsAllServers), faults=0, cut=parse_directed_cut("0-1,0-2", NAMES))
     [violation] = torture_servers(plan, tmp_path, max_violations=1).violations
     assert violation.text.startswith("while the cut s0-s1,s0-s2 lasts, no write succeeds")
 
@@ -89,7 +89,7 @@ def test_random_cuts_find_a_leader_that_never_steps_down(tmp_path: Path, monkeyp
     monkeypatch.setattr("raftserver.torture.runs.VIRTUAL_SECONDS", 1.0)
 
     def failed_checks(seed: int) -> set[str]:
-        plan = TorturePlan(seed, 3, ServerMutant("deaf", LeadsWhileDeaf), faults=0)
+        plan = TorturePlan(seed, 3, design=describe(LeadsWhileDeaf), faults=0)
         return {violation.check for violation in torture_servers(plan, tmp_path).violations}
 
     discover(failed_checks, lambda checks: "lasting cuts" in checks, of=60)

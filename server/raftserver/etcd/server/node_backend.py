@@ -4,11 +4,12 @@ from collections.abc import Awaitable, Sequence
 
 from prometheus_client import Histogram
 
+from raftimpl.features import Feature
 from raftserver.common.json_logging import logger
 from raftserver.etcd.backend_interface import Measurements
 from raftserver.etcd.server.lease_expiry import LeaseKeeper
 from raftserver.etcd.store import errors
-from raftserver.etcd.store.errors import RequestError
+from raftserver.etcd.store.errors import Code, RequestError
 from raftserver.etcd.store.machine import StoreMachine
 from raftserver.etcd.store.requests import Alarm, Response, Write
 from raftserver.etcd.store.store import Store
@@ -45,6 +46,8 @@ ERRORS = {
 
 
 def etcd_error(error: RequestFailedError) -> RequestError:
+    if error.reason is Reason.OMITTED:  # clients do not retry a request after this code
+        return RequestError(Code.UNIMPLEMENTED, f"raftproof: {error}")
     may_take_effect = error.reason is Reason.DIVERGED and isinstance(error, OutcomeUnknownError)
     return errors.stopped() if may_take_effect else ERRORS[error.reason]()
 
@@ -92,7 +95,13 @@ class NodeBackend:
         return result
 
     async def confirm_read(self) -> None:
-        await with_etcd_errors(self.node.read())
+        await with_etcd_errors(self.node.inspect())
+
+    def require_reads(self) -> None:
+        try:
+            self.node.driver.require_features(Feature.READS)
+        except RequestFailedError as error:
+            raise etcd_error(error) from None
 
     def read_timeout_cause(self) -> str:
         return self.node.driver.read_timeout_cause()
@@ -153,6 +162,7 @@ class NodeBackend:
             differing_members=tuple(peer.id for peer in status.peers if peer.differs),
             peer_certificates=status.certificates,
             throttled_s=status.throttled_s,
+            rules=status.rules,
         )
 
     # Members

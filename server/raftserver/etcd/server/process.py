@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 from msgspec import DecodeError
 
 from raftimpl.core.checks import MAX_SERVER_ID
-from raftimpl.core.raft import Raft
 from raftimpl.core.types import RaftError
+from raftimpl.description import Tool, refusal
 from raftserver.common.json_logging import configure, logger
 from raftserver.common.net.error_logging import report_failure
 from raftserver.common.net.listener import Listener
@@ -50,6 +50,7 @@ ETCD_WORDS = {
     "`remove_member`": "`etcdctl member remove`",
     "`join=True`": "--initial-cluster-state existing",
     "`force_new_cluster=True`": "--force-new-cluster",
+    "`rules`": "--rules",
     "`token`": "--initial-cluster-token",
     "backup or all be new": "backup or all be new; all restores need the same --bump-revision and raftserver version",
 }
@@ -74,7 +75,6 @@ EXIT_CONTRADICTION = 70
 class Build(NamedTuple):
     """The component classes of a server. Mutants replace one of them; simulations replace the listener."""
 
-    raft: type[Raft] = Raft
     driver: type[Driver] = Driver
     node: type[Node[StoreMachine]] = Node
     directory: type[DataDir] = DataDir
@@ -85,12 +85,10 @@ class Build(NamedTuple):
     @property
     def parts(self) -> Parts:
         """The classes that the library's node uses."""
-        return Parts(self.raft, self.driver, self.directory, self.transport, self.listener)
+        return Parts(self.driver, self.directory, self.transport, self.listener)
 
     def with_parts(self, parts: Parts) -> Build:
-        return Build(
-            parts.raft, parts.driver, self.node, parts.directory, parts.transport, self.backend, parts.listener
-        )
+        return Build(parts.driver, self.node, parts.directory, parts.transport, self.backend, parts.listener)
 
 
 class StartedServer(NamedTuple):
@@ -143,6 +141,8 @@ def serve_and_log_errors(configuration: ServerConfiguration, build: Build) -> in
         return EXIT_UNUSABLE if is_unusable else EXIT_CONTRADICTION
     except Exception as error:  # the caller would print it without the queue, and might block instead of exiting
         message = "internal error: send this line to whoever provided your copy of raftproof"
+        if configuration.design.is_user_defined:
+            message = f"error in the rules {configuration.design.public_name} or in the server: the trace shows where"
         logger.error(message, error=repr(error), trace=traceback.format_exc())
         return EXIT_CONTRADICTION
     return 0
@@ -194,6 +194,8 @@ async def started(
 
     Raises RaftError on entry if the server cannot start, and on exit if an error has stopped the server.
     """
+    if reason := refusal(Tool.ETCD_SERVER, configuration.design):
+        raise ConfigurationError(reason)
     open_trace = open_trace or partial(recorder_for, configuration.options.trace)
     parts = build.parts._replace(system=system, open_trace=open_trace)
     node = await build.node.open(StoreMachine, configuration.of_node, parts)
@@ -239,6 +241,7 @@ def log_start(configuration: ServerConfiguration, node: Node[StoreMachine]) -> N
         clients=[str(url) for url in configuration.listen_clients],
         peers=[str(url) for url in configuration.listen_peers],
         member=f"{configuration.me.id:x}",
+        rules=node.status().rules,
         term=node.term,
         applied=node.status().applied_index,
         log=node.status().last_index,

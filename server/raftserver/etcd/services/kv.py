@@ -44,6 +44,7 @@ class KVService:
         request = protobuf_conversion.range_request(message)
         check(request)
         if not request.serializable:
+            self._backend.require_reads()
             await self._backend.confirm_read()
         return await self._read(request)
 
@@ -91,6 +92,7 @@ class KVService:
             raise RequestError(Code.INVALID_ARGUMENT, text)
         if is_read_only(request):
             if not is_serializable(request):
+                self._backend.require_reads()
                 await self._backend.confirm_read()
             return await self._read(request)
         self._require_size(message)

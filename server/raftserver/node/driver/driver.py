@@ -24,8 +24,10 @@ from msgspec.structs import replace
 
 from raftimpl.additions import added_classes, describe_addition
 from raftimpl.core import types as core
-from raftimpl.core.checks import require_invariants
+from raftimpl.core.checks import INVARIANTS, summary
 from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD, Description
+from raftimpl.features import Feature
 from raftserver.common.codec import ENCODER
 from raftserver.common.json_logging import logger
 from raftserver.node.driver.applier import Applier, ClientRequests, MachineOutput
@@ -75,11 +77,9 @@ FORKED = "a forked process cannot use the node of its parent: start the node aft
 class Driver:
     """Runs the core of one server. `run` serves until `stop`; the other coroutines are for its clients.
 
-    `members` lists the members that were known when the data directory was created.
+    `members` lists the members that were known when the data directory was created. `design` describes the class of
+    `raft`.
     """
-
-    require = staticmethod(require_invariants)
-    """The function that checks the invariants after every step. Tests of other checkers replace it."""
 
     applier_class = Applier
     """The class that applies committed entries. Mutants replace it."""
@@ -103,10 +103,13 @@ class Driver:
         random: Random | None = None,
         recorder: StepRecorder | None = None,
         members: Iterable[Member] = (),
+        design: Description = STANDARD,
     ) -> None:
         self._loop = loop = asyncio.get_running_loop()  # nothing here has a lock, so other loops are refused
         self._process = os.getpid()
         self.raft = raft
+        self.design = design
+        self._invariants = {name: holds for name, holds in INVARIANTS.items() if not design.waives(name)}
         self.disk = disk
         self.transport = transport
         self.new_machine = new_machine  # a snapshot is loaded into a new machine, while the old one serves reads
@@ -135,7 +138,7 @@ class Driver:
         self.throttle = CatchUpThrottle(loop, timing, raft, self.state)  # slows writes while a learner falls behind
 
         # The state machine
-        self._snapshotter = Snapshotter(disk, timing, limits, replica)
+        self._snapshotter = Snapshotter(disk, timing, limits, replica, Feature.SNAPSHOTS not in design.omits)
         self.applier = self._new_applier(replica)
         self._window = RequestWindow(self.applier, timing, limits)
         self._horizon_term = 0  # the last term in which this server has appended a `FirstHorizon`
@@ -171,6 +174,7 @@ class Driver:
             self.throttle,
             self.timing,
             self.limits,
+            self.design,
             state=lambda: self.state,
             step=self._step,
             wake=self._wakeup.set,
@@ -208,6 +212,7 @@ class Driver:
         """Wait until this server has applied all writes acknowledged before the call (ReadIndex, thesis 6.4).
 
         Afterwards, each write that a local client abandoned before the call either has been applied or never will be.
+        If the design has no reads, this waits for an empty batch instead, because backups and changes still need it.
         """
         self.require_serving()
         await self._proposer.add_read(is_health_check)
@@ -219,6 +224,13 @@ class Driver:
     def read_timeout_cause(self) -> str:
         """Return what the oldest pending read is waiting for."""
         return self._proposer.explain_read()
+
+    def require_features(self, *features: Feature) -> None:
+        """Refuse a request that the rules would ignore until it times out."""
+        design = self.design
+        for feature in features:
+            if design.lacks_reads if feature is Feature.READS else feature in design.omits:
+                raise RequestRefusedError(Reason.OMITTED, f"{design.public_name} has no {feature}")
 
     def require_own_loop(self) -> None:
         if os.getpid() != self._process:
@@ -545,6 +557,13 @@ class Driver:
             self._clock = max(self._clock, clock) + 1
             self._recorder.stepped(self._clock, before, input, step, self.disk.records)
         self._timers.on_step(input, self.state)
+
+    def require(self, before: core.ServerState, step: core.Step) -> None:
+        """Check a step against the invariants that the design has not waived. Tests of other checkers replace this."""
+        for name, holds in self._invariants.items():
+            if not holds(before, step):
+                change = f"{summary(before)} became {summary(step.state)}"
+                raise core.InvariantViolationError(f"server {before.id} violates {name!r}: {change}")
 
     def _refuse_additions(self, outputs: tuple[core.Output, ...]) -> None:
         """Stop rather than drop a part of an output. The check at the start sees only what a short trial reaches."""

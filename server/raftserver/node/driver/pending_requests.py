@@ -18,6 +18,7 @@ from raftserver.node.errors import (
     ExpiredIdError,
     OutcomeUnknownError,
     Reason,
+    RequestFailedError,
     RequestRefusedError,
     ReusedIdError,
 )
@@ -246,6 +247,12 @@ class PendingWrites:
                 return
         callback()
 
+    def add_barrier(self, callback: Callable[[], None]) -> bytes:
+        """Return an empty batch to propose, and call `callback` once it or a later batch is applied (thesis 6.4)."""
+        content = self._add_batch([])
+        self.proposed[-1].on_decided.append(callback)
+        return content
+
     @property
     def has_open_outcomes(self) -> bool:
         """Whether a confirmed read waits in `when_outcomes_are_final`."""
@@ -336,6 +343,11 @@ class PendingWrites:
 
     def _progress_of(self, batch: ProposedBatch) -> Stage:
         return Stage.APPLY if batch.sequence <= self._committed_sequence else Stage.COMMIT
+
+    def refuse_queued(self, reason: Reason, detail: str) -> None:
+        """Refuse the writes that are in no batch, and so have had no effect."""
+        while self._queued:
+            refuse([self._pop().future], reason, detail, RequestRefusedError)
 
     def refuse_all(self, reason: Reason, detail: str) -> None:
         refuse((write.future for write in (*self._queued, *self._proposed_writes())), reason, detail)
@@ -429,8 +441,8 @@ class PendingReads(ReadIds):
             refuse(expired, Reason.TIMED_OUT, explain())
         self._waiting = [read for read in self._waiting if not read.future.done()]
 
-    def refuse_all(self, reason: Reason, detail: str) -> None:
-        refuse((read.future for read in self._waiting), reason, detail)
+    def refuse_all(self, reason: Reason, detail: str, error: type[RequestFailedError] = OutcomeUnknownError) -> None:
+        refuse((read.future for read in self._waiting), reason, detail, error)
         self._waiting.clear()
 
 
@@ -441,7 +453,12 @@ def answer(future: Future[Any], result: object) -> None:
         future.set_result(result)
 
 
-def refuse(futures: Iterable[Future[Any]], reason: Reason, detail: str = "") -> None:
+def refuse(
+    futures: Iterable[Future[Any]],
+    reason: Reason,
+    detail: str = "",
+    error: type[RequestFailedError] = OutcomeUnknownError,
+) -> None:
     for future in futures:
         if not future.done():
-            future.set_exception(OutcomeUnknownError(reason, detail))
+            future.set_exception(error(reason, detail))

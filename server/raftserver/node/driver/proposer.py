@@ -2,14 +2,18 @@
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from raftimpl.core import types as core
+from raftimpl.description import Description
+from raftimpl.features import Feature
 from raftserver.node.driver.applier import Applier, ClientRequests
 from raftserver.node.driver.batch_timers import BatchRetry, BatchTimer
 from raftserver.node.driver.learner_throttle import CatchUpThrottle
 from raftserver.node.driver.pending_requests import Stage, answer
 from raftserver.node.driver.replica_comparison import ReplicaComparison
+from raftserver.node.errors import Reason, RequestRefusedError
 from raftserver.node.limits import Limits, Timing
 from raftserver.node.machine import CommandEncoder
 from raftserver.node.request_ids import valid_request_id
@@ -36,6 +40,7 @@ class Proposer:
         throttle: CatchUpThrottle,
         timing: Timing,
         limits: Limits,
+        design: Description,
         state: Callable[[], core.ServerState],
         step: Callable[[core.Input], None],
         wake: Callable[[], None],
@@ -47,6 +52,9 @@ class Proposer:
         self._applier = applier
         self._comparison = comparison
         self._throttle = throttle
+        self._design = design
+        self._forwards = Feature.FORWARDING not in design.omits
+        self._reads_through_log = design.lacks_reads
         self._state = state
         self._step = step
         self._wake = wake
@@ -106,15 +114,32 @@ class Proposer:
         """Propose the next batch of writes and send the next ReadIndex request, if the leader is known."""
         if self._state().leader_id is None:
             return
+        if not self._forwards and self._state().role is not core.Role.LEADER:
+            self._refuse_as_follower()
+            return
         if not self.is_transferring and self._retry.take():
             self._propose_again()
         if not self.holds_writes:
             self._propose_next_batch()
-        if len(self._state().confirmed_reads) + self._applier.queued_reads >= MAX_UNAPPLIED_READS:
+        if self._reads_through_log:
+            self._propose_barrier()
+        elif len(self._state().confirmed_reads) + self._applier.queued_reads < MAX_UNAPPLIED_READS:
+            request_id = self._reads.next_read_index_request()
+            if request_id is not None:
+                self._step(core.ReadRequest(request_id))
+
+    def _refuse_as_follower(self) -> None:
+        detail = f"{self._design.public_name} has no forwarding, so send the request to the leader"
+        self._writes.refuse_queued(Reason.NOT_LEADER, detail)
+        self._reads.refuse_all(Reason.NOT_LEADER, detail, RequestRefusedError)
+
+    def _propose_barrier(self) -> None:
+        """Confirm the waiting reads with a log entry. One at a time suffices, because a lost batch is repeated."""
+        if self.holds_writes or self._writes.has_open_outcomes:
             return
         request_id = self._reads.next_read_index_request()
         if request_id is not None:
-            self._step(core.ReadRequest(request_id))
+            self._propose(self._writes.add_barrier(partial(self._reads.on_confirmed, request_id)))
 
     def _propose_next_batch(self) -> None:
         if content := self._writes.next_batch(self._throttle.admit, self._applier.replica.requests):

@@ -54,9 +54,12 @@ class Snapshotter:
 
     While `is_state_in_doubt`, the log is retained too. Such a state then does not replace the history from which
     this server can be rebuilt, and from which another server can compute a deciding checksum.
+
+    Unless the rules compact their logs (`compacts`), no snapshot is taken, and the log grows without limit.
     """
 
-    def __init__(self, disk: Disk, timing: Timing, limits: Limits, replica: Replica) -> None:
+    def __init__(self, disk: Disk, timing: Timing, limits: Limits, replica: Replica, compacts: bool) -> None:
+        self._compacts = compacts
         log = disk.durable.log
         applied = log.up_to(replica.applied_index).entries
         self._now = asyncio.get_running_loop().time
@@ -90,6 +93,8 @@ class Snapshotter:
 
         That is the case if the log was far too long at the start, or has twice the size that a leader retains.
         """
+        if not self._compacts:
+            return False
         if replica.on_disk and replica.on_disk.is_ahead:  # it needs further commits before it can take a snapshot
             return False
         return self._usage_at_start >= FULL_USAGE or self._retained_usage(replica) >= 2
@@ -110,7 +115,7 @@ class Snapshotter:
 
     def start_if_due(self, replica: Replica) -> None:
         """Start a snapshot if it is time. The machine must not be in the middle of an entry."""
-        if self._task or self._ready or not self._is_due(replica):
+        if self._task or self._ready or not (self._compacts and self._is_due(replica)):
             return
         if self._is_stopping or self._now() < self._retry_at or not replica.may_snapshot:
             return

@@ -6,7 +6,8 @@ from random import Random
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftimpl.timers import Expiry, TimerState, timers_of
+from raftimpl.description import describe
+from raftimpl.timers import Expiry, TimerState
 from raftserver.node.limits import Timing
 
 MIN_WAIT_S = 0.001
@@ -31,7 +32,7 @@ class LoopTimers:
         fail: Callable[[Exception], None],
     ) -> None:
         self._loop = loop
-        self._rules = timers_of(type(raft))(raft, timing.heartbeat_interval, timing.election_timeout)
+        self._rules = describe(type(raft)).timers(raft, timing.heartbeat_interval, timing.election_timeout)
         self._draw = Random(random.getrandbits(64)).random  # each step draws, and `random` may need a system call
         self._enqueue = enqueue
         self._tick = tick

@@ -11,6 +11,9 @@ from raftserver.node.storage import wal
 from raftserver.node.storage.files import SYSTEM_CALLS, Files, SystemCalls
 from raftserver.node.storage.layout import IDENTITY
 
+STANDARD_RULES = "Raft"
+"""The name of our own rules. Version 0.4.0 and earlier ones always run them, and neither send nor store a name."""
+
 
 class Members(
     Value, frozen=True, forbid_unknown_fields=False, rename={"servers": "members", "initial_size": "founders"}
@@ -23,6 +26,8 @@ class Members(
     `cluster_id` is derived from the options, so another cluster may have the same value. `unique_id` is random and is
     stored in the log. It is stored here only on a server that joined, which needs the id before it receives the log.
 
+    `rules` is the name of the cluster's rules. In a restored directory, it is None until the first start.
+
     `rename` keeps the field names that the peer protocol and the stored files use.
     """
 
@@ -32,6 +37,7 @@ class Members(
     servers: tuple[Member, ...]
     generation: int = 0
     unique_id: int | None = None
+    rules: str | None = STANDARD_RULES
 
     @property
     def me(self) -> Member:
@@ -58,6 +64,7 @@ class Owner(Value, frozen=True, omit_defaults=True, rename={"initial_size": "fou
     members: tuple[Member, ...] = ()
     generation: int = 0
     unique_id: int | None = None
+    rules: str | None = STANDARD_RULES
 
     def __post_init__(self) -> None:
         for digits in (self.cluster, self.member):
@@ -73,6 +80,7 @@ def write_identity(files: Files, path: Path, members: Members) -> None:
         members.servers,
         members.generation,
         members.unique_id,
+        members.rules,
     )
     files.replace_json(path / IDENTITY, owner)
 
@@ -94,8 +102,9 @@ def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members 
     numbers = [server.number for server in owner.members if f"{server.id:x}" == owner.member]
     if not numbers:
         return None
+    cluster_id = int(owner.cluster, 16)
     return Members(
-        int(owner.cluster, 16), numbers[0], owner.initial_size, owner.members, owner.generation, owner.unique_id
+        cluster_id, numbers[0], owner.initial_size, owner.members, owner.generation, owner.unique_id, owner.rules
     )
 
 

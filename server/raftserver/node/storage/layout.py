@@ -1,7 +1,7 @@
 """The names of the files in a data directory.
 
     lock           locked by the process that uses the directory
-    identity       the cluster and server to which the directory belongs
+    identity       the cluster and server to which the directory belongs, and the name of their rules
     epochs         how many times the directory was opened, and its latest incarnation ids
     peers          the latest incarnation ids of the other servers
     wal/           the write-ahead log, in segments

@@ -5,6 +5,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from raftimpl.core.types import Snapshot
 from raftserver.node.errors import DamageError, DiskError
 from raftserver.node.storage import wal
@@ -85,7 +87,7 @@ def restore_directory(
     with empty_directory(files, path):
         name = Snapshots(files, path / SNAPSHOTS).save(RESTORED_INDEX, chunks)
         checksum = name.decode().partition("-")[2]
-        members = members_of(checksum)
+        members = replace(members_of(checksum), rules=None)  # a state alone suits any rules
         snapshot = Snapshot(RESTORED_INDEX, RESTORED_TERM, name)
         hard = wal.WalHardState(RESTORED_TERM, None, snapshot, RESTORED_INDEX)
         create_directory(files, path, members, hard)

@@ -2,8 +2,8 @@
 
 Raft requires servers to communicate even when they disagree about the membership (thesis 4.1): a server that has missed
 a change must be able to vote for, and follow, a server that it has never heard of. A peer is therefore refused only for
-permanent reasons: it belongs to another cluster, its removal is committed, or it has lost its data directory (see
-`raftserver.node.storage.incarnations`).
+permanent reasons: it belongs to another cluster, it runs other rules, its removal is committed, or it has lost its data
+directory (see `raftserver.node.storage.incarnations`).
 
 The functions refuse a peer by raising PeerError with the reason. Their `own` parameter is this server's identity,
 including the cluster's unique id if it is known.
@@ -52,6 +52,16 @@ def require_same_cluster(handshake: Handshake, own: Members, view: MembershipVie
         raise PeerError(f"this is {own.me.name}, but {sender} wanted to connect to server {handshake.to}")
     if handshake.sender == own.number or not 0 <= handshake.sender <= MAX_SERVER_ID:
         raise PeerError(f"invalid sender {handshake.sender}: expected the number of another server")
+    if handshake.rules != own.rules:
+        raise PeerError(different_rules(own.me.name, own.rules, sender, handshake.rules))
+
+
+def different_rules(server: str, rules: str | None, other: str, other_rules: str | None) -> str:
+    """Return the reason to refuse a peer. Two sets of rules that are each safe may be unsafe together."""
+    return (
+        f"{server} runs the rules {rules}, but {other} runs {other_rules}: all servers of a cluster need the same"
+        " `rules`"
+    )
 
 
 def require_same_kind_of_id(handshake: Handshake, own: Members, awaits_id: bool) -> None:
@@ -127,6 +137,12 @@ def require_new_initial_member(
         has_same_id = is_same_cluster and member.id == initial_member.id
         if (has_same_id or set(member.peer_urls) & set(initial_member.peer_urls)) and has_started(member, own, seen):
             raise lost_directory(member)
+
+
+def require_same_rules_at_first_start(handshake: Handshake, own: Members) -> None:
+    """Stop a new server with other rules before it creates a data directory that only those rules could open."""
+    if handshake.rules != own.rules:
+        raise DistrustedError(different_rules(own.me.name, own.rules, "the new server", handshake.rules))
 
 
 def has_started(member: Member, own: Members, seen: Collection[int]) -> bool:

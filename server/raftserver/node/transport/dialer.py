@@ -159,9 +159,8 @@ class Dialer:
 
     def _handshake(self, to: int, incarnation_ids: tuple[int, ...], **fields: Any) -> protocol.Handshake:
         own = self._own
-        return protocol.Handshake(
-            protocol.VERSION, own.cluster_id, own.number, to, incarnation_ids, generation=own.generation, **fields
-        )
+        fields |= {"generation": own.generation, "rules": own.rules}
+        return protocol.Handshake(protocol.VERSION, own.cluster_id, own.number, to, incarnation_ids, **fields)
 
     def new_token(self) -> int:
         return self._random.getrandbits(63)

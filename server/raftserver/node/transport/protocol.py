@@ -15,7 +15,7 @@ from raftimpl.core.types import MalformedInputError, Message, RaftError
 from raftserver.common.codec import decoder
 from raftserver.node.errors import DiskError
 from raftserver.node.records import Member, ReplicaReport
-from raftserver.node.storage.identity import Members
+from raftserver.node.storage.identity import STANDARD_RULES, Members
 
 VERSION = 1
 """The version of the peer protocol. Servers with different versions refuse each other.
@@ -72,6 +72,7 @@ class Handshake(
       (`awaits_id`), or an earlier version bootstrapped the cluster
     - `challenge`: set if the sender has met the receiver before, and wants the receiver to prove it (see
       `IncarnationProof`)
+    - `rules`: the name of the sender's rules
     """
 
     version: int
@@ -92,6 +93,7 @@ class Handshake(
     unique_id: int | None = None
     awaits_id: bool = False
     challenge: bytes | None = None
+    rules: str | None = STANDARD_RULES
 
     @property
     def is_first_start(self) -> bool:

@@ -104,12 +104,15 @@ class HandshakeResponder:
             identity = admission.admit_joiner(
                 handshake.joins_at, self._dialer.own, self.membership_view, self._seen_servers()
             )
+            admission.require_same_rules_at_first_start(handshake, own)
             return protocol.HandshakeAnswer(admission=identity)
         initial_member = handshake.initial_member
         if initial_member:
             admission.require_new_initial_member(
                 initial_member, handshake.cluster_id, own, self.membership_view, self._seen_servers()
             )
+            if handshake.cluster_id == own.cluster_id:
+                admission.require_same_rules_at_first_start(handshake, own)
             return protocol.HandshakeAnswer()
         admission.require_same_cluster(handshake, own, self.membership_view)
         if handshake.token_to_confirm is not None:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any
 
+from raftimpl.features import Feature
 from raftserver.common.json_logging import logger
 from raftserver.etcd.server.config.options import ServerOptions
 from raftserver.etcd.server.node_backend import NodeBackend, with_etcd_errors
@@ -17,6 +18,7 @@ from raftserver.torture.etcd.cluster import VirtualCluster
 from raftserver.torture.etcd.host import VirtualServer, moved, options_for
 from raftserver.torture.etcd.restore_checks import Backup, save_snapshot
 from raftserver.torture.nemesis import Fault
+from raftserver.torture.promises import can_add_members
 from raftserver.torture.workload import RefusedError, UnknownOutcomeError
 
 SPARES = 2
@@ -151,7 +153,7 @@ async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) 
 def may_grow(cluster: VirtualCluster) -> bool:
     """Return whether operators may add another server, counting the additions that are still in progress."""
     pending = cluster.counts["new machines"] + cluster.counts["replaced servers"] - cluster.counts["added servers"]
-    return cluster.servers + pending < cluster.initial_size + SPARES
+    return can_add_members(cluster.design) and cluster.servers + pending < cluster.initial_size + SPARES
 
 
 def new_url(cluster: VirtualCluster) -> str:
@@ -181,7 +183,7 @@ async def migration(cluster: VirtualCluster, fault: Fault) -> None:
 
 async def joint_change(cluster: VirtualCluster, fault: Fault) -> None:
     """Add a learner, and exchange it for a voter in one step."""
-    if may_grow(cluster):
+    if may_grow(cluster) and Feature.JOINT_CONSENSUS not in cluster.design.omits:
         await add(cluster, new_url(cluster), as_learner=True, instead_of=cluster.active[fault.victim])
 
 

@@ -8,6 +8,7 @@ from random import Random
 from typing import Any, NamedTuple
 
 from raftimpl.core.types import Configuration, Role
+from raftimpl.description import Description
 from raftserver.common.json_logging import logger
 from raftserver.etcd.server.config.options import ServerOptions
 from raftserver.etcd.server.node_backend import NodeBackend
@@ -67,13 +68,20 @@ class VirtualCluster(SimulatedCluster):
     names = NAMES
 
     def __init__(
-        self, seed: str, servers: int, build: Build, history: HistoryRecorder, kinds: FaultKinds[VirtualCluster]
+        self,
+        seed: str,
+        servers: int,
+        design: Description,
+        build: Build,
+        history: HistoryRecorder,
+        kinds: FaultKinds[VirtualCluster],
     ) -> None:
         random = Random(f"{seed}/cluster")  # each part has its own, so that a change in one leaves the others alone
         super().__init__(VirtualNetwork(Random(f"{seed}/network"), random.choice(DISTANCES_S)), random)
         self.limits = draw_limits(Random(f"{seed}/limits"))
         self.file_sizes = draw_file_sizes(Random(f"{seed}/files"))
         self.initial_size = servers
+        self.design = design
         self.history = history
         self.options = {name: self.random.random() < 0.5 for name in ("pre_vote", "strict_reconfig_check")}
         self.backups: list[Backup] = []
@@ -108,7 +116,7 @@ class VirtualCluster(SimulatedCluster):
             self.start(self.install(options))
 
     def install(self, options: ServerOptions) -> VirtualServer:
-        server = VirtualServer(options, self.build, self.network, self._seed)
+        server = VirtualServer(options, self.build, self.network, self._seed, self.design)
         server.limits = self.limits
         server.disk.sizes = self.file_sizes
         server.recorder = ProposalRecorder(server.trace, self._abandoned)
@@ -187,7 +195,7 @@ class VirtualCluster(SimulatedCluster):
         last = self._take_image()
         self.switched_off.update(self._all)
         self.cut_power_and_check_disks(self._all)
-        disasters = DisasterChecks(self._seed, self.build, self.counts)
+        disasters = DisasterChecks(self._seed, self.build, self.counts, self.design)
         greatest = sorted(self._disagreements, key=disputed_servers)[-MAX_DISAGREEMENTS_JUDGED:]
         disputed = [self._disagreements[configurations] for configurations in greatest]
         images = [*disputed, *self._images, last]
@@ -285,6 +293,7 @@ class VirtualCluster(SimulatedCluster):
 
         async def read(backend: NodeBackend, request: Range) -> Any:
             if not request.serializable:
+                backend.require_reads()
                 undecided = self._abandoned.undecided_at(host.name)
                 await backend.confirm_read()
                 for abandoned in undecided:

@@ -6,6 +6,8 @@
 import asyncio
 from contextlib import suppress
 
+from raftimpl.features import Feature
+from raftserver.node.membership_changes import NEEDED_TO_JOIN
 from raftserver.torture.etcd import admin_operations
 from raftserver.torture.etcd.cluster import VirtualCluster
 from raftserver.torture.etcd.foreign_server import foreign_server
@@ -65,17 +67,17 @@ async def missed_changes(cluster: VirtualCluster, fault: Fault) -> None:
 
 FAULT_KINDS: FaultKinds[VirtualCluster] = {
     **BASIC_FAULT_KINDS,
-    "leadership transfer": FaultKind(2, admin_operations.transfer),
-    "addition": FaultKind(3, admin_operations.addition),
-    "removal": FaultKind(3, admin_operations.removal),
-    "replacement": FaultKind(3, admin_operations.replacement),
-    "migration": FaultKind(2, admin_operations.migration),
-    "joint change": FaultKind(4, admin_operations.joint_change),
-    "new address": FaultKind(2, admin_operations.move),
-    "concurrent changes": FaultKind(2, admin_operations.concurrent_changes),
-    "crash within a change": FaultKind(6, crash_within_change),
-    "crash within a join": FaultKind(4, crash_within_join),
+    "leadership transfer": FaultKind(2, admin_operations.transfer, (Feature.TRANSFERS,)),
+    "addition": FaultKind(3, admin_operations.addition, NEEDED_TO_JOIN),
+    "removal": FaultKind(3, admin_operations.removal, (Feature.CHANGES,)),
+    "replacement": FaultKind(3, admin_operations.replacement, NEEDED_TO_JOIN),
+    "migration": FaultKind(2, admin_operations.migration, NEEDED_TO_JOIN),
+    "joint change": FaultKind(4, admin_operations.joint_change, (*NEEDED_TO_JOIN, Feature.JOINT_CONSENSUS)),
+    "new address": FaultKind(2, admin_operations.move, (Feature.CHANGES,)),
+    "concurrent changes": FaultKind(2, admin_operations.concurrent_changes, (Feature.CHANGES,)),
+    "crash within a change": FaultKind(6, crash_within_change, (Feature.CHANGES,)),
+    "crash within a join": FaultKind(4, crash_within_join, NEEDED_TO_JOIN),
     "foreign server": FaultKind(2, foreign_server),
-    "missed changes": FaultKind(5, missed_changes),
+    "missed changes": FaultKind(5, missed_changes, (Feature.CHANGES,)),
     "backup": FaultKind(3, admin_operations.backup),
 }

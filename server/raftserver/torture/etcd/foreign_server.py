@@ -7,6 +7,7 @@ network.
 import asyncio
 from contextlib import suppress
 
+from raftimpl.features import Feature
 from raftserver.etcd.server.node_backend import NodeBackend
 from raftserver.torture.etcd.cluster import VirtualCluster
 from raftserver.torture.etcd.host import VirtualServer, initial_member_options, options_for
@@ -33,7 +34,7 @@ async def foreign_server(cluster: VirtualCluster, fault: Fault) -> None:
     name = initial_options.pop(number).name
     others = [f"{peer.name}={peer.listen_peer_urls}" for peer in initial_options if peer.listen_peer_urls != server.url]
     options = options_for(name, server.url, others)
-    foreign = VirtualServer(options, cluster.build, cluster.network, str(fault))
+    foreign = VirtualServer(options, cluster.build, cluster.network, str(fault), cluster.design)
     foreign.name = f"x{number}"
     foreign.disk.root = disk
     foreign.start()
@@ -53,6 +54,8 @@ async def foreign_disk(cluster: VirtualCluster, number: int) -> Inode:
 
     async def remove_another(backend: NodeBackend) -> None:
         await backend.confirm_read()
+        if Feature.CHANGES in cluster.design.omits:
+            return
         for member in backend.members():
             if member.number == (number + 1) % cluster.initial_size != number:
                 await backend.remove_member(member.id)
@@ -60,7 +63,8 @@ async def foreign_disk(cluster: VirtualCluster, number: int) -> Inode:
     network = VirtualNetwork(cluster.random)
     seed = str(cluster.random.random())
     servers = [
-        VirtualServer(options, cluster.build, network, seed) for options in initial_member_options(cluster.initial_size)
+        VirtualServer(options, cluster.build, network, seed, cluster.design)
+        for options in initial_member_options(cluster.initial_size)
     ]
     for position, server in enumerate(servers):
         server.name = f"x{position}"

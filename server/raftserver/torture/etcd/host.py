@@ -7,6 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from raftimpl.description import STANDARD, Description
 from raftserver.etcd.server.config.options import ServerOptions, configuration_of, url_of
 from raftserver.etcd.server.node_backend import NodeBackend
 from raftserver.etcd.server.process import Build, StartedServer, started
@@ -45,7 +46,9 @@ class VirtualServer(VirtualHost):
 
     call_errors = (*VirtualHost.call_errors, RequestError)
 
-    def __init__(self, options: ServerOptions, build: Build, network: VirtualNetwork, seed: str) -> None:
+    def __init__(
+        self, options: ServerOptions, build: Build, network: VirtualNetwork, seed: str, design: Description = STANDARD
+    ) -> None:
         super().__init__(options.name, url_of("listen-peer-urls", options.listen_peer_urls).host, network, seed)
         self.options = options
         self.limits = LIMITS
@@ -55,6 +58,7 @@ class VirtualServer(VirtualHost):
         self.latest: StartedServer | None = None
         self.on_start: Callable[[StartedServer], None] = lambda _: None
         self._build = build
+        self._design = design
 
     @property
     def url(self) -> str:
@@ -78,7 +82,8 @@ class VirtualServer(VirtualHost):
 
     async def serve(self, system: ProcessSystem) -> None:
         timing = SLOW_MACHINE_TIMING if self._random.random() < SLOW_MACHINE_PROBABILITY else TIMING
-        configuration = configuration_of(self.options, system)._replace(timing=timing, limits=self.limits)
+        configuration = configuration_of(self.options, system)
+        configuration = configuration._replace(timing=timing, limits=self.limits, design=self._design)
         async with started(configuration, self._build, system, lambda _: self.recorder, self.time_of_day) as server:
             await self._serve(server)
 

@@ -17,7 +17,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftimpl.core.types import Configuration, Role
-from raftproof.server_support.checker import draw_cut, has_majorities
+from raftimpl.description import STANDARD, Description
+from raftproof.server_support.checker import draw_cut
 from raftserver.common.json_logging import logger
 from raftserver.etcd.proto import rpc_pb2 as rpc
 from raftserver.etcd.server.backups import read_backup, restore
@@ -31,6 +32,7 @@ from raftserver.torture.checks import missing_writes
 from raftserver.torture.etcd.host import VirtualServer, initial_member_options, moved
 from raftserver.torture.lasting_cuts import cut_text, find_outage
 from raftserver.torture.polling import POLL_INTERVAL_S
+from raftserver.torture.promises import must_progress, tolerates_cuts
 from raftserver.torture.requests import written_keys
 from raftserver.torture.simulated.host import NAMES, TIMING, host_links
 from raftserver.torture.simulated.network import VirtualNetwork
@@ -120,7 +122,8 @@ async def save_snapshot(backend: NodeBackend) -> bytes:
 class DisasterChecks:
     """Starts servers from images, on a network of their own. Each check returns a problem, or ""."""
 
-    def __init__(self, seed: str, build: Build, counts: Counter[str]) -> None:
+    def __init__(self, seed: str, build: Build, counts: Counter[str], design: Description = STANDARD) -> None:
+        self._design = design
         self._random = Random(f"{seed}/disasters")
         self._build = build
         self._counts = counts
@@ -153,7 +156,7 @@ class DisasterChecks:
         network = network or VirtualNetwork(self._random)
         servers = []
         for image in filter(None, images):
-            server = VirtualServer(image.options, self._build, network, str(self._random.random()))
+            server = VirtualServer(image.options, self._build, network, str(self._random.random()), self._design)
             server.disk.root = image.disk.after_power_loss(self._random)  # a copy
             server.start()
             servers.append(server)
@@ -170,7 +173,7 @@ class DisasterChecks:
     async def _any_majority(self, images: Sequence[ClusterImage]) -> str:
         """Check that every majority of the voters, running alone, can write and has every acknowledged write."""
         for image in images:
-            for numbers in smallest_quorums(image):
+            for numbers in smallest_quorums(image, self._design):
                 title = f"servers {list(numbers)} of the voters {sorted(image.voters)}, alone at {image.time:.2f} s"
                 async with self._running(title, map(image.voters.get, numbers)) as servers:
                     if problem := await self._check_survivors(servers, image, "majorities"):
@@ -195,7 +198,7 @@ class DisasterChecks:
                 first.start()
                 await asyncio.sleep(POLL_INTERVAL_S)
                 live = {number: server for number, server in zip(members, servers, strict=True) if server is not second}
-                if not any(live.keys() >= set(quorum) for quorum in smallest_quorums(image)):
+                if not any(live.keys() >= set(quorum) for quorum in smallest_quorums(image, self._design)):
                     continue
                 if problem := await self._check_survivors(list(live.values()), image, "survivors of two leaders"):
                     failure = f", and then {second.name} permanently" if second else ""
@@ -203,7 +206,7 @@ class DisasterChecks:
         return ""
 
     async def _check_survivors(self, servers: Sequence[VirtualServer], image: ClusterImage, counted_as: str) -> str:
-        if lacks_next_majority(servers, image.applied_index):
+        if lacks_next_majority(servers, image.applied_index, self._design):
             self._counts[f"{counted_as} ended by a pending change"] += 1
             return ""
         self._counts[f"{counted_as} left alone"] += 1
@@ -213,8 +216,9 @@ class DisasterChecks:
         """Check that writes continue while random links stay cut, as long as one quorum is fully connected."""
         members = {number: disk for number, disk in sorted((image.voters | image.learners).items()) if disk}
         numbers = list(members)
-        quorums = [list(map(numbers.index, group)) for group in smallest_quorums(image) if set(group) < members.keys()]
-        if not quorums:
+        groups = smallest_quorums(image, self._design)
+        quorums = [list(map(numbers.index, group)) for group in groups if set(group) < members.keys()]
+        if not (quorums and tolerates_cuts(self._design)):
             return ""
         network = VirtualNetwork(self._random)
         async with self._running("lasting cuts", members.values(), network) as servers:
@@ -356,16 +360,16 @@ async def next_leader(servers: Sequence[VirtualServer], followers: int) -> Virtu
     return found.result() if found.done() else None
 
 
-def smallest_quorums(image: ClusterImage) -> list[tuple[int, ...]]:
-    """Return the majorities of the listed voters; in joint consensus, the smallest sets with both majorities."""
+def smallest_quorums(image: ClusterImage, design: Description) -> list[tuple[int, ...]]:
+    """Return the smallest sets of the listed voters that must make progress alone. In Raft, these are majorities."""
     numbers = sorted(image.voters)
     members = image.joint or Configuration(frozenset(numbers))
     groups = (group for size in range(len(numbers) + 1) for group in combinations(numbers, size))
-    quorums = [group for group in groups if has_majorities(group, members)]
+    quorums = [group for group in groups if must_progress(design, group, members)]
     return [group for group in quorums if not any(set(other) < set(group) for other in quorums)]
 
 
-def lacks_next_majority(servers: Sequence[VirtualServer], listed_index: int) -> bool:
+def lacks_next_majority(servers: Sequence[VirtualServer], listed_index: int, design: Description) -> bool:
     """Return whether these servers lack a majority under a pending membership change in a possible leader's log.
 
     Raft cannot make progress then: the change may be committed, so the next leader must complete it. The most
@@ -377,7 +381,7 @@ def lacks_next_majority(servers: Sequence[VirtualServer], listed_index: int) -> 
         latest = log.configuration_at(log.last_index)
         if latest is None:
             break
-        if max(log.changes, default=0) > listed_index and not has_majorities(logs, latest):
+        if max(log.changes, default=0) > listed_index and not must_progress(design, logs, latest):
             return True
         if number not in latest.learners:
             break

@@ -122,7 +122,7 @@ class LedgerCluster(NodeCluster):
         length = self.observed.length
         undecided = self._abandoned[host].copy()
         with suppress(*REQUEST_FAILURES):
-            ledger = (await host.call(lambda node: node.read(lambda machine: " ".join(machine.store)))).split()
+            ledger = (await host.call(lambda node: node.inspect(lambda machine: " ".join(machine.store)))).split()
             self.observed.on_read(host.name, ledger, length)
             self.observed.excluded |= undecided.difference(ledger)
             return True

@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Sequence
 from random import Random
 
+from raftimpl.description import Description
 from raftserver.common.json_logging import logger
 from raftserver.node.api import Parts
 from raftserver.torture.library.cluster import LEDGER_TIMING, LedgerCluster
@@ -16,6 +17,7 @@ from raftserver.torture.library.late_retries import retry_after_retention
 from raftserver.torture.library.repairs import LedgerImage, check_repairs, take_images
 from raftserver.torture.library.replica_divergence import check_disputes
 from raftserver.torture.nemesis import Fault, schedule
+from raftserver.torture.promises import can_add_members, tolerated_failures, tolerates_cuts
 from raftserver.torture.simulated.library_cluster import PATIENCE_S, NodeSetup
 from raftserver.torture.simulated.limits import draw_file_sizes, draw_limits
 
@@ -42,11 +44,13 @@ def draw_faults(seed: str, servers: int, count: int) -> tuple[Fault, ...]:
     return schedule(f"{seed}/library", servers, PHASES * PHASE_S, count, FAULT_KINDS)
 
 
-async def run_library(seed: str, servers: int, parts: Parts, faults: Sequence[Fault]) -> LedgerCluster:
+async def run_library(
+    seed: str, servers: int, design: Description, parts: Parts, faults: Sequence[Fault]
+) -> LedgerCluster:
     """Run the phases, the repairs and the disputes. Return the first cluster, which has all violations."""
     random = Random(f"{seed}/library")
     is_on_disk = random.random() < DISK_MACHINE_PROBABILITY
-    setup = NodeSetup(parts, draw_limits(random), draw_file_sizes(random), LEDGER_TIMING)
+    setup = NodeSetup(parts, draw_limits(random), draw_file_sizes(random), LEDGER_TIMING, design)
     logger.info("limits", **setup.limits._asdict(), **setup.file_sizes._asdict(), is_on_disk=is_on_disk)
     cluster = LedgerCluster(f"{seed}/library", servers, setup, is_on_disk)
     images: list[LedgerImage] = []
@@ -59,7 +63,7 @@ async def run_library(seed: str, servers: int, parts: Parts, faults: Sequence[Fa
         await retry_after_retention(cluster)
     if images and not cluster.violations:
         await check_repairs(cluster, images)
-    if servers > 1 and not cluster.violations:
+    if servers > 1 and can_add_members(design) and not cluster.violations:  # a dispute ends with a replacement
         await check_disputes(cluster)
     return cluster
 
@@ -108,11 +112,11 @@ def repair_irreplaceable_files(cluster: LedgerCluster) -> None:
 
 
 def draw_minority(cluster: LedgerCluster) -> list[int]:
-    """Return the positions of a largest minority. Like other faults, it aims at the leader in half of the cases."""
+    """Return the positions of as many nodes as may fail. Like other faults, it aims at the leader half of the time."""
     positions = cluster.random.sample(range(cluster.servers), cluster.servers)
     if cluster.random.random() < 0.5:
         positions.sort(key=lambda position: position != cluster.leader)
-    return positions[: (cluster.servers - 1) // 2]
+    return positions[: tolerated_failures(cluster.setup.design, cluster.servers)]
 
 
 def draw_lasting_faults(cluster: LedgerCluster, minority: Sequence[int]) -> list[Fault]:
@@ -122,5 +126,6 @@ def draw_lasting_faults(cluster: LedgerCluster, minority: Sequence[int]) -> list
     def draw(kinds: Sequence[str], victim: int) -> Fault:
         return Fault(0.0, random.choice(kinds), victim, random.randrange(cluster.servers), LASTING_S, random.random())
 
-    severe = [draw(MINORITY_FAULTS, victim) for victim in minority]
+    kinds = MINORITY_FAULTS if tolerates_cuts(cluster.setup.design) else ("crash", "pause", "isolation")
+    severe = [draw(kinds, victim) for victim in minority]
     return [*severe, draw(TOLERATED_FAULTS, random.randrange(cluster.servers))]

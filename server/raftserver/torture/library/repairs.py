@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from raftimpl.features import Feature
 from raftserver.common.json_logging import logger
 from raftserver.node import ConfigurationError, DiskError, restore_backup
 from raftserver.node.errors import MachineAheadError
@@ -22,6 +23,7 @@ from raftserver.torture.library.disk_damage import DirectoryDamager, entries_of
 from raftserver.torture.library.faults import delete
 from raftserver.torture.library.late_retries import retry_earlier_commands
 from raftserver.torture.library.ledger import Observations
+from raftserver.torture.promises import tolerated_failures
 from raftserver.torture.simulated.faults import interrupt_write
 from raftserver.torture.simulated.library_cluster import NodeHost
 from raftserver.torture.simulated.power_loss_filesystem import Inode, MemoryFileSystem
@@ -98,7 +100,7 @@ class RepairScenario:
             host.disk.root = disk.copy()
         self.host = cluster.active[image.position]
         self._others = [host for host in cluster.active if host is not self.host]
-        self._has_other_majority = cluster.servers >= 3
+        self._has_other_majority = tolerated_failures(original.setup.design, cluster.servers) > 0
         self._random = cluster.random
         self._original = original
         self._image = image
@@ -205,6 +207,8 @@ class RepairScenario:
         """Start a node at another address, which it must tell the cluster."""
         cluster = self.cluster
         host = self.host
+        if Feature.CHANGES in cluster.setup.design.omits:
+            return
         cluster.peers[host.name] = url = f"http://{host.name}:2"
 
         def has_moved() -> bool:

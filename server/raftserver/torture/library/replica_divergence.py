@@ -23,6 +23,7 @@ from raftserver.node.storage import layout
 from raftserver.torture.library.cluster import LedgerCluster
 from raftserver.torture.library.faults import delete
 from raftserver.torture.polling import POLL_INTERVAL_S, poll_until_gone
+from raftserver.torture.promises import tolerated_failures
 from raftserver.torture.simulated.host import NAMES
 from raftserver.torture.simulated.library_cluster import (
     PATIENCE_S,
@@ -81,7 +82,7 @@ class DisputeScenario(LedgerCluster):
     async def read(self, host: NodeHost) -> bool:
         """Read without checking the commands, because a disputed node serves its damaged state."""
         with suppress(*REQUEST_FAILURES):
-            return await host.call(lambda node: node.read(lambda _: True))
+            return await host.call(lambda node: node.inspect(lambda _: True))
         return False
 
     def on_host_error(self, host: NodeHost, error: BaseException) -> None:
@@ -154,7 +155,7 @@ class DisputeScenario(LedgerCluster):
 
     def _take_down(self) -> None:
         """Crash a member and keep it down, if a majority remains. It misses comparisons, and will need a snapshot."""
-        if 2 * (len(self.supervised) - 1) > self.servers:
+        if self.servers - len(self.supervised) < tolerated_failures(self.setup.design, self.servers):
             host = self.random.choice(self.supervised)
             logger.warning("fault: lasting crash", victim=host.name)
             host.is_supervised = False

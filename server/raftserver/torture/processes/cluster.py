@@ -15,6 +15,7 @@ from itertools import permutations
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from raftimpl.description import Description
 from raftproof.server_support.interpreters import interpreter_command
 from raftserver.etcd.server.config.options import configuration_of, options_of
 from raftserver.etcd.server.process import EXIT_UNUSABLE
@@ -58,8 +59,11 @@ class RealCluster(GatewayClient):
     liveness_timeout_s = 60.0
     """How long the cluster may take to recover after the faults. It is generous, because the machine may be busy."""
 
-    def __init__(self, directory: Path, servers: int, mutant: str | None, kinds: FaultKinds[RealCluster]) -> None:
+    def __init__(
+        self, directory: Path, servers: int, design: Description, mutant: str | None, kinds: FaultKinds[RealCluster]
+    ) -> None:
         self.directory = directory
+        self.design = design
         self._mutant = mutant
         self._kinds = kinds
         self.names = [f"s{server}" for server in range(servers)]
@@ -90,6 +94,8 @@ class RealCluster(GatewayClient):
 
     async def begin(self) -> None:
         """Start the proxies and all servers, and wait for a leader."""
+        for trace in self.directory.glob("s*.trace"):  # a server would continue that of an earlier run with this seed
+            trace.unlink()
         for proxy in self.proxies.values():
             await proxy.start()
         for server in range(self.servers):
@@ -160,6 +166,7 @@ class RealCluster(GatewayClient):
             "heartbeat-interval": str(HEARTBEAT_MS),
             "election-timeout": str(ELECTION_TIMEOUT_MS),
             "snapshot-count": str(SNAPSHOT_COUNT),
+            "rules": self.design.location or "",
         }
 
     async def start(self, server: int) -> None:

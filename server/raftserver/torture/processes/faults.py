@@ -9,8 +9,11 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 
+from raftimpl.features import Feature
+from raftserver.node.membership_changes import NEEDED_TO_JOIN
 from raftserver.torture.nemesis import Fault, FaultKind, FaultKinds
 from raftserver.torture.processes.cluster import RealCluster, tail_of
+from raftserver.torture.promises import tolerated_failures
 
 
 async def kill(cluster: RealCluster, fault: Fault) -> None:
@@ -131,7 +134,7 @@ async def expect_refusal(cluster: RealCluster, server: int, damaged: Path, offse
 
 async def replacement(cluster: RealCluster, fault: Fault) -> None:
     """Kill a server permanently; a new member takes its place. Only if all servers vote, and one at a time."""
-    if cluster.servers < 3 or cluster.is_replacing:
+    if not tolerated_failures(cluster.design, cluster.servers) or cluster.is_replacing:
         return
     cluster.is_replacing = True
     statuses = await cluster.ask_all("maintenance/status")
@@ -158,8 +161,8 @@ FAULT_KINDS: FaultKinds[RealCluster] = {
     "kill": FaultKind(4, kill),
     "kill all": FaultKind(1, kill),
     "pause": FaultKind(3, pause),
-    "leadership transfer": FaultKind(2, transfer),
-    "replacement": FaultKind(4, replacement),
+    "leadership transfer": FaultKind(2, transfer, (Feature.TRANSFERS,)),
+    "replacement": FaultKind(4, replacement, NEEDED_TO_JOIN),
     "one-way cut": FaultKind(2, cut),
     "cut": FaultKind(2, cut),
     "isolation": FaultKind(3, cut),

@@ -16,11 +16,18 @@ def main(arguments: Sequence[str]) -> int:
     mutant = options.pop("mutant", None)
     Driver.stops_at_contradictions = True
     build = process.Build()
+    configuration = configuration_of(options_of(options, "options"))
+    design = configuration.design
+    if rules := configuration.options.rules:
+        from raftproof.server_support.checker import design_of  # loads the checkers, which is slow
+
+        design = design_of(rules)
     if mutant:
-        from raftserver.torture.mutants import mutant_named  # loads the checkers, which is slow
+        from raftserver.torture.mutants import mutant_named
 
         build = mutant_named(mutant).build
-    return process.run(configuration_of(options_of(options, "options")), build)
+        design = mutant_named(mutant).planted_in(design)
+    return process.run(configuration._replace(design=design), build)
 
 
 if __name__ == "__main__":

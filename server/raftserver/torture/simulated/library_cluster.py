@@ -11,6 +11,8 @@ from functools import partial
 from random import Random
 from typing import Any, NamedTuple, Self
 
+from raftimpl.description import STANDARD, Description
+from raftimpl.features import Feature
 from raftserver.common.json_logging import logger
 from raftserver.node import Limits, Node, RequestFailedError, Timing
 from raftserver.node.api import Parts
@@ -40,6 +42,7 @@ class NodeSetup(NamedTuple):
     limits: Limits
     file_sizes: FileSizes = FileSizes()
     timing: Timing = TIMING
+    design: Description = STANDARD
 
 
 class NodeHost(VirtualHost):
@@ -84,7 +87,9 @@ class NodeHost(VirtualHost):
     async def open_node(self) -> Node[Any]:
         setup = self._cluster.setup
         configuration = configuration_for(self.name, self._peers, DATA_DIR, joins=self.joins, system=self.system)
-        configuration = configuration._replace(timing=setup.timing, limits=setup.limits, force_new_cluster=self.forces)
+        configuration = configuration._replace(
+            timing=setup.timing, limits=setup.limits, force_new_cluster=self.forces, design=setup.design
+        )
         parts = self._cluster.parts._replace(system=self.system)
         return await Node.open(self._cluster.machine_of(self), configuration, parts)
 
@@ -227,10 +232,14 @@ class NodeCluster(SimulatedCluster):
                     await asyncio.sleep(POLL_INTERVAL_S)
 
     async def require_liveness(self) -> None:
-        """End all faults. Every supervised node must then serve requests, and every earlier call must return."""
+        """End all faults. Every earlier call must then return, and every supervised node must serve requests.
+
+        If the design has no forwarding, only the leader serves.
+        """
         self.end_faults()
-        for host in self.supervised:
-            await self.require_service([host], "liveness", "without faults")
+        forwards = Feature.FORWARDING not in self.setup.design.omits
+        for hosts in [[host] for host in self.supervised] if forwards else [self.supervised]:
+            await self.require_service(hosts, "liveness", "without faults")
         await self.require_soon(
             lambda: all(host.node and host.node.status().is_ready for host in self.supervised),
             "liveness",

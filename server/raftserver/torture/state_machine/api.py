@@ -11,8 +11,10 @@ from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from raftimpl.core.raft import MAX_SERVERS
+from raftimpl.core.raft import MAX_SERVERS, Raft
+from raftimpl.description import Description
 from raftproof import Conclusion, UsageError
+from raftproof.server_support.checker import design_of, require_runnable
 from raftproof.server_support.reports import BaseResult, counted, listed_briefly, with_caveats
 from raftproof.server_support.user_tests import checks_arguments, shown
 from raftserver.node import ConfigurationError, StateMachineError
@@ -99,6 +101,7 @@ def torture_machine(
     servers: int = 3,
     other_process: bool = True,
     shrink: bool = True,
+    rules: type[Raft] = Raft,
 ) -> MachineResult:
     """Test that the replicas of your state machine stay identical despite crashes, lost messages and snapshots.
 
@@ -134,6 +137,7 @@ def torture_machine(
         other_process: Whether to replay the commands in another process, which must be able to import `machine`.
         shrink: Whether to minimize a counterexample. Shrinking removes the commands that are not needed to reproduce
             the violation, and simplifies the values that a Hypothesis strategy generated.
+        rules: The subclass of `Raft` that the nodes run, as in `Node.start`.
 
     Returns:
         The result, including the first violation if one was found.
@@ -145,6 +149,8 @@ def torture_machine(
         raise UsageError(f"invalid commands {shown(commands)}: expected a list, a function or a Hypothesis strategy")
     if runs < 1 or not 1 <= servers <= MAX_SERVERS or (isinstance(commands, Sequence) and not commands):
         raise UsageError(f"expected at least one run and one command, and 1 to {MAX_SERVERS} servers")
+    design = design_of(rules)
+    require_runnable(design)
     new_checker = partial(checker_for, machine, ignored_fields, invariant, state)
     counts: Counter[str] = Counter()
     with ExitStack() as stack:
@@ -157,7 +163,7 @@ def torture_machine(
             except (ConfigurationError, StateMachineError) as error:
                 raise UsageError(str(error)) from None
             new_command, simplify = prepare_commands(commands, run_seed)
-            checker.violation = virtual_time.run(simulate(checker, new_command, servers, run_seed, counts))
+            checker.violation = virtual_time.run(simulate(checker, new_command, servers, run_seed, design, counts))
             remaining_checks = [] if checker.violation else final_checks
             with checker.reporting_exceptions():
                 for check in remaining_checks:
@@ -189,10 +195,15 @@ def prepare_commands(commands: Any, seed: int) -> tuple[Callable[[Random], Any],
 
 
 async def simulate(
-    checker: ReplicaChecker, new_command: Callable[[Random], Any], servers: int, seed: int, counts: Counter[str]
+    checker: ReplicaChecker,
+    new_command: Callable[[Random], Any],
+    servers: int,
+    seed: int,
+    design: Description,
+    counts: Counter[str],
 ) -> TortureViolation | None:
     with logging_to(Path(os.devnull)):
-        cluster = MachineCluster(checker, new_command, servers, str(seed))
+        cluster = MachineCluster(checker, new_command, servers, str(seed), design)
         violation = await cluster.run()
     counts.update(runs=1, commands=len(checker.outcomes) - 1, faults=cluster.counts["faults"])
     counts.update({"crashes": cluster.counts["crashes"], "restored snapshots": checker.restores})

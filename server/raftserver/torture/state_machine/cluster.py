@@ -8,6 +8,8 @@ from functools import partial
 from random import Random
 from typing import Any
 
+from raftimpl.core.types import InvariantViolationError
+from raftimpl.description import Description
 from raftproof import UsageError
 from raftserver.node import Reason, RequestRefusedError, StateMachineError
 from raftserver.node.api import Parts
@@ -36,8 +38,15 @@ REQUESTS_PER_S = 30
 class MachineCluster(NodeCluster):
     """One run. The nodes report each command to `checker`, and answer clients with their number of commands."""
 
-    def __init__(self, checker: ReplicaChecker, new_command: Callable[[Random], Any], servers: int, seed: str) -> None:
-        super().__init__(seed, servers, NodeSetup(Parts(), LIMITS))
+    def __init__(
+        self,
+        checker: ReplicaChecker,
+        new_command: Callable[[Random], Any],
+        servers: int,
+        seed: str,
+        design: Description,
+    ) -> None:
+        super().__init__(seed, servers, NodeSetup(Parts(), LIMITS, design=design))
         self._checker = checker
         self._new_command = partial(new_command, Random(f"{seed}/commands"))
         self._files = {host: NodeFiles(Random(f"{seed}/{host.name}/files")) for host in self.active}
@@ -66,7 +75,9 @@ class MachineCluster(NodeCluster):
         if violation := self._checker.violation or self._violation_of_error():
             return violation
         for violation in self.violations:
-            text = f"{violation.text}; this is a bug in raftserver, not in your state machine"
+            design = self.setup.design
+            culprit = "raftserver" if design.is_standard else f"the rules {design.title} or in raftserver"
+            text = f"{violation.text}; this is a bug in {culprit}, not in your state machine"
             self._checker.report("cluster", len(self._checker.outcomes) - 1, text)
         return self._checker.violation
 
@@ -97,7 +108,7 @@ class MachineCluster(NodeCluster):
     async def read(self, host: NodeHost) -> bool:
         acknowledged = self._last_acknowledged
         with suppress(*REQUEST_FAILURES):
-            self._on_response(await host.call(lambda node: node.read(lambda machine: machine.count)), acknowledged)
+            self._on_response(await host.call(lambda node: node.inspect(lambda machine: machine.count)), acknowledged)
             return True
         return False
 
@@ -109,6 +120,8 @@ class MachineCluster(NodeCluster):
 
     def _violation_of_error(self) -> TortureViolation | None:
         error = self._error
+        if isinstance(error, InvariantViolationError) and not self.setup.design.is_standard:
+            return TortureViolation("rules", str(error))
         if not isinstance(error, StateMachineError | None):
             raise error
         while error and isinstance(error.__cause__, StateMachineError | UsageError):

@@ -48,6 +48,7 @@ UNSUPPORTED = {
 
 NEVER_IGNORED = (
     f"name|data-dir|initial-(cluster.*|advertise-peer-urls)|force-new-cluster|{DISCOVERY}|proxy|(peer-)?trusted-ca-file"
+    "|rules"
 )
 """The options that decide which cluster a server joins, and whether others need a certificate to use it."""
 

@@ -12,6 +12,7 @@ import msgspec
 import yaml
 from msgspec.structs import replace
 
+from raftimpl.description import STANDARD, Description
 from raftserver.common.json_logging import LEVELS
 from raftserver.common.net.tls import TlsFiles
 from raftserver.etcd.api_methods import DEFAULTS, ApiOptions
@@ -52,8 +53,8 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     """The options of a server, with etcd's names and meanings. Lists of URLs are separated by commas.
 
     Times are in milliseconds, and sizes are in bytes. An empty string selects a default that depends on other options.
-    `trace`, which etcd lacks, names the file in which the server records all its steps. `notes` holds warnings about
-    other options.
+    etcd lacks `trace`, the file in which the server records all its steps, and `rules`, the location of a design.
+    `notes` holds warnings about other options.
     """
 
     name: str = "default"
@@ -91,13 +92,15 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     peer_trusted_ca_file: str = ""
     log_level: str = "info"
     trace: str = ""
+    rules: str = ""
     notes: tuple[str, ...] = ()
 
 
 class ServerConfiguration(NamedTuple):
     """The complete and valid configuration of a server.
 
-    If it `joins` a cluster, it must first ask the other servers for the `members`.
+    If it `joins` a cluster, it must first ask the other servers for the `members`. Whoever starts the server loads the
+    `design` that the option `rules` names.
     """
 
     members: Members
@@ -115,6 +118,7 @@ class ServerConfiguration(NamedTuple):
     retention: Retention
     api: ApiOptions
     browsers: BrowserPolicy
+    design: Description = STANDARD
 
     @property
     def me(self) -> Member:
@@ -137,6 +141,7 @@ class ServerConfiguration(NamedTuple):
             client_urls=tuple(map(str, self.client_urls)),
             given_urls=urls_by_name(members_of(self.options)) if gives_peer_urls(self.options) else {},
             listen_option="--listen-peer-urls",
+            design=self.design,
         )
 
     def check_tls_files(self) -> None:
