@@ -30,6 +30,7 @@ HARMLESS_SPECIAL_NAMES = {
     *("__annotations__", "__annotations_cache__", "__annotate__", "__annotate_func__", "__classdictcell__"),
     *("__dict__", "__weakref__", "__slots__", "__match_args__"),
     "__slotnames__",  # a cache that `copy` and `pickle` add to a class
+    "__mutant__",  # the name of a planted bug, which means nothing to Python
     "__init_subclass__",  # it runs only when a class is defined, and the interpreter reads the finished class
     *("__repr__", "__str__", "__getnewargs__", "__replace__"),
     *("__msgspec_cached_hash__", "__msgspec_cache__", "__struct_fields__", "__struct_encode_fields__"),
