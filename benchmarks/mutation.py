@@ -35,6 +35,7 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from raftimpl.core import flow, members, raft, types
+from raftimpl.description import describe
 from raftproof import Result
 from raftproof.checking.raft.process import RaftProcess
 from raftproof.checking.raft.rules_loader import code_of, design_of
@@ -239,7 +240,7 @@ def first_unproved(likely: Collection[str]) -> str | None:
     """Return why the installed code is not proved; None if it is. This saves the search for a counterexample."""
     with patch.multiple(theorems, refutation=lambda *_: None, MAX_OPEN_PATHS=1):
         for name in sorted(theorems.THEOREMS, key=lambda name: name not in likely):
-            outcome = theorems.prove_theorem(raft.Raft, theorems.CodeOptions(), name).outcome
+            outcome = theorems.prove_theorem(describe(raft.Raft), theorems.CodeOptions(), name).outcome
             if outcome.verdict != "proved":
                 return f"{name}: {outcome.detail}"
     return None

@@ -7,26 +7,30 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from raftimpl.core.raft import Raft
-from raftimpl.description import Tool, describe, refusal
+from raftimpl.description import Description, Tool, describe, refusal
 from raftproof.common.errors import ModelError, UsageError
 from raftproof.proving.safety.extensions import require_valid
 from raftspec.logic import Specification
 from raftspec.proof import RAFT
 
 
-def specification_of(rules: type[Raft] | Callable[[], type[Raft]]) -> Specification:
-    """Return the specification that some rules claim to refine, which is `RAFT` itself unless they are a design.
+def design_from_argument(rules: type[Raft] | Callable[[], type[Raft]]) -> Description:
+    """Return the description for the argument `rules` of a public function."""
+    return describe(rules) if isinstance(rules, type) else Description(rules)
+
+
+def specification_of(design: Description) -> Specification:
+    """Return the specification that a design claims to refine, which is `RAFT` itself unless it has its own.
 
     Raises:
         ModelError: The specification is not well formed, or it is weaker than Raft's.
     """
-    rules = rules if isinstance(rules, type) else rules()
-    specification = describe(rules).specification
+    specification = design.specification
     if specification is None or specification is RAFT:
         return RAFT
     if not isinstance(specification, Specification):
         raise ModelError(
-            f"invalid specification: {rules.__name__}.specification is a {type(specification).__name__}: expected the "
+            f"invalid specification: {design.title}.specification is a {type(specification).__name__}: expected the "
             "result of RAFT.extended(...)"
         )
     extension = replace(specification, base=RAFT)  # however it was made, the limits of an extension apply
@@ -34,11 +38,10 @@ def specification_of(rules: type[Raft] | Callable[[], type[Raft]]) -> Specificat
     return extension
 
 
-def require_provable(rules: type[Raft] | Callable[[], type[Raft]]) -> None:
+def require_provable(design: Description) -> None:
     """Raise UsageError if a design has inputs or disk contents for which there is no theorem about the code.
 
     Own fields that a crash resets need no refusal, because every theorem holds for all values of such fields.
     """
-    rules = rules if isinstance(rules, type) else rules()
-    if reason := refusal(Tool.PROVE, describe(rules)):
+    if reason := refusal(Tool.PROVE, design):
         raise UsageError(reason)

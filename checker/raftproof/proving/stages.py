@@ -9,7 +9,7 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import Literal, Protocol
 
-from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD, Description
 from raftproof.common.files import write_file
 from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import BaseResult, Conclusion
@@ -193,13 +193,11 @@ class RulesStage(ProofStage):
     The theorems may be proved in any order, but their results are kept in the planned order.
     """
 
-    def __init__(
-        self, subject: Subject, theorems: Iterable[str], rules: Callable[[], type[Raft]], options: CodeOptions
-    ) -> None:
-        require_provable(rules)
+    def __init__(self, subject: Subject, theorems: Iterable[str], design: Description, options: CodeOptions) -> None:
+        require_provable(design)
         super().__init__(subject, list(theorems))
-        self._prove_theorem = partial(PROVERS_OF_RULES[subject], rules, options)
-        self._rules = rules
+        self._prove_theorem = partial(PROVERS_OF_RULES[subject], design, options)
+        self._design = design
         self._results: list[code.CodeOutcome] = []
         self.suspects: Sequence[str] = ()
         """The names of the theorems that are most likely to fail, which are attempted first."""
@@ -211,7 +209,7 @@ class RulesStage(ProofStage):
 
     @cached_property
     def claim(self) -> str:
-        return code.claim_of(specification_of(self._rules)) if self.subject == "code" else super().claim
+        return code.claim_of(specification_of(self._design)) if self.subject == "code" else super().claim
 
     @property
     def proof(self) -> code.CodeProofData:
@@ -247,17 +245,21 @@ class ProofRun(BaseResult):
 
     Attributes:
         subject: What the user asked for: "all", a subject, or the name of a property.
-        variant: The name of the mutant or the custom rules, if there are any.
+        design: The rules that the user has chosen, before any custom quorums are applied.
         quorums: A description of custom quorums, to follow the name of the rules.
-        design: The specification of the rules if they extend Raft's, and otherwise None.
     """
 
     subject: str
     stages: list[ProofStage]
-    variant: str | None = None
+    design: Description = STANDARD
     quorums: str = ""
-    design: Specification | None = None
     is_interrupted: bool = False
+
+    @cached_property
+    def extension(self) -> Specification | None:
+        """The specification of the design if it extends Raft's, and otherwise None."""
+        specification = specification_of(self.design)
+        return specification if specification.base else None
 
     @property
     def outcomes(self) -> list[TheoremResult]:

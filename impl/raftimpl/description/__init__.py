@@ -9,6 +9,7 @@ Read `facts` first, which defines `Description`. The other modules help it:
 """
 
 from raftimpl.description.facts import STANDARD, Description, describe
+from raftimpl.description.quorums import FlexibleQuorums, least_commit_size
 from raftimpl.description.tools import Tool, refusal
 
-__all__ = ["STANDARD", "Description", "Tool", "describe", "refusal"]
+__all__ = ["STANDARD", "Description", "FlexibleQuorums", "Tool", "describe", "least_commit_size", "refusal"]

@@ -14,7 +14,14 @@ from raftimpl.core.types import Apply, ServerState
 from raftimpl.description.idle_names import idle_names
 from raftimpl.description.lineage import BaseClass, is_declared_design, is_ours, lineage_of
 from raftimpl.description.omissions import WORK, served_in_trial, unserved_in_trial
-from raftimpl.description.quorums import COMMIT_RULES, FlexibleQuorums, flexible_quorums, trial_rules
+from raftimpl.description.quorums import (
+    COMMIT_RULES,
+    FlexibleQuorums,
+    flexible_quorums,
+    quorums_with_options,
+    trial_options,
+    trial_rules,
+)
 from raftimpl.description.trial import TrialRun, classes_in_trial, keeps_members_outside_the_log
 from raftimpl.design import own_field_names
 from raftimpl.features import Feature, omitted_by
@@ -75,6 +82,17 @@ class Description:
     def is_user_defined(self) -> bool:
         """Whether the class contains a user's rules, unlike our own Raft and its mutants."""
         return self.location is not None or (self.mutant is None and not self.is_standard)
+
+    # Trial runs
+
+    @cached_property
+    def trial_options(self) -> tuple[dict[str, bool], ...]:
+        """Options for `for_trial` that cover both values of each bool parameter of the constructor."""
+        return tuple(trial_options(self.rules))
+
+    def for_trial(self, servers: int, options: Mapping[str, Any]) -> Raft:
+        """Return the rules for a cluster of some size. Raises any error of the constructor."""
+        return trial_rules(self.rules, servers, options)
 
     # Changed rules
 
@@ -160,7 +178,19 @@ class Description:
     @cached_property
     def quorums(self) -> FlexibleQuorums | None:
         """The quorums of a design that commits with fewer voters than a majority; None for any other design."""
-        return flexible_quorums(self.rules) if self.changes(*COMMIT_RULES) else None
+        return flexible_quorums(self.rules) if self.changes_commit_rules else None
+
+    @property
+    def changes_commit_rules(self) -> bool:
+        """Whether the design counts the voters for a commit or a read in its own way."""
+        return self.changes(*COMMIT_RULES)
+
+    @cached_property
+    def quorums_with_options(self) -> FlexibleQuorums | None:
+        """Like `quorums`, for a claim about all options and states, in some of which the quorums may be smaller."""
+        if not self.changes_commit_rules:
+            return None
+        return quorums_with_options(self.rules, self.trial_options, Feature.CHANGES in self.omits)
 
     @cached_property
     def has_own_members(self) -> bool:

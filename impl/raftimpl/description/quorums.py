@@ -7,9 +7,12 @@ The result is only a proposal. The proposed quorums always overlap, and both the
 every step uses them.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from annotationlib import Format
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import reduce
+from inspect import isfunction, signature
+from itertools import product
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -71,17 +74,10 @@ def has_enough(servers: Collection[Any], members: Any, size: Callable[[int], int
     return all(len(voters.intersection(servers)) >= size(len(voters)) for voters in parts)
 
 
-def overrides(variant: type[Raft], rules: Iterable[str]) -> list[str]:
-    """Return the names in `rules` whose methods `variant` overrides."""
-    return [rule for rule in rules if getattr(variant, rule) is not getattr(Raft, rule)]
-
-
-def flexible_quorums(variant: type[Raft], options: Mapping[str, Any] | None = None) -> FlexibleQuorums | None:
+def flexible_quorums(rules: type[Raft], options: Mapping[str, Any] | None = None) -> FlexibleQuorums | None:
     """Return the quorums of rules with the given custom options; None if they must be judged by majorities."""
-    if not overrides(variant, COMMIT_RULES):
-        return None
     with suppress(Exception):  # the check or the proof reports it, if a real state raises it, too
-        clusters = trial_clusters(variant, options or {})
+        clusters = trial_clusters(rules, options or {})
         if any(cluster.commits_without_majority() for cluster in clusters):
             found = quorums_in(clusters)
             return (
@@ -90,15 +86,39 @@ def flexible_quorums(variant: type[Raft], options: Mapping[str, Any] | None = No
     return None
 
 
-def trial_clusters(variant: type[Raft], options: Mapping[str, Any]) -> list[TrialCluster]:
+def quorums_with_options(
+    rules: type[Raft], options: Iterable[Mapping[str, Any]], has_fixed_voters: bool
+) -> FlexibleQuorums | None:
+    """Return the first flexible quorums that some of the options show, or else those that fixed voters would allow."""
+    found = next(filter(None, (flexible_quorums(rules, tried) for tried in options)), None)
+    if found is None and has_fixed_voters:  # the quorums may be small in states that no trial reaches
+        with suppress(Exception):
+            return quorums_in(trial_clusters(rules, {}))
+    return found
+
+
+def trial_clusters(rules: type[Raft], options: Mapping[str, Any]) -> list[TrialCluster]:
     """Return a cluster of each size. Raises any error of the rules."""
     sizes = range(1, MAX_SERVERS + 1)
-    return [TrialCluster(trial_rules(variant, size, options), size) for size in sizes]
+    return [TrialCluster(trial_rules(rules, size, options), size) for size in sizes]
 
 
-def trial_rules(variant: type[Raft], servers: int, options: Mapping[str, Any]) -> Raft:
+def trial_rules(rules: type[Raft], servers: int, options: Mapping[str, Any]) -> Raft:
     """Call a constructor with all five arguments, as a server does: it need not have defaults."""
-    return variant(servers, 64, MAX_APPEND_BYTES, **{"spares": 0, "pre_vote": False, **options})
+    return rules(servers, 64, MAX_APPEND_BYTES, **{"spares": 0, "pre_vote": False, **options})
+
+
+def trial_options(rules: type[Raft]) -> Iterator[dict[str, bool]]:
+    """Yield constructor arguments to try: the defaults, and each bool option flipped, all with and without PreVote."""
+    constructors = filter(isfunction, (vars(cls).get("__init__") for cls in rules.__mro__))
+    signatures = [signature(constructor, annotation_format=Format.FORWARDREF) for constructor in constructors]
+    parameters = [parameter for declared in signatures for parameter in declared.parameters.values()]
+    switched = [
+        {parameter.name: not parameter.default}
+        for parameter in parameters
+        if isinstance(parameter.default, bool) and parameter.name != "pre_vote"
+    ]
+    return ({"pre_vote": pre_vote} | own for own, pre_vote in product(({}, *switched), (False, True)))
 
 
 def quorums_in(clusters: list[TrialCluster]) -> FlexibleQuorums:

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import z3
 
-from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD
 from raftproof.cli.main import main
 from raftproof.common.worker_pool import tasks_on
 from raftproof.proving import CodeOptions, collect_queries, prove_raft
@@ -130,7 +130,7 @@ def test_no_query_about_the_code_is_contradicted(tmp_path: Path) -> None:
     """The tests that prove the whole code and its liveness give the queries of the other theorems to cvc5."""
     theorem = "Executions refine the specification"
     with collect_queries() as queries:
-        assert code.prove_theorem(Raft, CodeOptions(), theorem).outcome.verdict == "proved"
+        assert code.prove_theorem(STANDARD, CodeOptions(), theorem).outcome.verdict == "proved"
     (file,) = queries.write(tmp_path)
     counts = second_opinion([file.path], QUICK)
     print(counts)
@@ -156,7 +156,7 @@ def false_safety_theorem() -> str:
 
 def false_code_theorem() -> str:
     theorem = code.CodeTheorem("Positive", "", lambda _: [lambda: path.require("x is positive", x > 0)])
-    return code.attempt_theorem(theorem, Raft, CodeOptions()).outcome.verdict
+    return code.attempt_theorem(theorem, STANDARD, CodeOptions()).outcome.verdict
 
 
 @pytest.mark.parametrize("prove", [false_quorum_theorem, false_safety_theorem, false_code_theorem])

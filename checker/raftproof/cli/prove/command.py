@@ -3,15 +3,15 @@
 import sys
 from collections.abc import Callable
 from contextlib import redirect_stdout
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 import typer
 
-from raftimpl.core.raft import Raft
-from raftproof.checking.raft.rules_loader import code_of, design_from_options, design_of
+from raftimpl.description import Description
+from raftproof.checking.raft.rules_loader import code_of, design_from_options
 from raftproof.checking.raft.suite import SUITE
 from raftproof.cli import options as o
 from raftproof.cli.exit_codes import SUCCESS, exit_code
@@ -82,9 +82,13 @@ class QuorumRules(NamedTuple):
             raise UsageError("invalid quorum rules: no cluster has both quorums; expected sizes of at most n")
         return result
 
-    def applied_to(self, variant: str | None) -> type[Raft]:
-        """Return the `Raft` subclass named `variant`, changed to use these quorum rules. Raises UsageError."""
-        return with_quorum_rules(design_of(variant).rules, *self) if self.are_given else design_of(variant).rules
+    def applied_to(self, design: Description) -> Description:
+        """Return a design, changed to use these quorum rules. Raises UsageError."""
+        if not self.are_given:
+            return design
+        subclass = partial(with_quorum_rules, design, *self)  # a worker cannot import the class, so it makes its own
+        subclass()
+        return replace(design, origin=subclass)
 
 
 @dataclass(frozen=True)
@@ -179,21 +183,18 @@ def prove(options: ProveOptions) -> int:
         typer.echo(name_list(options.verbose))
         return SUCCESS
     rule_options = options.arguments_for("mutant", "rules")
-    variant = design_from_options(options.mutant, options.rules).name
-    specification = specification_of(design_of(variant).rules)
-    design = specification if specification.base else None
+    design = design_from_options(options.mutant, options.rules)
+    specification = specification_of(design)
     subject = resolve_name(options.subject, rule_options, specification)
     refuse_ignored(subject, options, specification)
     o.require_range("--seed", options.seed, 0, MAX_SEED)
     quorums = QuorumRules(options.election_rule, options.commit_rule, options.fixed_members)
     quorums.validate(subject)
-    quorums.applied_to(variant)
+    with_quorums = quorums.applied_to(design)
     require_writable(options.json, options.write_certificate)
 
     def rules_stage(about: Subject, theorems: list[str]) -> RulesStage:
-        return RulesStage(
-            about, theorems, partial(quorums.applied_to, variant), CodeOptions(options.seed or 0, options.compare)
-        )
+        return RulesStage(about, theorems, with_quorums, CodeOptions(options.seed or 0, options.compare))
 
     if subject in SUBJECTS:
         stored = None if options.cold else options.certificate or BUILT_IN_CERTIFICATE
@@ -201,12 +202,12 @@ def prove(options: ProveOptions) -> int:
         stages = plan_subject(subject, prove_overlap, stored, options.write_certificate, rules_stage, specification)
         quorum_options = options.arguments_for("election_rule", "commit_rule")
         quorum_options += ["--changes", "0"] if quorums.fixed_members else []
-        run = ProofRun(subject, stages, variant, quorums.text, design)
+        run = ProofRun(subject, stages, design, quorums.text)
         reporter = Reporter(run, options.verbose, rule_options, quorum_options)
     else:
-        planned = plan_property(subject, options.cold, variant is not None, rules_stage, specification)
+        planned = plan_property(subject, options.cold, not design.is_standard, rules_stage, specification)
         is_checkable = any(planned.name in exploration.properties for exploration in SUITE)
-        run = ProofRun(subject, planned.stages, variant, design=design)
+        run = ProofRun(subject, planned.stages, design)
         reporter = PropertyReporter(run, options.verbose, rule_options, planned, is_checkable)
 
     report = prove_and_export(partial(run_on_workers, reporter, options), options.smtlib)
@@ -218,9 +219,9 @@ def prove(options: ProveOptions) -> int:
 
 def refuse_ignored(subject: str, options: ProveOptions, specification: Specification) -> None:
     """Raise UsageError if an option was given that the requested proof would ignore."""
-    has_variant = options.mutant is not None or options.rules is not None
+    has_design = options.mutant is not None or options.rules is not None
     about = provable_names(specification).get(subject)
-    reads_rules = subject in ("all", "code", "liveness") or about == "liveness" or (about == "raft" and has_variant)
+    reads_rules = subject in ("all", "code", "liveness") or about == "liveness" or (about == "raft" and has_design)
     for name in options.given:
         option = f"--{name.replace('_', '-')}"
         if name == "rules" and subject == "raft":
@@ -246,7 +247,7 @@ def run_on_workers(reporter: Reporter, options: ProveOptions) -> Report:
             with redirect_stdout(stdout if needs_original_stdout else sys.stdout):
                 print_text("\n".join(lines), options.json)
 
-    with tasks_on(options.workers, options.ray, partial(code_of, design_of(reporter.run.variant))) as tasks:
+    with tasks_on(options.workers, options.ray, partial(code_of, reporter.run.design)) as tasks:
         run_stages(reporter, tasks, show)
     return reporter.ending()
 
@@ -263,12 +264,12 @@ def run_stages(reporter: Reporter, tasks: Tasks, show: Callable[[list[str]], Non
         with interruptible_z3():
             show(reporter.opening_lines())
             reads_rules = any(isinstance(stage, RulesStage) for stage in run.stages)
-            suspects = find_suspects(design_of(run.variant), tasks) if run.variant and reads_rules else []
+            suspects = find_suspects(run.design, tasks) if reads_rules and not run.design.is_standard else []
             for stage in run.stages:
                 if isinstance(stage, RulesStage):
                     stage.suspects = suspects
                     # Otherwise a liveness bug would wait for three whole stages.
-                    if suspects and run.subject == "all" and not run.design:
+                    if suspects and run.subject == "all" and not run.extension:
                         running = stage
                         stage.prove_some(suspects, tasks, on_result, status_on_stderr)
                     if stage.ends_the_run:

@@ -19,7 +19,7 @@ from raftproof.proving.code.theorems import (
     theorem_names,
     unused_actions,
 )
-from raftproof.proving.designs import require_provable, specification_of
+from raftproof.proving.designs import design_from_argument, require_provable, specification_of
 from raftproof.proving.safety.induction import prove_specification
 
 
@@ -94,13 +94,14 @@ def prove_code(
         >>> proof.verdict, proof.refutation.place.function
         ('deviates', 'CompareIndexOnly.is_log_up_to_date')
     """
-    require_provable(rules)
-    specification = specification_of(rules)
+    design = design_from_argument(rules)
+    require_provable(design)
+    specification = specification_of(design)
     names = theorem_names(specification)
     results = tuple(map(CodeOutcome, prove_specification(None, specification).outcomes)) if specification.base else ()
     total = len(results) + len(names)
     if all(result.is_positive for result in results):
-        prove = partial(prove_theorem, rules, options or CodeOptions())
+        prove = partial(prove_theorem, design, options or CodeOptions())
         results += prove_in_turn(prove, names, progress, tasks).results
     proof = CodeProof(results, total, claim_of(specification))
     if proof.is_positive and (unused := unused_actions(specification, results)):

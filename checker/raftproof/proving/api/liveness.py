@@ -8,7 +8,7 @@ from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.tasks import Tasks
 from raftproof.proving.api.code import CodeProof
 from raftproof.proving.code.theorems import CodeOptions, prove_in_turn
-from raftproof.proving.designs import require_provable, specification_of
+from raftproof.proving.designs import design_from_argument, require_provable, specification_of
 from raftproof.proving.liveness.theorems import CLAIM, THEOREMS, prove_theorem
 
 
@@ -50,9 +50,10 @@ def prove_liveness(
         >>> proof.verdict, proof.refutation.place.function
         ('refuted', 'LearnerNeverCampaigns.must_campaign')
     """
-    require_provable(rules)
-    prove = partial(prove_theorem, rules, options or CodeOptions())
+    design = design_from_argument(rules)
+    require_provable(design)
+    prove = partial(prove_theorem, design, options or CodeOptions())
     # The first theorem explains why a design is not covered, and the others would only repeat that.
-    names = list(THEOREMS)[:1] if specification_of(rules).base else list(THEOREMS)
+    names = list(THEOREMS)[:1] if specification_of(design).base else list(THEOREMS)
     data = prove_in_turn(prove, names, progress, tasks, CLAIM)
     return CodeProof(data.results, len(THEOREMS), CLAIM)

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from raftimpl.core.raft import Raft
+from raftimpl.description import describe
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.tasks import Tasks
@@ -72,8 +73,9 @@ def prove_raft(
     if rules is not None:
         if specification is not RAFT:
             raise UsageError("conflicting arguments: expected either `specification` or `rules`")
-        specification = specification_of(rules)
+        design = describe(rules)
+        specification = specification_of(design)
         if specification is RAFT:
-            raise UsageError(f"{rules.__name__} has no `specification` of its own: prove its code with prove_code")
+            raise UsageError(f"{design.title} has no `specification` of its own: prove its code with prove_code")
     data = prove_specification(certificate, specification, progress, tasks, on_result)
     return SafetyProof(**vars(data))

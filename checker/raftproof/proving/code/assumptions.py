@@ -89,8 +89,8 @@ def made_with(
     return make(servers, max_append_entries, max_append_bytes, **others)
 
 
-def any_raft(variant: type[Raft]) -> tuple[RecordValue, dict[str, CustomOption]]:
-    """Return a symbolic instance of `variant` with arbitrary valid options, and the custom options that it adds."""
+def any_raft(cls: type[Raft]) -> tuple[RecordValue, dict[str, CustomOption]]:
+    """Return a symbolic instance of `cls` with arbitrary valid options, and the custom options that it adds."""
     servers = OPTIONS["servers"]
     path.assume(servers >= 1, servers <= MAX_SERVERS, OPTIONS["max_append_entries"] >= 1)
     first = configuration(FIRST)
@@ -99,7 +99,7 @@ def any_raft(variant: type[Raft]) -> tuple[RecordValue, dict[str, CustomOption]]
     path.assume(equal(first.outgoing, None))
     if QUORUMS.get().fixed_voters:  # the solver cannot derive this size from the members
         path.assume(CARDINALITY(first.voters.name) == servers)
-    construction = Construction(variant, OPTIONS)
+    construction = Construction(cls, OPTIONS)
     rules = made_with(construction.make, **OPTIONS)
     made = construction.attribute(rules, "first_configuration")
     path.require(

@@ -304,9 +304,9 @@ def replayed(seen: SymbolicStep, example: PathExample) -> StepReplay | None:
     except TooLargeError:
         return None
     outer_tracer = sys.gettrace()
-    sys.settrace(tracer(seen.variant, replay.calls))
+    sys.settrace(tracer(seen.design.rules, replay.calls))
     try:
-        rules = made_with(seen.variant, **options)
+        rules = made_with(seen.design.rules, **options)
         replay.rules = rules
         replay.result = called(rules, replay.before, replay.given)
     except EndlessReplayError, MemoryError:
@@ -329,9 +329,9 @@ def called(rules: Raft, state: core.ServerState, given: core.Input | core.Durabl
     return rules.step(state, given) if given else rules.start(state.id, core.durable(state))
 
 
-def tracer(variant: type[Raft], calls: list[RuleCall]) -> Callable[..., Any]:
+def tracer(rules: type[Raft], calls: list[RuleCall]) -> Callable[..., Any]:
     """Return a trace function that records the calls of rules, in the order in which they return."""
-    rules = {member.__code__ for cls in variant.__mro__ for member in vars(cls).values() if hasattr(member, "__code__")}
+    codes = {member.__code__ for cls in rules.__mro__ for member in vars(cls).values() if hasattr(member, "__code__")}
     lines = count()
 
     def on_call(frame: FrameType, _event: str, _argument: Any) -> Any:
@@ -341,7 +341,7 @@ def tracer(variant: type[Raft], calls: list[RuleCall]) -> Callable[..., Any]:
             if next(lines) > MAX_LINES:
                 raise EndlessReplayError
             code = frame.f_code
-            if event == "return" and code in rules and code.co_name != "__init__":
+            if event == "return" and code in codes and code.co_name != "__init__":
                 given = {name: arguments[name] for name in code.co_varnames[1 : code.co_argcount]}
                 calls.append(RuleCall(SourceLine(code.co_filename, frame.f_lineno, code.co_qualname), given, result))
             return on_event

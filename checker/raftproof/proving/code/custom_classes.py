@@ -1,21 +1,20 @@
 """Guesses which subclasses of ServerState and of the messages a user's rules use.
 
 A wrong guess only makes the proof inconclusive, because `custom_fields` assumes these classes before each step, and
-requires them after the step.
+requires them after the step. The short trial behind `Description.added_classes` does not suffice, because the proof
+needs the classes of each role, under every option.
 """
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from itertools import product
 from random import Random
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, get_args
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftimpl.description.quorums import trial_rules
-from raftproof.common.argument_checks import signature_of
+from raftimpl.description import Description
 
 MESSAGES: tuple[type, ...] = get_args(core.Message)
 
@@ -33,13 +32,13 @@ def core_class(cls: type) -> type:
     return next((base for base in EXTENSIBLE if issubclass(cls, base)), cls)
 
 
-def custom_classes(variant: type[Raft]) -> CustomClasses:
+def custom_classes(design: Description) -> CustomClasses:
     """Return the possible classes for each role and message, collected from random runs and from names in the code."""
-    named = {cls for cls in named_classes(variant) if core_class(cls) is not cls}
+    named = {cls for cls in named_classes(design.rules) if core_class(cls) is not cls}
     seen: dict[core.Role | type, set[type]] = defaultdict(set)
-    for options in trial_options(variant) if named else ():
+    for options in design.trial_options if named else ():
         with suppress(Exception):  # the proof itself will report the exception
-            for value in random_run(trial_rules(variant, 3, options)):
+            for value in random_run(design.for_trial(3, options)):
                 seen[value.role if isinstance(value, core.ServerState) else core_class(type(value))].add(type(value))
     anywhere = set().union(*seen.values())
     bases: dict[Any, type] = dict.fromkeys(core.Role, core.ServerState) | {cls: cls for cls in MESSAGES}
@@ -51,21 +50,9 @@ def custom_classes(variant: type[Raft]) -> CustomClasses:
     return found
 
 
-def trial_options(variant: type[Raft]) -> list[dict[str, Any]]:
-    """Return constructor arguments to try: the defaults, and each bool option flipped, all with and without PreVote."""
-    constructors = [vars(cls).get("__init__") for cls in variant.__mro__]
-    signatures = [signature_of(constructor) for constructor in constructors if isinstance(constructor, FunctionType)]
-    parameters = [parameter for declared in signatures for parameter in declared.parameters.values()]
-    switches = [
-        parameter for parameter in parameters if isinstance(parameter.default, bool) and parameter.name != "pre_vote"
-    ]
-    switched = [{switch.name: not switch.default} for switch in switches]
-    return [{"pre_vote": pre_vote} | own for own, pre_vote in product(({}, *switched), (False, True))]
-
-
-def named_classes(variant: type[Raft]) -> set[type]:
-    """Return the classes that the code of `variant` refers to, directly or through other functions and modules."""
-    reached: list[Any] = list(variant.__mro__)
+def named_classes(rules: type[Raft]) -> set[type]:
+    """Return the classes that the code of `rules` refers to, directly or through other functions and modules."""
+    reached: list[Any] = list(rules.__mro__)
     for owner in reached:  # grows meanwhile
         for value in named_by(owner):
             inner = value.fget if isinstance(value, property) else getattr(value, "__func__", value)

@@ -36,10 +36,10 @@ class Construction(Interpreter):
         options: The arbitrary value of each custom option, by name. The `standard` options are not included.
     """
 
-    def __init__(self, variant: type[Raft], standard: Collection[str]) -> None:
+    def __init__(self, cls: type[Raft], standard: Collection[str]) -> None:
         super().__init__()
         self.options: dict[str, CustomOption] = {}
-        self._variant = variant
+        self._cls = cls
         self._standard = standard
         self._gets_callers_arguments = True
         self._positional: dict[str, Value] = {}
@@ -48,7 +48,7 @@ class Construction(Interpreter):
     def make(self, *arguments: Value, **keywords: Value) -> RecordValue:
         """Return the constructed instance. Raises UnsupportedError, naming the option, if an option is unsupported."""
         first = path.name_count
-        rules = self.call(self._variant, *arguments, **keywords)
+        rules = self.call(self._cls, *arguments, **keywords)
         limits = [rules.fields.get(name) for name in ("max_append_entries", "max_append_bytes")]
         for given, limit in zip(arguments[1:], limits, strict=False):
             for name, value in self._positional.items():
@@ -71,7 +71,7 @@ class Construction(Interpreter):
         self, instance: RecordValue, classes: tuple[type, ...], arguments: Any, keywords: dict[str, Value]
     ) -> RecordValue:
         function = class_member(classes, "__init__")
-        if not (instance.cls is self._variant and isinstance(function, FunctionType) and self._gets_callers_arguments):
+        if not (instance.cls is self._cls and isinstance(function, FunctionType) and self._gets_callers_arguments):
             return super().initialize(instance, classes, arguments, keywords)
         node = definition_of(function)
         path.place = SourceLine(function.__code__.co_filename, node.lineno, function.__code__.co_qualname)

@@ -7,25 +7,15 @@ overlap, and the theorems about steps prove that the code waits for such quorums
 import ast
 import copyreg
 import linecache
-from contextlib import suppress
 from functools import reduce
 from typing import Any
 
 from raftimpl.core.raft import Raft
-from raftimpl.description.quorums import (
-    COMMIT_RULES,
-    FlexibleQuorums,
-    flexible_quorums,
-    overrides,
-    quorums_in,
-    trial_clusters,
-)
+from raftimpl.description import Description, FlexibleQuorums
 from raftproof.common.errors import UsageError
-from raftproof.proving.code.custom_classes import trial_options
 from raftproof.proving.code.spec_state import MAJORITIES, VOTER_COUNT, Quorums, larger
 from raftproof.proving.interpreter.calls import Interpreter
 from raftproof.proving.interpreter.path import SYMBOL, Effort, path
-from raftproof.proving.interpreter.source_checks import class_member, definition_of, inside
 from raftproof.proving.interpreter.terms import Term, as_z3, if_else
 from raftproof.proving.interpreter.values import RecordValue, number
 from raftproof.quorum_rules.rule_text import RuleText
@@ -34,26 +24,18 @@ from raftspec.quorum import greatest_index_held_by
 MAJORITY = VOTER_COUNT / 2 + 1
 
 
-def quorums_of(variant: type[Raft]) -> Quorums:
+def quorums_of(design: Description) -> Quorums:
     """Return the quorums for the proof: majorities, or flexible quorums if the rules count commits their own way."""
-    if not overrides(variant, COMMIT_RULES):
+    if not design.changes_commit_rules:
         return MAJORITIES
-    tried = next(filter(None, (flexible_quorums(variant, options) for options in trial_options(variant))), None)
-    if tried is None and refuses_all_changes(variant):  # its quorums may be small in states that no trial reaches
-        with suppress(Exception):
-            tried = quorums_in(trial_clusters(variant, {}))
+    tried = design.quorums_with_options
     if tried and tried.fixed_voters:
         return Quorums(table_of(tried), fixed_voters=True, text=sizes_text(tried))
-    formula = election_formula(variant)
+    formula = election_formula(design.rules)
     if formula is None:
         return MAJORITIES
     text = "quorum(n) of n voters elect, and a commit shares a server with each such quorum, also one change apart"
     return Quorums(larger(formula, MAJORITY), text=text)
-
-
-def refuses_all_changes(variant: type[Raft]) -> bool:
-    rule = definition_of(class_member(variant.__mro__, "configuration_after"))
-    return all(ast.unparse(statement) in ("return", "return None") for statement in inside(rule, ast.Return))
 
 
 def table_of(quorums: FlexibleQuorums) -> Term:
@@ -70,7 +52,7 @@ def sizes_text(quorums: FlexibleQuorums) -> str:
     )
 
 
-def election_formula(variant: type[Raft]) -> Term | None:
+def election_formula(rules: type[Raft]) -> Term | None:
     """Return the result of the method `quorum` as a formula in the number of voters.
 
     Return None if the quorum size depends on an option, or if it is never larger than a majority.
@@ -80,7 +62,7 @@ def election_formula(variant: type[Raft]) -> Term | None:
     def interpret() -> None:
         interpreter = Interpreter()
         path.assume(VOTER_COUNT >= 1)
-        size = as_z3(number(interpreter.call(interpreter.attribute(RecordValue(variant, {}), "quorum"), VOTER_COUNT)))
+        size = as_z3(number(interpreter.call(interpreter.attribute(RecordValue(rules, {}), "quorum"), VOTER_COUNT)))
         # All servers must mean the same quorums, so the formula may have no symbol but the number of voters.
         if not (SYMBOL.search(size.sexpr()) or path.proves(size <= MAJORITY, Effort.QUICK)):
             formulas.append(size)
@@ -109,36 +91,39 @@ FIXED_MEMBERS_SOURCE = """
 
 
 def with_quorum_rules(
-    base: type[Raft], election_rule: str | None, commit_rule: str | None, fixed_members: bool = False
+    design: Description, election_rule: str | None, commit_rule: str | None, fixed_members: bool = False
 ) -> type[Raft]:
     """Return a subclass whose quorum sizes are two formulas, as in `prove quorum`. A formula of None means a majority.
 
     The prover reads source code, so the formulas are written into SOURCE.
 
     Raises:
-        UsageError: A formula is invalid, or `base` has quorums of its own.
+        UsageError: A formula is invalid, or the design has quorums of its own.
 
     Examples:
-        >>> with_quorum_rules(Raft, "n - n // 4", "n // 4 + 1", fixed_members=True)(5).quorum(5)
+        >>> from raftimpl.description import STANDARD
+        >>> with_quorum_rules(STANDARD, "n - n // 4", "n // 4 + 1", fixed_members=True)(5).quorum(5)
         4
     """
-    for rule in overrides(base, ("quorum", "is_quorum", "index_held_by_quorum")):
-        raise UsageError(
-            f"conflicting quorums: {base.__name__} overrides {rule}, so you cannot also give a quorum rule"
-        )
+    for rule in filter(design.changes, ("quorum", "is_quorum", "index_held_by_quorum")):
+        raise UsageError(f"conflicting quorums: {design.title} overrides {rule}, so you cannot also give a quorum rule")
     # RuleText accepts only arithmetic, so it is safe to execute the text.
     rules = (RuleText("n // 2 + 1" if rule is None else rule) for rule in (election_rule, commit_rule))
     election, commit = (ast.unparse(rule.tree) for rule in rules)
     source = SOURCE.format(election=election, commit=commit) + (FIXED_MEMBERS_SOURCE if fixed_members else "")
     file = f"<quorums of {election} and {commit}{', fixed members' if fixed_members else ''}>"
     linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
-    names: dict[str, Any] = {"__name__": __name__, "Base": base, "greatest_index_held_by": greatest_index_held_by}
+    names: dict[str, Any] = {
+        "__name__": __name__,
+        "Base": design.rules,
+        "greatest_index_held_by": greatest_index_held_by,
+    }
     exec(compile(source, file, "exec", dont_inherit=True), names)
-    variant: type[Raft] = names["WithQuorumRules"]
+    cls: type[Raft] = names["WithQuorumRules"]
     # A counterexample contains an instance, which a worker sends to a process that cannot import this class.
-    arguments = (base, election_rule, commit_rule, fixed_members)
-    copyreg.pickle(variant, lambda rules: (blank_rules, arguments, vars(rules)))
-    return variant
+    arguments = (design, election_rule, commit_rule, fixed_members)
+    copyreg.pickle(cls, lambda rules: (blank_rules, arguments, vars(rules)))
+    return cls
 
 
 def blank_rules(*arguments: Any) -> Raft:

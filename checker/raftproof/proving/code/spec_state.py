@@ -14,7 +14,7 @@ import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID
-from raftimpl.description.quorums import least_commit_size
+from raftimpl.description import least_commit_size
 from raftproof.common.wording import requirement_text
 from raftproof.proving.code.lemmas import HISTORY_FUNCTIONS, NO_ROUND_YET, greatest_id, of_design, with_history
 from raftproof.proving.interpreter.operators import equal

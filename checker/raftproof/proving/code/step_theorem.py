@@ -25,6 +25,7 @@ from raftimpl.core import types as core
 from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft, persisted
 from raftimpl.core.types import Role
+from raftimpl.description import Description
 from raftproof.common.argument_checks import signature_of
 from raftproof.proving.code.assumptions import (
     any_disk,
@@ -86,9 +87,9 @@ class SymbolicStep:
     start.
     """
 
-    def __init__(self, variant: type[Raft]) -> None:
-        self.variant = variant
-        self.custom_classes = custom_classes(variant)
+    def __init__(self, design: Description) -> None:
+        self.design = design
+        self.custom_classes = custom_classes(design)
         self.forget()
 
     def forget(self) -> None:
@@ -100,7 +101,7 @@ class SymbolicStep:
         self.custom_fields = CustomFields(self.custom_classes)
 
     def any_rules(self) -> RecordValue:
-        rules, self.custom_options = any_raft(self.variant)
+        rules, self.custom_options = any_raft(self.design.rules)
         return rules
 
     def checked(self, what: str, result: Value, cls: type) -> Value:
@@ -112,8 +113,8 @@ class SymbolicStep:
         return with_type(what, self.custom_fields.removed(result), cls)
 
 
-def interpreter_for(variant: type[Raft], summaries: Mapping[object, Summary] | None = None) -> Interpreter:
-    """Return an interpreter for `variant`, in which `summaries` override or extend SUMMARIES.
+def interpreter_for(rules: type[Raft], summaries: Mapping[object, Summary] | None = None) -> Interpreter:
+    """Return an interpreter for a class, in which `summaries` override or extend SUMMARIES.
 
     The interpreter forks in functions that build a Step, a Log, a Persist or a new Configuration, because merging such
     values produces formulas that are hard for the solver.
@@ -131,7 +132,7 @@ def interpreter_for(variant: type[Raft], summaries: Mapping[object, Summary] | N
         """Return whether a rule or a function that it names, also indirectly, returns a log."""
         named = [function]
         for caller in named:  # grows meanwhile
-            found = [getattr(variant, name, caller.__globals__.get(name)) for name in caller.__code__.co_names]
+            found = [getattr(rules, name, caller.__globals__.get(name)) for name in caller.__code__.co_names]
             named += [other for other in found if isinstance(other, FunctionType) and other not in named]
         return any(signature_of(reached).return_annotation is core.Log for reached in named)
 
@@ -186,7 +187,7 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     """Require all conditions of one step, for an input or message of class `cls`. The server is a leader if `leads`."""
     if is_never_sent(cls):
         return
-    interpreter = interpreter_for(seen.variant)
+    interpreter = interpreter_for(seen.design.rules)
     spec = SpecState()
     rules = seen.any_rules()
     before = any_state(spec, leads)
@@ -233,7 +234,7 @@ def require_natural_numbers(seen: SymbolicStep) -> None:
     given = [*seen.custom_fields.values.values(), *(option.value for option in seen.custom_options.values())]
     for name, is_sent, value in seen.custom_fields.sent_numbers:
         is_natural, has_64_bits = (implies(is_sent, limit) for limit in number_limits(value))
-        if seen.variant.step is not Raft.step:
+        if seen.design.rules.step is not Raft.step:
             subject = f"a custom `step`, if a sent {name} may be negative or have more than 63 bits"
             path.require(subject, all_of(is_natural, has_64_bits), "support")
         path.require(f"a sent {name} is not negative", any_of(is_natural, *map(has_negative_number, given)))
@@ -244,7 +245,7 @@ def restart(seen: SymbolicStep, leads: bool, has_written: bool = True) -> None:
 
     If `has_written` is false, the server is a leader that crashed before it had written its latest entries.
     """
-    interpreter = interpreter_for(seen.variant)
+    interpreter = interpreter_for(seen.design.rules)
     spec = SpecState()
     rules = seen.any_rules()
     before = any_state(spec, leads)
@@ -283,7 +284,7 @@ def writing_last(seen: SymbolicStep, leads: bool) -> None:
 
     A crash at any point of the postponed write must correspond to the action LoseEntries.
     """
-    interpreter = interpreter_for(seen.variant)
+    interpreter = interpreter_for(seen.design.rules)
     spec = SpecState()
     rules = seen.any_rules()
     state = any_state(spec, leads)
@@ -307,7 +308,7 @@ def membership_queries(seen: SymbolicStep, leads: bool) -> None:
 
     Side effects need no check, because the interpreter supports only code that has none.
     """
-    interpreter = interpreter_for(seen.variant)
+    interpreter = interpreter_for(seen.design.rules)
     rules = seen.any_rules()
     state = seen.custom_fields.added(any_state(SpecState(), leads))
     servers = as_set(arbitrary(frozenset[int], "servers"), set)
@@ -319,7 +320,7 @@ def membership_queries(seen: SymbolicStep, leads: bool) -> None:
 
 def first_start(seen: SymbolicStep) -> None:
     """Require that a new server starts in a state that is related to the specification's initial state."""
-    interpreter = interpreter_for(seen.variant)
+    interpreter = interpreter_for(seen.design.rules)
     rules = seen.any_rules()
     path.assume(is_id(SERVER), *configurations_are_valid())
     target = TARGET.get()

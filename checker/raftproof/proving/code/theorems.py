@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, get_args
 import z3
 
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict
 from raftproof.proving.code import cluster_induction, step_theorem
@@ -291,22 +291,20 @@ def results_in_turn(
                 break
 
 
-def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:
+def prove_theorem(design: Description, options: CodeOptions, name: str) -> CodeOutcome:
     if name != APPLIES_A_WRITE.name:
-        return attempt_theorem(THEOREMS[name], rules, options)
-    result = attempt_theorem(APPLIES_A_WRITE, rules, options)  # for the proposal, which all theorems must share
-    if not applies_a_write(rules if isinstance(rules, type) else rules()):
+        return attempt_theorem(THEOREMS[name], design, options)
+    result = attempt_theorem(APPLIES_A_WRITE, design, options)  # for the proposal, which all theorems must share
+    if not applies_a_write(design):
         result.outcome = replace(result.outcome, verdict="vacuous", detail=NO_WRITE)
     return result
 
 
-def attempt_theorem(
-    theorem: CodeTheorem, rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions
-) -> CodeOutcome:
+def attempt_theorem(theorem: CodeTheorem, design: Description, options: CodeOptions) -> CodeOutcome:
     name = theorem.name
     started = time.perf_counter()
     path.reset(options.seed)
-    attempt = Attempt(SymbolicStep(rules if isinstance(rules, type) else rules()), options.compare)
+    attempt = Attempt(SymbolicStep(design), options.compare)
     with deep_recursion(), without_z3_argument_checks(), recording(name):
         copy_context().run(attempt.prove, theorem)
     verdict: Verdict = "inconclusive" if attempt.inconclusive_reasons else "proved"
@@ -384,9 +382,9 @@ class Attempt:
             )
 
     def _propose(self) -> None:
-        specification = specification_of(self.seen.variant)
+        specification = specification_of(self.seen.design)
         TARGET.set(Target(specification) if specification.base else OWN_TARGET)
-        quorums = quorums_of(self.seen.variant)
+        quorums = quorums_of(self.seen.design)
         classes = self.seen.custom_classes
         QUORUMS.set(quorums)
         self.proposal = f"{quorums.text} {classes}"

@@ -6,8 +6,7 @@ from itertools import product
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftimpl.description.quorums import trial_rules
-from raftproof.proving.code.custom_classes import trial_options
+from raftimpl.description import Description
 
 CLUSTER_SIZES = (3, 2, 4, 5)
 ROUNDS = 3
@@ -21,11 +20,11 @@ WRITE = core.ClientRequest(b"write")
 NO_WRITE = f"no cluster of {min(CLUSTER_SIZES)} to {max(CLUSTER_SIZES)} servers applied a write in a run without faults"
 
 
-def applies_a_write(variant: type[Raft]) -> bool:
+def applies_a_write(design: Description) -> bool:
     """Return whether some cluster of several servers applies a client's write if no message is lost."""
-    for size, options in product(CLUSTER_SIZES, trial_options(variant)):
+    for size, options in product(CLUSTER_SIZES, design.trial_options):
         with suppress(Exception):  # the other theorems report an exception
-            if cluster_applies_a_write(trial_rules(variant, size, options), size):
+            if cluster_applies_a_write(design.for_trial(size, options), size):
                 return True
     return False
 

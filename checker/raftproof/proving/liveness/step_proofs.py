@@ -298,7 +298,7 @@ class CodeStep(StepView):
     after: CodeServer
 
     def __init__(self, seen: SymbolicStep, leads: bool, cls: type) -> None:
-        self._interpreter = interpreter_for(seen.variant, {count_within: any_batch_size})
+        self._interpreter = interpreter_for(seen.design.rules, {count_within: any_batch_size})
         spec = SpecState()
         self._rules = seen.any_rules()
         before = any_state(spec, leads)

@@ -1,11 +1,10 @@
 """The theorems of the liveness proof, in the order in which they are proved."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import chain
 
-from raftimpl.core.raft import Raft
-from raftimpl.timers import Timers, timers_of
+from raftimpl.description import Description
 from raftproof.proving.code.cluster_induction import ProofPart
 from raftproof.proving.code.custom_classes import MESSAGES
 from raftproof.proving.code.spec_state import MAJORITIES, OWN_TARGET, QUORUMS, TARGET
@@ -119,7 +118,7 @@ def require_source(fact: RunFact) -> None:
 
 
 def argument_parts(name: str, seen: SymbolicStep) -> Iterator[ProofPart]:
-    if timers_of(seen.variant) is not Timers and set(TIMERS.facts) & set(needed_for(*CONCLUSIONS[name][1])):
+    if seen.design.changes_timers and set(TIMERS.facts) & set(needed_for(*CONCLUSIONS[name][1])):
         raise UnsupportedError("the rules have their own timers, which only raftproof check covers (Recovery)")
     for fact in new_facts(name):
         if not isinstance(fact, Instance):
@@ -170,9 +169,9 @@ CLAIM = "a live quorum elects a leader and answers all requests"
 NOT_FOR_DESIGNS = "the proof of liveness rests on Raft's own specification, which this design extends"
 
 
-def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:
+def prove_theorem(design: Description, options: CodeOptions, name: str) -> CodeOutcome:
     theorem = THEOREMS[name]
-    return attempt_theorem(theorem._replace(parts=partial(supported_parts, theorem)), rules, options)
+    return attempt_theorem(theorem._replace(parts=partial(supported_parts, theorem)), design, options)
 
 
 def supported_parts(theorem: CodeTheorem, seen: SymbolicStep) -> Iterable[ProofPart]:

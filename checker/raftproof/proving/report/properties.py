@@ -51,7 +51,7 @@ class PropertyReporter(Reporter):
     def premise(self) -> str:
         if self._property.subject != "liveness":
             return CRASH_FAULTS
-        if self.run.variant:
+        if self.run.design.name:
             return super().premise
         return "the code is safe and satisfies the step lemmas (raftproof prove proves both for the core)"
 
@@ -97,7 +97,7 @@ class PropertyReporter(Reporter):
         return [*wrapped(f"The proof rests on {count}, which Z3 has just proved (most relevant first):"), *lines]
 
     def scope_lines(self) -> list[str]:
-        if self._property.subject == "raft" and not self.run.variant:
+        if self._property.subject == "raft" and not self.run.design.name:
             return wrapped(
                 f"This proof is about the specification, where servers may crash but are not Byzantine, and {DISKS}. "
                 "To prove that the Python code follows it, run raftproof prove code."
@@ -105,7 +105,7 @@ class PropertyReporter(Reporter):
         if self._property.subject == "liveness" and not self.verbose:
             return wrapped(f"Assumed: {self.premise}; {DISKS}; {LIVENESS_SUMMARY}. Add --verbose for all assumptions.")
         related = wrapped(BEYOND_QUORUM_SIZES) if self._property.name == FAULT_TOLERANCE else []
-        is_design = self.run.design is not None
+        is_design = self.run.extension is not None
         return [*scope_lines(self.premise, self.subjects, self.verbose, self.rule_options, is_design), *related]
 
     def check_options(self) -> list[str]:
@@ -114,7 +114,7 @@ class PropertyReporter(Reporter):
 
     def verdict_text(self) -> str:
         name = self._property.name
-        rules = self.run.variant
+        rules = self.run.design.name
         if self.verdict == "proved":
             caveat = ", under these assumptions" if self._property.subject == "liveness" else ""
             return f"PROVED: {self.conclusion.claim}{caveat}.{self.unused_text()}"
@@ -130,8 +130,8 @@ class PropertyReporter(Reporter):
         return f"INCONCLUSIVE: {subject}, because {self.open_conditions_text()}"
 
     def _proved_for(self) -> str:
-        rules = self.run.variant
-        if self._property.subject == "raft" and self.run.design:
+        rules = self.run.design.name
+        if self._property.subject == "raft" and self.run.extension:
             return f" holds for the design {rules} for every cluster size{self.without_text()}"
         if self._property.subject == "raft":
             follows = f", and {rules} follows the specification" if rules else ""

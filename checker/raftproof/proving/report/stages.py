@@ -85,16 +85,16 @@ class Reporter:
     @property
     def premise(self) -> str:
         """The assumption that links this run to the other proofs."""
-        if self.run.variant and "liveness" in self.subjects and "code" not in self.subjects:
+        if self.run.design.name and "liveness" in self.subjects and "code" not in self.subjects:
             command = shlex.join(["raftproof", "prove", "code", *self.rule_options])
             return f"the rules refine the specification (to check this, run `{command}`)"
-        if self.run.design and self.run.subject == "code":  # this run proves the design's specification, too
+        if self.run.extension and self.run.subject == "code":  # this run proves the design's specification, too
             return PREMISES["raft"]
         return PREMISES.get(self.run.subject, CRASH_FAULTS)
 
     @property
     def rules(self) -> str:
-        return (self.run.variant or "the core") + self.run.quorums
+        return (self.run.design.name or "the core") + self.run.quorums
 
     @property
     def subjects(self) -> list[str]:
@@ -109,9 +109,9 @@ class Reporter:
     def opening_lines(self) -> list[str]:
         if self.run.subject != "all":
             return []
-        if self.run.design:
+        if self.run.extension:
             return wrapped("Proving a design and its class takes some minutes of CPU.")
-        quicker = "" if self.run.variant else " `raftproof prove raft` takes seconds."  # that proof reads no rules
+        quicker = "" if self.run.design.name else " `raftproof prove raft` takes seconds."  # that proof reads no rules
         return wrapped(f"Proving everything takes about ten minutes of CPU.{quicker}")
 
     def theorem_lines(self, outcome: TheoremResult) -> list[str]:
@@ -127,7 +127,7 @@ class Reporter:
         if not stage.theorems:
             return [f"{title}: no theorem applies"]
         if stage.verdict == "proved":
-            whose = "its extended" if self.run.design else "the"
+            whose = "its extended" if self.run.extension else "the"
             claim = SHORT_CLAIMS.get(stage.subject, stage.claim).format(rules=self.rules, whose=whose)
             lines = wrapped(f"{title}: {claim} ({count})", rest=INDENT)
             return lines if self.verbose else [*lines, *self._main_theorem_lines(stage)]
@@ -141,14 +141,14 @@ class Reporter:
         return lines
 
     def _main_theorem_lines(self, stage: ProofStage) -> list[str]:
-        if stage.subject == "raft" and (self.run.subject == "all" or self.run.design):
-            has_reads = (self.run.design or RAFT).has_action(ANSWER_READ.name)
+        if stage.subject == "raft" and (self.run.subject == "all" or self.run.extension):
+            has_reads = (self.run.extension or RAFT).has_action(ANSWER_READ.name)
             return wrapped_list(
                 [name for name in HIGHLIGHTS["raft"] if has_reads or name != LINEARIZABLE_READS.name], ",", INDENT
             )
         names: Sequence[str] = MAIN_THEOREMS.get(stage.subject, ())
         if self.run.subject == "all":
-            names = () if self.run.design else HIGHLIGHTS.get(stage.subject, ())
+            names = () if self.run.extension else HIGHLIGHTS.get(stage.subject, ())
         elif stage.subject == "quorum":
             names = stage.theorems
         return [line for name in names for line in wrapped(name, INDENT)]
@@ -165,7 +165,7 @@ class Reporter:
 
     def scope_lines(self) -> list[str]:
         rule_options = None if self.quorum_options else self.rule_options  # `prove liveness` needs majorities
-        lines = scope_lines(self.premise, self.subjects, self.verbose, rule_options, self.run.design is not None)
+        lines = scope_lines(self.premise, self.subjects, self.verbose, rule_options, self.run.extension is not None)
         return lines if self.verbose else [*lines, "Add --verbose to see every theorem and assumption in full."]
 
     def check_options(self) -> list[str]:
@@ -176,7 +176,7 @@ class Reporter:
         if self.verdict == "inconclusive":
             return f"INCONCLUSIVE: {self.open_conditions_text()}"
         text = verdict_sentence(self.conclusion, self.run.outcomes, self.refutation)
-        if self.verdict == "proved" and self.run.design:
+        if self.verdict == "proved" and self.run.extension:
             subject = "The design" if "code" in self.subjects else "The design's specification"
             text += f" {subject} is safe{self.without_text()}. Its liveness is not proved."
         return text + self.unused_text()
@@ -184,9 +184,9 @@ class Reporter:
     def unused_actions(self) -> list[str]:
         """Return the actions that a proved design has added to its specification, but that its class never takes."""
         proof = self.run.code_proofs.get("code")
-        if self.run.design is None or proof is None or self.verdict != "proved":
+        if self.run.extension is None or proof is None or self.verdict != "proved":
             return []
-        return unused_actions(self.run.design, proof.results)
+        return unused_actions(self.run.extension, proof.results)
 
     def unused_text(self) -> str:
         unused = self.unused_actions()
@@ -194,7 +194,7 @@ class Reporter:
 
     def without_text(self) -> str:
         """Return the end of a sentence that names the features that a design has removed, if there are any."""
-        features = without_text(self.run.design or RAFT)
+        features = without_text(self.run.extension or RAFT)
         return f"{features}, which its class refuses" if features and "code" in self.subjects else features
 
     def open_conditions_text(self) -> str:
@@ -202,7 +202,7 @@ class Reporter:
         advice = "To try another solver, export the queries with --smtlib DIR."
         if self.run.is_interrupted:
             advice = "To finish the proof, run the command again."
-        elif self.run.variant or self.quorum_options:
+        elif self.run.design.name or self.quorum_options:
             command = shlex.join(["raftproof", "check", *self.check_options()])
             advice = f"To search for a violation instead, run `{command}`."
         return f"{'; '.join(self.conclusion.open_conditions)}. {advice}"
@@ -244,10 +244,10 @@ class Reporter:
             "interrupted": self.run.is_interrupted,
             "unfinished": self.run.unfinished,
         }
-        if self.run.design:
-            removed = removed_features(self.run.design)
-            more |= {"rules": self.run.variant, "removed": removed, "unused_actions": self.unused_actions()}
+        if self.run.extension:
+            removed = removed_features(self.run.extension)
+            more |= {"rules": self.run.design.name, "removed": removed, "unused_actions": self.unused_actions()}
         if any(isinstance(stage, RulesStage) for stage in self.run.stages):
             refutation = self.refutation and refutation_document(self.refutation)
-            more |= {"rules": self.run.variant, **self._code_facts(), "refutation": refutation}
+            more |= {"rules": self.run.design.name, **self._code_facts(), "refutation": refutation}
         return proof_document(self.run.subject, self.conclusion, self.run.outcomes, **more)

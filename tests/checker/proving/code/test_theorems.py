@@ -12,6 +12,7 @@ from raftimpl.core import flow, raft
 from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries, Persist, ServerState
+from raftimpl.description import describe
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.common.capacity import default_workers
 from raftproof.common.worker_pool import tasks_on
@@ -36,7 +37,7 @@ INCONCLUSIVE = {"compact-uncommitted", "ranking-goes-stale", "cached-members-sur
 
 
 def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeOutcome:
-    return prove_theorem(variant, CodeOptions(compare=compare), theorem)
+    return prove_theorem(describe(variant), CodeOptions(compare=compare), theorem)
 
 
 @pytest.mark.slow

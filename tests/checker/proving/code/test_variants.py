@@ -7,6 +7,7 @@ from operator import attrgetter
 import pytest
 
 from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD, describe
 from raftproof.proving import CodeOptions, prove_code
 from raftproof.proving.code import cluster_induction, spec_state
 from raftproof.proving.code.quorums import with_quorum_rules
@@ -62,7 +63,7 @@ def test_the_whole_proof_with_flexible_quorums() -> None:
     ),
 )
 def test_the_core_with_formulas(election: str, commit: str, fixed_members: bool, verdict: str) -> None:
-    outcome = result_of(with_quorum_rules(Raft, election, commit, fixed_members), "RequestVoteResponse").outcome
+    outcome = result_of(with_quorum_rules(STANDARD, election, commit, fixed_members), "RequestVoteResponse").outcome
     assert outcome.verdict == verdict, outcome.detail
 
 
@@ -114,7 +115,7 @@ def test_an_unreachable_value_of_a_field_refutes_nothing() -> None:
     ),
 )
 def test_liveness(variant: type[Raft], theorem: str, verdict: str, words: str) -> None:
-    outcome = prove_step_lemmas(variant, CodeOptions(), theorem).outcome
+    outcome = prove_step_lemmas(describe(variant), CodeOptions(), theorem).outcome
     assert (outcome.verdict, words in outcome.detail) == (verdict, True), outcome.detail
 
 
@@ -130,5 +131,5 @@ def test_the_sizes_for_fixed_voters_need_fixed_voters(monkeypatch: pytest.Monkey
 
 
 def test_rules_with_quorum_formulas_can_leave_a_worker() -> None:
-    rules = pickle.loads(pickle.dumps(with_quorum_rules(Raft, "n - n // 4", None)(5)))
+    rules = pickle.loads(pickle.dumps(with_quorum_rules(STANDARD, "n - n // 4", None)(5)))
     assert (rules.quorum(5), rules.first_configuration) == (4, Raft(5).first_configuration)

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import ServerState, Step
+from raftimpl.description import describe
 from raftimpl.design import Design, ServerId
 from raftimpl.timed_design import TimedDesign
 from raftproof import prove_code, prove_liveness
@@ -206,7 +207,7 @@ def test_additions_without_a_theorem_are_refused(
         assert main(["prove", subject, "--rules", f"{__name__}:{rules.__name__}"]) == 2
         (line,) = capsys.readouterr().err.splitlines()
         assert words in line
-    require_provable(HasAField)
+    require_provable(describe(HasAField))
 
 
 @pytest.mark.slow

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from raftimpl.description import describe
 from raftproof import prove_raft
 from raftproof.common.errors import ModelError, UsageError
 from raftproof.proving.designs import specification_of
@@ -135,7 +136,7 @@ WEAKER = {
 @pytest.mark.parametrize("words", WEAKER)
 def test_a_design_cannot_weaken_the_theorems(words: str) -> None:
     with pytest.raises(ModelError, match=words):
-        specification_of(with_specification(CommittingFollowers, WEAKER[words]))
+        specification_of(describe(with_specification(CommittingFollowers, WEAKER[words])))
 
 
 @pytest.mark.parametrize(

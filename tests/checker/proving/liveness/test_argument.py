@@ -6,7 +6,7 @@ from graphlib import CycleError
 import pytest
 import z3
 
-from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD
 from raftproof.proving import CodeOptions
 from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.terms import as_z3
@@ -49,7 +49,7 @@ def is_proved(lemma: Lemma) -> bool:
     ],
 )
 def test_a_part_of_the_argument(name: str) -> None:
-    outcome = prove_theorem(Raft, CodeOptions(), name).outcome
+    outcome = prove_theorem(STANDARD, CodeOptions(), name).outcome
     assert (outcome.verdict, outcome.detail) == ("proved", "")
 
 
@@ -119,6 +119,6 @@ def test_nothing_is_assumed_silently(monkeypatch: pytest.MonkeyPatch) -> None:
         return Claim([], False, by=[all_is_well])
 
     monkeypatch.setitem(theorems.CONCLUSIONS, "The core obeys the restricted specification", ("", (anything,)))
-    outcome = prove_theorem(Raft, CodeOptions(), "The core obeys the restricted specification").outcome
+    outcome = prove_theorem(STANDARD, CodeOptions(), "The core obeys the restricted specification").outcome
     assert outcome.verdict == "inconclusive"
     assert "all_is_well is proved or assumed" in outcome.detail

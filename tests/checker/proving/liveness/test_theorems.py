@@ -8,6 +8,7 @@ from raftimpl import message_filter
 from raftimpl.core import flow, raft
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries
+from raftimpl.description import STANDARD, describe
 from raftimpl.timers import Expiry, Timers, TimerState
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.common.capacity import default_workers
@@ -39,7 +40,7 @@ LIVE = {
 
 
 def step_lemmas_of(input: str, rules: type[Raft] = Raft) -> CodeOutcome:
-    return prove_theorem(rules, CodeOptions(), f"Step lemmas for {input}")
+    return prove_theorem(describe(rules), CodeOptions(), f"Step lemmas for {input}")
 
 
 @pytest.mark.parametrize("input", ["Restart", "CheckQuorum"])
@@ -110,7 +111,7 @@ def test_each_safeguard_refutes_some_rules() -> None:
 
 
 def test_the_driver_admits_the_messages_of_proved_rules() -> None:
-    outcome = prove_theorem(Raft, CodeOptions(), "The driver admits valid messages").outcome
+    outcome = prove_theorem(STANDARD, CodeOptions(), "The driver admits valid messages").outcome
     assert (outcome.verdict, outcome.detail) == ("proved", "")
 
 
@@ -118,7 +119,7 @@ def test_the_driver_admits_the_messages_of_proved_rules() -> None:
 @pytest.mark.parametrize(("limit", "value"), [("MAX_NUMBER_IN_1970", 2**50 - 1), ("MAX_PENDING_READS", 99)])
 def test_a_stricter_filter_is_not_proved(limit: str, value: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(message_filter, limit, value)
-    outcome = prove_theorem(Raft, CodeOptions(), "The driver admits valid messages").outcome
+    outcome = prove_theorem(STANDARD, CodeOptions(), "The driver admits valid messages").outcome
     assert (outcome.verdict, outcome.detail.startswith("no proof")) == ("inconclusive", True)
 
 
@@ -134,6 +135,6 @@ class NeverTimesOut(Raft):
 @pytest.mark.slow
 def test_rules_with_their_own_timers_are_not_proved_live() -> None:
     assert step_lemmas_of("CheckQuorum", NeverTimesOut).outcome.verdict == "proved"
-    assert prove_safety_theorem(NeverTimesOut, CodeOptions(), "CheckQuorum").outcome.verdict == "proved"
-    outcome = prove_theorem(NeverTimesOut, CodeOptions(), "A stable leader emerges").outcome
+    assert prove_safety_theorem(describe(NeverTimesOut), CodeOptions(), "CheckQuorum").outcome.verdict == "proved"
+    outcome = prove_theorem(describe(NeverTimesOut), CodeOptions(), "A stable leader emerges").outcome
     assert (outcome.verdict, "own timers" in outcome.detail) == ("inconclusive", True)

@@ -15,7 +15,7 @@ import z3
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
-from raftimpl.core.raft import Raft
+from raftimpl.description import STANDARD
 from raftproof.cli.main import main
 from raftproof.common.errors import UsageError
 from raftproof.proving import Deployment, check_quorum_rule
@@ -45,7 +45,7 @@ def test_a_majority_is_the_same_rule_for_every_prover(rule: str) -> None:
     result = check_quorum_rule(rule)
     assert result.verdict == "proved"
     assert EXACT_DIVISION not in result.assumptions
-    assert [with_quorum_rules(Raft, rule, rule)(3).quorum(size) for size in range(1, 7)] == [1, 2, 2, 3, 3, 4]
+    assert [with_quorum_rules(STANDARD, rule, rule)(3).quorum(size) for size in range(1, 7)] == [1, 2, 2, 3, 3, 4]
 
 
 def test_the_textbook_formula_on_the_command_line(capsys: pytest.CaptureFixture[str]) -> None:
