@@ -39,7 +39,7 @@ class ShownState(Struct, frozen=True, omit_defaults=True):
 
     A Raft server has a `log`, which begins after index `offset`. Other processes have `fields` instead. The earlier
     entries are in a snapshot if `has_snapshot`, and else omitted only for lack of room. `own` has the fields that a
-    variant of Raft has added to the server's state.
+    variant of Raft has added to the server's state. A server that `is_paused` takes no input, and sends nothing.
     """
 
     role: str
@@ -51,6 +51,7 @@ class ShownState(Struct, frozen=True, omit_defaults=True):
     fields: dict[str, str] | None = None
     has_snapshot: bool = True
     own: dict[str, str] | None = None
+    is_paused: bool = False
 
     @property
     def last(self) -> int:
@@ -79,6 +80,24 @@ class Note(Struct):
     places: list[Place] = field(default_factory=list)
 
 
+class Difference(Note):
+    """A note that is no fault, because the design declares it. `reason` says why the design is allowed to differ."""
+
+    reason: str = ""
+
+    @property
+    def summary(self) -> str:
+        return f"{self.title}: {self.reason}"
+
+
+class ShownDesign(Struct):
+    """A variant of Raft. `terms` follows its name in a sentence, and states its quorums and its omitted features."""
+
+    name: str
+    terms: str
+    waivers: dict[str, str]
+
+
 class NarratedStep(Struct, omit_defaults=True):
     """One step of one process. The texts leave out the name of the process, which is their subject.
 
@@ -94,8 +113,9 @@ class NarratedStep(Struct, omit_defaults=True):
         is_minor: Whether the step has so little effect that the explorer need not offer it at first.
         committed: All entries that any server has committed so far.
         committed_offset: The number of entries that are omitted from the beginning of `committed`.
-        actions: The actions of the specification that the step consists of.
+        actions: The actions of Raft's specification that the step consists of, if that specification allows it.
         notes: The faults of the step; the most important one is first.
+        differences: The faults that the step would have in Raft, or without the design's waivers.
         heading: The title of a part of the behaviour that begins with this step.
         repeats: Whether the step belongs to a loop.
     """
@@ -115,6 +135,7 @@ class NarratedStep(Struct, omit_defaults=True):
     committed_offset: int = 0
     actions: list[str] = field(default_factory=list)
     notes: list[Note] = field(default_factory=list)
+    differences: list[Difference] = field(default_factory=list)
     heading: str = ""
     repeats: bool = False
 
@@ -152,6 +173,7 @@ class Narration(Struct):
         absent: The servers that take no part in the liveness test at the end. Unless they are down, they are cut off.
         liveness_test_start: The number of steps before that test. The messages that are then in flight are lost.
         end: The final states, if omitted steps have changed them after the last step of a lane.
+        design: The terms on which the steps are judged, unless the rules are Raft's.
     """
 
     title: str
@@ -170,6 +192,7 @@ class Narration(Struct):
     absent: list[str] = field(default_factory=list)
     liveness_test_start: int | None = None
     end: list[ShownState] = field(default_factory=list)
+    design: ShownDesign | None = None
 
     @property
     def has_variables(self) -> bool:

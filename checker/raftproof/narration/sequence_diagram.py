@@ -51,6 +51,7 @@ LANE_STYLES = {
     "pre-candidate": 'stroke-width="2.5" stroke-dasharray="1.5 4"',
     DOWN: 'stroke-width="1" stroke-dasharray="1 5"',
 }
+PAUSED_LANE_STYLE = 'stroke-width="8" stroke-dasharray="1.5 2.5"'
 PLAIN_LANE_STYLE = 'stroke-width="2.5"'
 
 # Horizontal distances from a lane, as fractions of the distance between two lanes. They keep an arrow that takes many
@@ -147,6 +148,8 @@ class Diagram:
         states = [*self._narration.start, *(step.state for step in self._narration.steps)]
         if any(shown.role == DOWN for shown in states):
             items.append((DOWN, alone._lane(0, ShownState(DOWN, 0))))
+        if any(shown.is_paused for shown in states):
+            items.append(("paused", alone._lane(0, ShownState("follower", 1, is_paused=True))))
         return items
 
     def possible_step(self, step: NarratedStep) -> str:
@@ -158,12 +161,12 @@ class Diagram:
         return arrow + self._symbol(step, y="100%")
 
     def _lanes(self) -> Iterator[Shape]:
-        """Yield the pieces of each process's vertical line, one for each period with the same role and term."""
+        """Yield the pieces of each process's vertical line, one for each period with the same style and term."""
         states = list(self._narration.start)
         since = [0] * len(states)
         for row, step in enumerate(self._narration.steps, 1):
             lane, new = step.lane, step.state
-            if (states[lane].role, states[lane].term) != (new.role, new.term):
+            if self._lane(lane, states[lane]) != self._lane(lane, new) or states[lane].term != new.term:
                 yield Shape(since[lane], row, self._lane(lane, states[lane]))
                 states[lane] = new
                 since[lane] = row
@@ -173,7 +176,7 @@ class Diagram:
 
     def _lane(self, lane: int, state: ShownState) -> str:
         x = self._x(lane)
-        style = LANE_STYLES.get(state.role, PLAIN_LANE_STYLE)
+        style = PAUSED_LANE_STYLE if state.is_paused else LANE_STYLES.get(state.role, PLAIN_LANE_STYLE)
         colour = "quiet" if state.role == DOWN else term_class(state.term)
         return f'<line class="{colour}" x1="{x}" x2="{x}" y2="100%" stroke="currentColor" {style}/>'
 

@@ -89,6 +89,8 @@ class Sheet:
         self._add_logs()
         self._add_verdict()
         self._add_stuck_run()
+        if design := narration.design:
+            self._add_paragraph(f"{design.name} {design.terms}", "quiet")
         self.width = self._text_x + TEXT_WIDTH
         self.height = self._y + BASELINE
 
@@ -112,6 +114,8 @@ class Sheet:
         self._add_paragraph(self._narration.sentence(step), "ink" if is_key else "quiet", is_key)
         if self._narration.has_variables:
             self._add_paragraph("; ".join(step.changes), "quiet")
+        for difference in step.differences:
+            self._add_paragraph(f"≠ {difference.summary}", "ink")
         for note in step.notes:
             is_verdict = step is self._narration.steps[-1] and note is step.notes[0]
             name = f" ({note.property})" if is_verdict and note.property not in note.title else ""

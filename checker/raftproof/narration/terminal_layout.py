@@ -85,6 +85,8 @@ def _lines_of_step(narration: Narration, position: int, details: bool, columns: 
         yield from wrapped_list(step.changes if details else (), ";", DETAIL_INDENT, columns)
     for effect in step.effects:
         yield from wrapped(printable(effect), DETAIL_INDENT, DETAIL_INDENT + "  ", columns)
+    for difference in step.differences:
+        yield from wrapped(printable(difference.summary), f"{DETAIL_INDENT}≠ ", columns=columns)
 
 
 def _is_at_fault(number: int, narration: Narration) -> bool:
@@ -121,7 +123,9 @@ def server_lines(narration: Narration, moment: str = "At the end", columns: int 
     has_terms = any(entry.term for state in states for entry in state.log)
     yield f"{moment} ({LOG_LEGEND}):" if has_terms or not any(state.log for state in states) else f"{moment}:"
     roles = [
-        f"{state.role}, cut off" if name in narration.absent and state.role != DOWN else state.role
+        f"{state.role}, cut off"
+        if name in narration.absent and state.role != DOWN
+        else state.role + ", paused" * state.is_paused
         for name, state in zip(narration.lanes, states, strict=True)
     ]
     role_width = max(map(len, roles))

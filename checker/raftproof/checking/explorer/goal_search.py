@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from raftproof.checking.engine import GlobalState, ResultData
 from raftproof.checking.engine.runner import run_check
 from raftproof.checking.engine.semantics import Semantics
+from raftproof.checking.engine.symmetry import AsymmetryError
 from raftproof.checking.explorer.goal_conditions import GoalCondition
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.report.model_narrator import arguments_after, note_if_false
@@ -71,7 +72,11 @@ def find(
         is_false = never.function
         never = replace(never, function=lambda before, input, step: input is START or is_false(before, input, step))
     system, bounds = explorer.search_space(cursor)
-    result = search(cursor.outage.restrict(resumed(system, behaviour.state)), never, progress)
+    system = cursor.outage.restrict(resumed(system, behaviour.state))
+    try:
+        result = search(system, never, progress)
+    except AsymmetryError:  # symmetry only saves time, and the explorer has no option to turn it off
+        result = search(replace(system, permute=None), never, progress)
     found = result.counterexample
     if found:
         steps = counted(found.length, "step")

@@ -81,9 +81,9 @@ class ExplorerLimits:
             f"To allow more, restart it with {'higher numbers' if names[1:] else 'a higher number'}."
         )
 
-    def describe_optional(self) -> str:
-        """Return a sentence that names the options for the events that are turned off, if there are any."""
-        options = [option_of(name) for name in OPTIONAL_EVENTS if not getattr(self.bounds, name)]
+    def describe_optional(self, omitted: Collection[str]) -> str:
+        """Return a sentence that names the options for the events that are turned off, but not `omitted`."""
+        options = [option_of(name) for name in OPTIONAL_EVENTS if not (getattr(self.bounds, name) or name in omitted)]
         return f"For other kinds of events, start the explorer with {listed(options, 'or')}." if options else ""
 
     def _with(self, **changes: Any) -> Bounds:

@@ -14,15 +14,16 @@ from raftproof.checking.explorer.limits import ExplorerLimits
 from raftproof.checking.explorer.system_explorer import Explorer
 from raftproof.checking.explorer.url_replay import Cursor, SteppingSemantics
 from raftproof.checking.raft import Bounds, raft_properties, raft_system
+from raftproof.checking.raft.interchangeable import interchangeable_servers, with_groups
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES
-from raftproof.checking.raft.omissions import fitted
+from raftproof.checking.raft.omissions import bounds_of, fitted
 from raftproof.checking.raft.process import Crash, CrashWithin, ModelNode
 from raftproof.checking.raft.properties import property_named
 from raftproof.checking.raft.property_views import leadership
 from raftproof.checking.raft.state_machine import command
 from raftproof.checking.raft.system import BoundsConstraint, HistoryVariables
 from raftproof.checking.report.behaviour import ExecutedEvent
-from raftproof.checking.report.raft_model_narrator import RaftNarrator, values_of
+from raftproof.checking.report.raft_model_narrator import RaftNarrator, footer_of, values_of
 from raftproof.common.errors import UsageError
 from raftproof.model import Network, Property, System, Value, always
 from raftproof.model.properties import RAISED
@@ -114,7 +115,7 @@ class RaftExplorer(Explorer):
         bounds = fitted(bounds, self._design)
         limits = ExplorerLimits(bounds, named)
         properties = [checked for checked in raft_properties(bounds, self._design) if checked.name != focus]
-        narrator_footer = RaftNarrator(limits.for_display(), design, ()).footer
+        narrator_footer = footer_of(limits.for_display(), design)
         if focus and focus != RAISED:
             properties.insert(0, property_named(focus, bounds, self._design))
         if focus in CONTINUING_PROPERTIES:
@@ -137,7 +138,7 @@ class RaftExplorer(Explorer):
     def describe_stepping(self) -> str:
         kept = self.semantics.max_messages
         losses = f"The network loses a message once {kept} newer messages have been sent." if kept else ""
-        return f"{losses} {self._limits.describe_optional()}".strip()
+        return f"{losses} {self._limits.describe_optional(bounds_of(self._design.omits))}".strip()
 
     def choices(self, cursor: Cursor) -> tuple[dict[str, ExecutedEvent], list[str]]:
         options = {}
@@ -148,6 +149,9 @@ class RaftExplorer(Explorer):
             else:
                 options[id] = option
         notices = [self._limits.explain(exceeded)] if exceeded else []
+        for name, node in zip(self.names, cursor.behaviour.state.processes, strict=True):
+            if cast(ModelNode, node).held is not None:
+                notices.append(f"{name} is paused, so it receives and sends nothing until it resumes.")
         if any(cursor.outage) and not self._has_quorum(cursor):
             notices.append(
                 f"No quorum is left, because {cursor.outage.describe(self.names)}. The cluster cannot elect a leader "
@@ -203,7 +207,10 @@ class RaftExplorer(Explorer):
 
     def search_space(self, cursor: Cursor) -> tuple[System, str]:
         bounds = self._search_bounds(cursor.behaviour.state)
-        return raft_system(bounds, self._design), bounds.in_words()
+        system = raft_system(bounds, self._design)
+        if self._design.is_user_defined and bounds.is_symmetric and not cursor.ids:  # only the start is symmetric
+            system = replace(with_groups(system, interchangeable_servers(bounds, self._design)), audit=True)
+        return system, bounds.in_words()
 
     def _search_bounds(self, state: GlobalState) -> Bounds:
         term = max(server_of(node).current_term for node in state.processes)

@@ -220,11 +220,12 @@ class RaftLabels:
         the contents of that disk or state machine.
         """
         owner = type(after.server)
-        texts = [
-            f"{name}: {self.field(name, old, owner)} → {self.field(name, new, owner)}"
-            for name, old, new in changed_fields(before.server, after.server)
-            if name not in BOOKKEEPING or is_worth_showing(new)
-        ]
+        texts = []
+        for name, old, new in changed_fields(before.server, after.server):
+            was, now = self.field(name, old, owner), self.field(name, new, owner)
+            is_only_age = name == "timers" and was == now
+            if not is_only_age and (name not in BOOKKEEPING or is_worth_showing(new)):
+                texts.append(f"{name}: {was} → {now}")
         return [*texts, *self._deviations(after)]
 
     def _deviations(self, node: ModelNode) -> Iterator[str]:

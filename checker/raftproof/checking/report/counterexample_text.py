@@ -34,7 +34,7 @@ def counterexample_text(
     if narration.has_variables:
         fields = narration.start[0].fields or {}
         lines += wrapped_list([printable(f"{name} = {value}") for name, value in fields.items()], ";", "  initially: ")
-    lines += step_lines(narration, details)
+    lines += _steps_and_terms(narration, details)
     changed_rules = narration.cause.changed_rules if narration.cause else []
     if changed_rules and not (details or _is_about_entries(narration)):
         lines.append("")  # the cause shows the state of the only server that matters
@@ -50,6 +50,13 @@ def counterexample_text(
     return "\n".join(lines).rstrip()
 
 
+def _steps_and_terms(narration: Narration, details: bool) -> Iterator[str]:
+    """Yield the steps. If one of them differs from Raft on purpose, also say how its design is judged."""
+    yield from step_lines(narration, details)
+    if narration.design and any(step.differences for step in narration.steps):
+        yield from wrapped(printable(f"{narration.design.name} {narration.design.terms}"), "  ")
+
+
 def _is_about_entries(narration: Narration) -> bool:
     """Return whether the evidence of the violation refers to entries in the servers' logs."""
     places = [place for step in narration.steps[-1:] for note in step.notes[:1] for place in note.places]
@@ -60,7 +67,7 @@ def _stuck_lines(narration: Narration, details: bool) -> Iterator[str]:
     """Yield a liveness violation of Raft: the steps to a state, and the run that is stuck from there."""
     yield from wrapped(narration.title + (":" if narration.steps else "."))
     if narration.steps:
-        yield from step_lines(narration, details)
+        yield from _steps_and_terms(narration, details)
         yield from ["", *server_lines(narration, f"After step {len(narration.steps)}")]
     for line in (narration.explanation, *narration.stuck_run):
         if not line.startswith(" "):
@@ -89,6 +96,8 @@ def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]
             arrow = "--x" if step.kind == "loss" else "->>"
             yield f"{lanes[message.source]}{arrow}{name}: {_escaped(message.text)}"
         yield f"Note over {name}: {number}. {_escaped(step.text)}"
+        for difference in step.differences:
+            yield f"Note over {name}: ≠ {_escaped(difference.summary)}"
         for note in step.notes:
             yield f"Note over {name}: ✗ {_escaped(note.title)}"
     if found.loop_start not in (None, found.length):

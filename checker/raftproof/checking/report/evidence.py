@@ -5,17 +5,18 @@ The properties only say true or false, because the search evaluates them million
 
 from collections.abc import Callable, Sequence
 from itertools import combinations
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from raftimpl.core import types as core
 from raftimpl.design import own_on_disk
+from raftproof.checking.engine import GlobalState
 from raftproof.checking.raft.notation import RaftLabels, command_text
 from raftproof.checking.raft.own_values import own_names
 from raftproof.checking.raft.process import ModelNode
 from raftproof.checking.raft.properties.invariants import log_matching
 from raftproof.checking.raft.property_views import entries_on_disk, is_leader, log_of
 from raftproof.checking.raft.system import HistoryVariables
-from raftproof.narration.records import COMMITTED_LANE, WHOLE_SERVER, NarratedStep, Place
+from raftproof.narration.records import COMMITTED_LANE, WHOLE_SERVER, NarratedStep, Note, Place
 from raftspec import properties
 
 
@@ -25,6 +26,10 @@ class FaultContext(NamedTuple):
     nodes: Sequence[ModelNode]
     history: HistoryVariables
     earlier: Sequence[NarratedStep]
+
+    @classmethod
+    def after(cls, state: GlobalState, earlier: Sequence[NarratedStep]) -> FaultContext:
+        return cls(cast(Sequence[ModelNode], state.processes), cast(HistoryVariables, state.ghost), earlier)
 
     def commit_step(self, index: int) -> int:
         """Return the number of the step that committed an entry first."""
@@ -148,3 +153,9 @@ EVIDENCE: dict[str, Callable[[FaultContext], Evidence | None]] = {
     properties.PERSIST_FIRST.name: unwritten_own_field,
 }
 """For some properties, by name, the function that picks out the entries or servers that show a violation."""
+
+
+def add_evidence_to(note: Note, context: FaultContext) -> None:
+    """Give a note the text and the places of the evidence, if its property has any."""
+    if note.property in EVIDENCE and (evidence := EVIDENCE[note.property](context)):
+        note.text, note.places = evidence

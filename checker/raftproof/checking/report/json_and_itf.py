@@ -112,12 +112,14 @@ def counterexample_document(found: Counterexample, narration: Narration) -> dict
     """Return a counterexample as plain JSON values.
 
     `explanation` is the property's own; `summary` and `cause` are those that the terminal shows. Of each event, `text`
-    is the exact input, and `sentence` its effect.
+    is the exact input, and `sentence` its effect. An event has `differences` if only a design's terms allow it.
     """
     events = []
     for step in narration.steps:
         texts = {"text": narration.sentence(step, step.input), "sentence": narration.sentence(step)}
         events.append({"pid": step.lane, **texts, "changes": step.changes})
+        if step.differences:
+            events[-1]["differences"] = [difference.summary for difference in step.differences]
     return {
         "property": found.violated,
         "error": found.error,

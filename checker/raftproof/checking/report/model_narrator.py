@@ -11,7 +11,7 @@ from raftproof.checking.report.labels import Labels, PlainLabels, differences, f
 from raftproof.common.errors import ModelError
 from raftproof.model import START, Property, PropertyKind, Step
 from raftproof.model.properties import RAISED
-from raftproof.narration.records import NarratedStep, Narration, Note, ShownMessage, ShownState
+from raftproof.narration.records import NarratedStep, Narration, Note, ShownDesign, ShownMessage, ShownState
 
 Draw = Callable[[Any], str | Mapping[str, Any]]
 """A function that renders the state of a process for display, as text or as named values."""
@@ -28,6 +28,7 @@ class Narrator:
     """
 
     footer = ""
+    design: ShownDesign | None = None
 
     def __init__(
         self,
@@ -97,7 +98,7 @@ class Narrator:
                 told.changes.append(f"at {transition.error_location}")
             told.notes = [Note(RAISED, "This step raises an exception", transition.error)]
         told.is_minor = (event.lost or transition.after == transition.before) and not told.notes
-        self.add_details(told, transition)
+        self.add_details(told, transition, earlier)
         return told
 
     def opening(self, behaviour: Behaviour, title: str) -> Narration:
@@ -108,6 +109,7 @@ class Narrator:
             lanes=[self.labels.process(pid) for pid in range(len(processes))],
             start=[self.state(state) for state in processes],
             footer=self.footer,
+            design=self.design,
         )
         for invariant in self.invariants:
             note = note_if_false(invariant, arguments_at_start(invariant, behaviour))
@@ -163,7 +165,7 @@ class Narrator:
         to, sender, message = sent.envelope
         return ShownMessage(sender, to, sent.step, term=1, text=self.labels.value(message))
 
-    def add_details(self, told: NarratedStep, transition: ExecutedEvent) -> None:
+    def add_details(self, told: NarratedStep, transition: ExecutedEvent, earlier: Sequence[NarratedStep]) -> None:
         """Improve a step, for example by a better sentence."""
 
     def add_evidence(self, note: Note, state: GlobalState, earlier: Sequence[NarratedStep]) -> None:

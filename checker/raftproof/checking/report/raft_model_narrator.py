@@ -20,27 +20,28 @@ from raftimpl.design import term_of
 from raftproof.checking.engine import Counterexample, GlobalState
 from raftproof.checking.engine.property_monitor import ARGUMENTS
 from raftproof.checking.raft import Bounds, RaftLabels, raft_properties
-from raftproof.checking.raft.liveness.changed_rules import ChangedRules, comparisons_with_designs
+from raftproof.checking.raft.liveness.changed_rules import ChangedRules, comparisons
 from raftproof.checking.raft.liveness.continuations import CONTINUING_PROPERTIES, harm_text, lifting_text
 from raftproof.checking.raft.notation import PER_SERVER_FIELDS
-from raftproof.checking.raft.own_timers import started_in
+from raftproof.checking.raft.own_timers import LateExpiry, started_in
 from raftproof.checking.raft.process import (
     NOT_OF_THE_CORE,
     Crash,
     ModelNode,
     RaftProcess,
+    Resume,
     core_input,
 )
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, refinement, refinement_of
 from raftproof.checking.raft.rules_loader import design_suffix
 from raftproof.checking.raft.system import BoundsConstraint, HistoryVariables
 from raftproof.checking.report.behaviour import Behaviour, ExecutedEvent, SentEnvelope
-from raftproof.checking.report.evidence import EVIDENCE, FaultContext
+from raftproof.checking.report.design_marks import DesignMarks, shown_design
+from raftproof.checking.report.evidence import FaultContext, add_evidence_to
 from raftproof.checking.report.labels import labels_for
 from raftproof.checking.report.model_narrator import Narrator, note_if_false
 from raftproof.checking.report.rule_experiments import CANNOT_JUDGE, RuleExperiments, node_before, step_with
 from raftproof.checking.report.wrong_rules import Blame, find_blame
-from raftproof.common.wording import name_the_server, requirement_text, sentence
 from raftproof.model import Property, Step, System, always_step
 from raftproof.narration.english_sentences import add_sentence, escaped_text, message_text
 from raftproof.narration.records import (
@@ -53,9 +54,8 @@ from raftproof.narration.records import (
     ShownState,
 )
 from raftproof.oracle.action_sequence import USUAL_ACTION_OF
-from raftproof.oracle.actions import ACTIONS_THAT_SEND, StepViolation
+from raftproof.oracle.actions import ACTIONS_THAT_SEND
 from raftproof.oracle.trace_format import Message, TraceStep
-from raftspec.proof import RAFT
 
 LABELS = RaftLabels()
 
@@ -84,8 +84,9 @@ class RaftNarrator(Narrator):
         self._latest_blame: tuple[Counterexample, Blame | None] | None = None
         self._names = [LABELS.process(pid) for pid in range(bounds.all_servers)]
         self._refinement = refinement_of(bounds, design)
-        change = "" if design.is_standard else (design.rules.__doc__ or "").partition("\n")[0]
-        self.footer = f"Bounds: {bounds.in_words()}{design_suffix(design)}. {change}"
+        self._marks = DesignMarks(bounds, design)
+        self.footer = footer_of(bounds, design)
+        self.design = shown_design(bounds, design)
 
     def counterexample(
         self, found: Counterexample, source: str = "", first_steps: Sequence[tuple[int, Step]] = ()
@@ -95,6 +96,7 @@ class RaftNarrator(Narrator):
         except CANNOT_JUDGE:
             # Custom rules can reach states that the other properties cannot judge. That must not hide the violation.
             narration = Narrator(labels=LABELS).counterexample(found, source, first_steps)
+            narration.design = self.design
         if found.violated in CONTINUING_PROPERTIES and found.explanation:
             self._add_stuck_run(narration, found.violated, found.explanation, Behaviour.of(found).transitions)
         elif not self._design.is_standard:
@@ -121,7 +123,7 @@ class RaftNarrator(Narrator):
                 notes = [replace(note, text="") if other is note else other for other in step.notes]
                 narration.steps[number - 1] = replace(step, notes=notes)
             else:
-                cause.text = f"{cause.text} Raft forbids step {number}. {note.text}".lstrip()
+                cause.text = f"{cause.text} {forbidding_text(note, number)}. {note.text}".lstrip()
             return
 
     def _blame(self, found: Counterexample) -> Blame | None:
@@ -165,17 +167,17 @@ class RaftNarrator(Narrator):
 
     def _earlier_changes(self, transitions: Sequence[ExecutedEvent], explanation: str) -> list[str]:
         """Describe the changed rules that acted before the stuck run, which the property's explanation omits."""
-        rules = self._bounds.raft(self._design)
-        for changed in comparisons_with_designs(rules, self._bounds.raft()):
+        for changed in comparisons(self._bounds.raft(self._design), self._bounds.raft()):
             lines = self._changes_in(transitions, changed, explanation)
             if lines or any(changed.locate(name) in explanation for name in changed.names):
                 return lines
-        return self._changes_in(transitions, ChangedRules(rules, self._bounds.raft()), explanation)
+        return []
 
     def _changes_in(self, transitions: Sequence[ExecutedEvent], changed: ChangedRules, explanation: str) -> list[str]:
         by_rule = {}
         for number, transition in enumerate(transitions, 1):
-            effect = transition.step and changed.effect_on(partial(step_with, self._bounds, transition))
+            is_comparable = transition.step and changed.knows(transition.event.input)
+            effect = is_comparable and changed.effect_on(partial(step_with, self._bounds, transition))
             if effect and not all(changed.locate(name) in explanation for name in effect.names):
                 occasion = f"Earlier, in step {number}, s{transition.event.pid} {LABELS.input(transition.event.input)}"
                 by_rule[effect.names] = changed.describe_effect(effect, occasion)
@@ -200,6 +202,7 @@ class RaftNarrator(Narrator):
             offset=server.log.snapshot.last_included_index,
             commit=server.commit_index,
             own=LABELS.own_fields(server) or None,
+            is_paused=state.held is not None,
         )
 
     def message(self, sent: SentEnvelope) -> ShownMessage:
@@ -215,7 +218,7 @@ class RaftNarrator(Narrator):
         own = "".join(f", {name} {value}" for name, value in LABELS.own_fields(message).items())
         return ShownMessage(sender, to, sent.step, message.term, f"{text} (term {message.term}{own})")
 
-    def add_details(self, told: NarratedStep, transition: ExecutedEvent) -> None:
+    def add_details(self, told: NarratedStep, transition: ExecutedEvent, earlier: Sequence[NarratedStep]) -> None:
         history = cast(HistoryVariables, transition.after.ghost)
         told.committed = tuple(shown_entry(committed.entry) for committed in history.committed)
         if transition.step is None:
@@ -223,20 +226,31 @@ class RaftNarrator(Narrator):
         node = node_before(transition)
         input: Any = transition.event.input
         step: Any = transition.step
-        told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
+        told.actions = self._marks.actions((node, input, step))
+        told.differences = self._marks.differences((node, input, step), transition, earlier)
         forbidden = forbidding_note(told)
         violation = self._refinement.violation(node, input, step) if forbidden else None
         if forbidden and violation:
-            forbidden.text = deviation_text(violation)
+            self._marks.explain_forbidden(forbidden, violation, (node, input, step))
         # Every new leader initializes these fields in the same way, so they matter only if Raft forbids the step.
         if not forbidden and told.state.role == core.Role.LEADER.value != node.server.role.value:
             told.changes = [change for change in told.changes if change.partition(":")[0] not in PER_SERVER_FIELDS]
+        self._reword(told, node, input, step)
+        crashes = node.crash_after is not None
+        if crashes or isinstance(input, Resume) or (violation and violation.action in ACTIONS_THAT_SEND):
+            outputs = node.held or () if isinstance(input, Resume) else step.outputs
+            told.text += escaped_text(self._sends(told.lane, outputs), crashes)
+
+    def _reword(self, told: NarratedStep, node: ModelNode, input: Any, step: Any) -> None:
+        """Make a step's sentence name its effect, and not only its input."""
         if isinstance(input, Crash):
             told.kind = "crash"
             told.text += forgotten_fields(input, node.server, step.state.server)
         elif node.crash_after is not None:
             told.kind = "crash"
             told.text += ", but crashes during the step"
+        elif isinstance(input, LateExpiry):  # the model changes the state at once: see `LateExpiry`
+            told.text += "; its state already shows the result" if told.changes else ""
         elif not isinstance(input, NOT_OF_THE_CORE):
             # The sentences are about traces, so that other implementations get the same words.
             given = core_input(node, input)
@@ -250,9 +264,6 @@ class RaftNarrator(Narrator):
         reads = (output for output in step.outputs if isinstance(output, core.ReadReady))
         told.text += "".join(f"; it answers read {read.request_id}" for read in reads)
         told.text += "".join(f"; it starts its timer {LABELS.value(start.timer)}" for start in started_in(step.outputs))
-        crashes = node.crash_after is not None
-        if crashes or (violation and violation.action in ACTIONS_THAT_SEND):
-            told.text += escaped_text(self._sends(told.lane, step.outputs), crashes)
 
     def _sends(self, sender: int, outputs: Sequence[core.Output]) -> tuple[Message, ...]:
         sends = (output for output in outputs if isinstance(output, core.Send))
@@ -269,14 +280,8 @@ class RaftNarrator(Narrator):
         elif note.property in CONTINUING_PROPERTIES:
             note.title = f"From here, {harm_text(note.property)}"
             note.text = note.text.partition("\n")[0]
-        elif note.property in EVIDENCE:
-            context = FaultContext(
-                cast(Sequence[ModelNode], state.processes), cast(HistoryVariables, state.ghost), earlier
-            )
-            evidence = EVIDENCE[note.property](context)
-            if evidence is not None:
-                note.text = evidence.text
-                note.places = evidence.places
+        else:
+            add_evidence_to(note, FaultContext.after(state, earlier))
 
     def add_verdict(self, narration: Narration, number: int) -> None:
         """Name the cause too: the first step that the specification does not allow."""
@@ -287,10 +292,10 @@ class RaftNarrator(Narrator):
             if note is None:
                 continue
             if is_only_forbidden:
-                narration.title = f"Raft forbids step {first}"
+                narration.title = forbidding_text(note, first)
                 narration.explanation = note.text
             else:
-                narration.cause = Cause(first, f"Raft forbids step {first}. {note.text}")
+                narration.cause = Cause(first, f"{forbidding_text(note, first)}. {note.text}")
             return
 
 
@@ -310,14 +315,14 @@ def forbidding_note(step: NarratedStep) -> Note | None:
     return next((note for note in step.notes if note.property == REFINEMENT_NAME), None)
 
 
-def deviation_text(violation: StepViolation) -> str:
-    """Return a sentence that says how a step differs from the specification."""
-    if violation.precondition:
-        return f"{requirement_text(violation.action, violation.precondition)}."
-    # A wrong value belongs to no action for certain. The model never takes Apply: its members change when appended.
-    if violation.guard in USUAL_ACTION_OF or violation.action == "Apply":
-        return sentence(name_the_server(violation.reason))
-    return f"The server does not follow {violation.action}: {violation.reason}."
+def forbidding_text(note: Note, number: int) -> str:
+    """Return the title of a forbidding note, with the number of its step in place of "this"."""
+    return f"{note.title.removesuffix('this')}step {number}"
+
+
+def footer_of(bounds: Bounds, design: Description) -> str:
+    change = "" if design.is_standard else (design.rules.__doc__ or "").partition("\n")[0]
+    return f"Bounds: {bounds.in_words()}{design_suffix(design)}. {change}"
 
 
 def values_of(shown: ShownState) -> dict[str, Any]:
@@ -341,7 +346,7 @@ def narrator_for(system: System, properties: Sequence[Property]) -> Narrator:
     """Return the narrator for the system in a model file. If `raft_system` built it, it is narrated as Raft's."""
     process = system.processes[0]
     if isinstance(process, RaftProcess) and isinstance(system.constraint, BoundsConstraint):
-        return RaftNarrator(process.bounds, properties=properties)
+        return RaftNarrator(process.bounds, process.design, properties)
     return Narrator(properties, labels_for(system))
 
 

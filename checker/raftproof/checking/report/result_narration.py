@@ -21,14 +21,17 @@ def narration_of(
             labels = ActionLabels()
         return Narrator(labels=labels, ghost=ghost).counterexample(found, source)
 
+    from raftimpl.description import STANDARD
     from raftproof.checking.raft import Bounds
+    from raftproof.checking.raft.coverage.result import RaftResult
     from raftproof.checking.raft.system import HistoryVariables
     from raftproof.checking.report.raft_model_narrator import LABELS, RaftNarrator, narrator_without_bounds
 
     if not isinstance(start.ghost, HistoryVariables):  # Raft's servers in a custom constraint
         return Narrator(labels=labels or LABELS, ghost=ghost).counterexample(found, source)
+    design = result.design if isinstance(result, RaftResult) else STANDARD
     try:
-        narrator = RaftNarrator(Bounds.from_dict(dict(result.bounds)), ghost=ghost)
+        narrator = RaftNarrator(Bounds.from_dict(dict(result.bounds)), design, ghost=ghost)
     except UsageError:  # `check` was not given the bounds
         narrator = narrator_without_bounds(len(start.processes), ghost)
     return narrator.counterexample(found, source)

@@ -3,6 +3,7 @@ import { byId, el, fill } from "./elements.js";
 
 export const PLAY_PAUSE_MS = 600;
 const MAX_ENTRIES = 10; // of longer logs, the part around the acting server's last entry is shown
+const MAX_ENTRIES_BESIDE = 4; // a longer log goes below its server, where its cells have room for their commands
 const TERM_COLOURS = 5; // as in ../sequence_diagram.py
 const unfolded = new Set(["messages", "lost-messages"]);
 
@@ -13,6 +14,7 @@ const CELLS = {
   changed: ["1", "changed by this step"],
   deleted: ["1", "deleted by this step"],
   faulty: ["1", "shows the violation"],
+  differing: ["1", "shows the difference from Raft"],
   snapshot: ["▪", "in a snapshot"],
   omitted: ["…", "too old for this page"],
 };
@@ -29,6 +31,7 @@ export function cellLegend(page) {
   const kinds = ["stored", "committed", "changed", "deleted", ...states.filter((state) => state.offset).map(kindBeforeLog)];
   if (steps.some((step) => step.committed_offset)) kinds.push("omitted");
   if (steps.some((step) => step.notes)) kinds.push("faulty");
+  if (steps.some((step) => step.differences?.some(({ places }) => places.length))) kinds.push("differing");
   return Object.entries(CELLS).filter(([kind]) => kinds.includes(kind)).map(([kind, [text, meaning]]) =>
     el("li", {}, el("b", { class: ["entry", kind], style: `--term: ${colour(1)}`, "aria-hidden": true }, text), meaning));
 }
@@ -62,7 +65,10 @@ export function showState(page, steps, isPreview = false) {
   fill("state",
     page.start[0]?.fields ? fieldTable(page, steps, "fields") : serverTable(page, steps),
     page.start[0]?.own && fieldTable(page, steps, "own"),
-    step?.actions && el("p", { id: "actions" }, el("b", {}, "In the specification: "), step.actions.join(", ")),
+    step?.differences?.map(({ title, reason, text }) =>
+      el("p", { class: "difference" }, el("b", {}, `≠ ${title}: `), reason, el("span", {}, text))),
+    step?.actions && el("p", { id: "actions" },
+      el("b", {}, step.differences ? "Apart from that, in Raft's specification: " : "In the specification: "), step.actions.join(", ")),
     step && el("p", { class: "detail" }, detailOf(step)),
     propertyList(page, steps),
     !isPreview && messageList(page, steps));
@@ -99,16 +105,16 @@ const lastIndex = ({ log = [], offset = 0 }) => offset + log.length;
 const compared = (old, now) =>
   (old === now ? `${now}` : [el("mark", {}, `${now}`), old !== undefined && el("small", {}, ` was ${old}`)]);
 
-/** @param {NarratedStep | undefined} step @param {number} lane @param {number} index */
-const isFault = (step, lane, index) =>
-  step?.notes?.some(({ places }) => places.some((place) => place[0] === lane && place[1] === index));
+/** @param {Note[] | undefined} notes @param {number} lane @param {number} index */
+const pointsAt = (notes, lane, index) =>
+  notes?.some(({ places }) => places.some((place) => place[0] === lane && place[1] === index));
 
 /** Return a table row for each process.
  * @param {Page} page @param {NarratedStep[]} steps @param {(old: ShownState, now: ShownState, lane: number) => Child} cells */
 function processRows(page, steps, cells) {
   const [step, before] = [steps.at(-1), statesAfter(page, steps.slice(0, -1))];
   return statesAfter(page, steps).map((now, lane) => el("tr", { class: [step?.lane === lane && "moved", isDown(now) && "down"] },
-    el("th", { scope: "row" }, page.lanes[lane], isFault(step, lane, 0) && el("span", { class: "bad" }, " ✗"),
+    el("th", { scope: "row" }, page.lanes[lane], pointsAt(step?.notes, lane, 0) && el("span", { class: "bad" }, " ✗"),
       now.fields && isDown(now) && el("small", {}, "down")),
     cells(before[lane], now, lane)));
 }
@@ -132,16 +138,18 @@ function serverTable(page, steps) {
   const indexes = Array.from({ length: Math.min(last, MAX_ENTRIES) }, (_, back) => last - back).reverse();
   /** @param {ShownState} old @param {ShownState} now @param {number} lane */
   const log = (old, now, lane) => el("td", { class: "log" },
-    el("ol", {}, indexes.map((index) => entry(old, now, index, isFault(step, lane, index)))),
+    el("ol", {}, indexes.map((index) => entry(old, now, index,
+      [pointsAt(step?.notes, lane, index) && "faulty", pointsAt(step?.differences, lane, index) && "differing"]))),
     lastIndex(now) > 0 && !indexes.includes(lastIndex(now)) && el("span", { class: "detail" }, `ends at ${lastIndex(now)}`));
   const numbers = last > 99 ? `entries ${indexes[0]} to ${last}` : el("ol", {}, indexes.map((n) => el("li", {}, `${n}`)));
-  return el("table", { id: "servers", class: indexes.length > 4 && "compact" },
+  return el("table", { id: "servers", class: indexes.length > MAX_ENTRIES_BESIDE && "stacked" },
     el("thead", {}, el("tr", {},
       ["server", "role", "term", "vote"].map((text) => el("th", { scope: "col" }, text)),
       el("th", { scope: "col", class: "log", "aria-label": "log" }, "log", last > 0 && numbers))),
     el("tbody", {},
       processRows(page, steps, (old, now, lane) => [
         el("td", { class: "role" }, isDown(now) ? el("b", {}, "down") : compared(old.role, now.role),
+          now.is_paused && el("b", {}, " paused"),
           !isDown(now) && isInLivenessTest(page, steps) && page.absent.includes(page.lanes[lane]) && el("b", {}, " cut off")),
         el("td", {}, compared(old.term, now.term)),
         el("td", {}, compared(old.vote ?? "–", now.vote ?? "–")),
@@ -151,8 +159,8 @@ function serverTable(page, steps) {
         el("tr", {}, el("th", { scope: "row", colspan: 4 }, "ever committed"), log(wasCommitted, committed, -1))));
 }
 
-/** @param {ShownState} old @param {ShownState} now @param {number} index */
-function entry(old, now, index, isFaulty = false) {
+/** @param {ShownState} old @param {ShownState} now @param {number} index @param {unknown[]} marks */
+function entry(old, now, index, marks) {
   if (index <= (now.offset ?? 0)) {
     const kind = kindBeforeLog(now);
     const title = `entry ${index}: ${CELLS[kind][1]}`;
@@ -163,7 +171,7 @@ function entry(old, now, index, isFaulty = false) {
   const [wasCommitted, isCommitted] = [old, now].map(({ commit = 0 }) => index <= commit);
   const [term, command] = after ?? before;
   const isChanged = `${before}` !== `${after}` || wasCommitted !== isCommitted;
-  const facts = [isCommitted && "committed", after ? isChanged && "changed" : "deleted", isFaulty && "faulty"];
+  const facts = [isCommitted && "committed", after ? isChanged && "changed" : "deleted", ...marks];
   const title = [`entry ${index} of term ${term || "?"}`, command, ...facts].filter(Boolean).join(", ");
   return el("li", { class: ["entry", ...facts], style: `--term: ${colour(term)}`, title, "aria-label": title },
     el("b", {}, `${term || "?"}`), el("span", {}, command));
@@ -184,13 +192,20 @@ function propertyList(page, steps) {
   const isAtEnd = steps.length === page.steps.length;
   const isViolated = (/** @type {string} */ name) => name === page.violated && isAtEnd;
   const broken = properties.filter(({ name, step }) => step || isViolated(name)).map(({ name }) => name);
+  /** @param {string} [name] */
+  const exceptions = (name) => {
+    const numbers = steps.flatMap(({ differences = [] }, index) =>
+      (differences.some(({ property }) => property === (name ?? property)) ? [page.skipped + index + 1] : []));
+    if (numbers.length > 1) return `, apart from ${numbers.length} steps (≠)`;
+    return numbers.length ? `, apart from step ${numbers[0]} (≠)` : page.skipped && page.design ? ", apart from any earlier step with ≠" : "";
+  };
   const summary = broken.length
     ? el("span", { class: "bad" }, `✗ Violated: ${broken.join(", ")}`)
     : page.violated ? `${page.violated} is violated by the whole behaviour`
-    : `✓ ${properties.length} ${properties.length === 1 ? "property holds" : "properties hold"} so far`;
+    : `✓ ${properties.length} ${properties.length === 1 ? "property holds" : "properties hold"} so far${exceptions()}`;
   return foldable("properties", summary, properties.map(({ name, title, step }) =>
     el("li", { title, class: broken.includes(name) && "bad" },
-      step ? `✗ ${name}, in step ${page.skipped + step}` : `${isViolated(name) ? "✗" : name === page.violated ? "?" : "✓"} ${name}`)));
+      step ? `✗ ${name}, in step ${page.skipped + step}` : `${isViolated(name) ? "✗" : name === page.violated ? "?" : "✓"} ${name}${exceptions(name)}`)));
 }
 
 /** The messages that have not arrived: those in flight, and those that the liveness test has lost.

@@ -25,6 +25,19 @@ export function showVerdict(page, linkTo) {
   document.title = `${title} · raftproof`;
   fill("verdict", el("h1", {}, withLinks(page, linkTo, title)),
     paragraphs.map((text) => el("p", {}, withLinks(page, linkTo, text))));
+  if (page.design && byId("design").hidden) showDesign(page.design); // only once, so that its list stays open
+}
+
+/** Show the terms on which a variant of Raft is judged.
+ * @param {ShownDesign} design */
+function showDesign({ name, terms, waivers }) {
+  const waived = Object.entries(waivers);
+  byId("design").hidden = false;
+  fill("design",
+    el("p", {}, el("b", {}, name), ` ${terms}`),
+    waived.length > 0 && el("details", {},
+      el("summary", {}, `It has ${waived.length} ${waived.length === 1 ? "waiver" : "waivers"}. A step that needs a waiver is marked with ≠.`),
+      el("ul", {}, waived.map(([check, reason]) => el("li", {}, el("b", {}, check), `: ${reason}`)))));
 }
 
 /** Show the names of the lanes, the steps that were taken, and the footer.
@@ -65,12 +78,14 @@ const changesOf = (page, { changes = [] }) => !page.lanes[0] && el("span", { cla
 /** @param {Page} page @param {NarratedStep} step @param {number} number @param {string} href */
 function takenRow(page, step, number, href) {
   const notes = step.notes ?? [];
-  return el("a", { href, id: `step-${number}`, class: ["row", step.is_key && "key", notes.length > 0 && "broken"] },
+  return el("a", { href, id: `step-${number}`, class: ["row", step.is_key && "key", step.differences && "differs", notes.length > 0 && "broken"] },
     el("span", { class: "number" }, `${page.skipped + number}`),
     el("span"),
     el("span", { class: "text" }, step.heading && el("b", { class: "heading" }, `${step.repeats ? "↻ " : ""}${step.heading}`),
-      `${sentenceOf(page, step)} `, changesOf(page, step), notes.map(({ title, text }) =>
-      el("span", { class: "note" }, el("strong", { class: "bad" }, `✗ ${title}${text ? ":" : ""} `), text))));
+      `${sentenceOf(page, step)} `, changesOf(page, step),
+      (step.differences ?? []).map(({ title, reason }) => el("span", { class: "note waived" }, el("b", {}, `≠ ${title}: `), reason)),
+      notes.map(({ title, text }) =>
+        el("span", { class: "note" }, el("strong", { class: "bad" }, `✗ ${title}${text ? ":" : ""} `), text))));
 }
 
 /** Return the button of a step that could be next.
@@ -79,8 +94,9 @@ export function possibleRow(page, step) {
   return el("button", { class: "row possible", "data-id": step.id },
     el("span", { class: "number", "aria-hidden": true }, "+"),
     possibleDrawing(page, step),
-    el("span", { class: "text" }, `${sentenceOf(page, step)} `, changesOf(page, step), (step.notes ?? []).map(({ title }) =>
-      el("strong", { class: "bad" }, `✗ ${title} `))));
+    el("span", { class: "text" }, `${sentenceOf(page, step)} `, changesOf(page, step),
+      (step.differences ?? []).map(({ title }) => el("small", {}, `≠ ${title}`)),
+      (step.notes ?? []).map(({ title }) => el("strong", { class: "bad" }, `✗ ${title} `))));
 }
 
 /** Return the lanes of a row below the last step.

@@ -14,10 +14,13 @@ interface ShownState {
   commit?: number;
   fields?: Record<string, string>;
   own?: Record<string, string>;
+  is_paused?: boolean;
 }
 
 interface ShownMessage { source: number; to: number; sent: number; term: number; text: string }
 interface Note { property: string; title: string; text: string; places: Place[] }
+interface Difference extends Note { reason: string }
+interface ShownDesign { name: string; terms: string; waivers: Record<string, string> }
 
 interface NarratedStep {
   lane: number;
@@ -34,6 +37,7 @@ interface NarratedStep {
   committed_offset?: number;
   actions?: string[];
   notes?: Note[];
+  differences?: Difference[];
   heading?: string;
   repeats?: boolean;
 }
@@ -56,6 +60,7 @@ interface Page {
   properties: Record<string, string>;
   violated: string;
   end: ShownState[];
+  design: ShownDesign | null;
   absent: string[];
   liveness_test_start: number | null;
   drawing: string;

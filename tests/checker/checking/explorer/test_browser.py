@@ -108,6 +108,28 @@ def assert_fits(page: Page, name: str) -> None:
             assert page.locator(part).evaluate("(node) => node.scrollWidth <= node.clientWidth"), (part, width)
 
 
+@pytest.mark.slow
+def test_a_design_shows_its_terms_its_waived_steps_and_all_commands(page: Page) -> None:
+    with served("--rules examples/designs/witness.py:Witness") as address:
+        page.goto(f"{address}#0i1.m1.m2.m4.m5.0i0.m7")
+        expect(page.locator("#steps .differs")).to_have_count(2)
+        assert "the entries of the witness lack their commands" in page.inner_text("#step-7")
+        assert page.inner_text("#actions").startswith("Apart from that")
+        expect(page.locator("#servers .differing")).to_have_count(2)
+        assert "apart from 2 steps" in page.inner_text("#properties summary")
+        page.click("#design summary")
+        click(page, *(f"write w{number}" for number in range(2, 10)))
+        terms = page.inner_text("#design")
+        assert "any majority of the voters (2 of 3)" in terms
+        assert "Recovery: if only a lost leader" in terms
+        commands = page.locator(".moved .entry span")
+        assert commands.all_inner_texts() == ["no-op", *(f"w{number}" for number in range(1, 10))]
+        assert_fits(page, "design")
+        for width in (390, 1100, 1280):
+            page.set_viewport_size({"width": width, "height": 900})
+            assert commands.evaluate_all("(all) => all.every((n) => n.clientHeight && n.scrollWidth <= n.clientWidth)")
+
+
 def test_elect_commit_go_back_branch_and_reload(page: Page, url: str) -> None:
     page.goto(url)
     click(page, *ELECTION)

@@ -17,15 +17,18 @@ from typing import Any, NamedTuple, cast
 from msgspec.structs import asdict
 
 from raftimpl import description
+from raftimpl.additions import is_own_message
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.design import Design, own_in_write
+from raftimpl.timed_design import TimedDesign, TimePassed, TimerExpired
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.notation import BOOKKEEPING, RaftLabels
 from raftproof.checking.raft.own_timers import TimerStarted, started_in
 from raftproof.checking.raft.own_values import without_custom_fields
 from raftproof.checking.raft.process import sends_of
 from raftproof.common.wording import listed
+from raftproof.model import Deliver
 
 LABELS = RaftLabels()
 
@@ -38,6 +41,8 @@ OUTPUT_TEXTS: dict[type, tuple[str, str]] = {
 }
 """For each type of output, the phrase for a server that produces it, and the phrase for one that does not."""
 
+DECLARATIONS = ("state_class", "durable_fields", "messages", "durations", "omits")
+"""The attributes with which a design says what it adds to Raft, and what it leaves out."""
 
 StepOrError = core.Step | str
 StepFunction = Callable[[Raft], core.Step]
@@ -126,6 +131,17 @@ class Overrides[RuleSet]:
 class ChangedRules(Overrides[Raft]):
     """Compares the steps of changed rules with the steps of the standard rules."""
 
+    def knows(self, input: object) -> bool:
+        """Return whether the standard rules can take an input at all. If not, they offer nothing to compare with."""
+        standard = self._standard
+        if isinstance(input, core.Receive | Deliver) and is_own_message(input.message):
+            return isinstance(standard, Design) and isinstance(input.message, standard.messages)
+        if isinstance(input, TimerExpired):
+            return isinstance(standard, TimedDesign) and input.name in standard.durations
+        if isinstance(input, TimePassed) and isinstance(self._rules, TimedDesign):
+            return isinstance(standard, TimedDesign) and self._rules.durations.keys() <= standard.durations.keys()
+        return True
+
     def effect_on(self, take_step: StepFunction) -> RuleEffect | None:
         """Return how a step differs from the standard step, or None if it does not."""
         actual = self._outcome(take_step, self._rules)
@@ -171,17 +187,26 @@ class ChangedRules(Overrides[Raft]):
             return describe(error)
 
 
-def comparisons_with_designs(rules: Raft, standard: Raft) -> Iterator[ChangedRules]:
-    """Yield the differences of the rules from each design that they are derived from, the nearest first."""
+def comparisons(rules: Raft, standard: Raft) -> list[ChangedRules]:
+    """Return the differences of the rules from each design that they are derived from, and lastly from Raft."""
     if type(standard) is not Raft:  # the bounds have replaced the quorum rules, which no base class would know
-        return
-    for base in description.describe(type(rules)).lineage:
-        if base.design_name and not base.may_be_mixin:
-            design = copy(rules)  # with the same settings
-            design.__class__ = base.rules
-            changed = ChangedRules(rules, design, base.design_name)
-            if changed.names:
-                yield changed
+        return [ChangedRules(rules, standard)]
+    design = description.describe(type(rules))
+    bases = [base for base in design.lineage if base.design_name and not base.may_be_mixin]
+    compared = [ChangedRules(rules, as_instance_of(base.rules, rules), base.design_name) for base in bases]
+    if isinstance(rules, Design):
+        # Our base class handles the design's fields, messages and timers, and must not get the blame for that.
+        declarations = {name: getattr(rules, name) for name in DECLARATIONS if hasattr(rules, name)}
+        ours = TimedDesign if design.is_timed else Design
+        standard = as_instance_of(type(ours.__name__, (ours,), declarations), standard)
+    return [*(changed for changed in compared if changed.names), ChangedRules(rules, standard)]
+
+
+def as_instance_of(cls: type[Raft], rules: Raft) -> Raft:
+    """Return the rules of another class, with the same settings."""
+    other = copy(rules)
+    other.__class__ = cls
+    return other
 
 
 def redefined[RuleSet](rules: RuleSet, definitions: Mapping[str, Any]) -> RuleSet:

@@ -9,16 +9,18 @@ impatient as they can be, so that no silence escapes by luck. From one state of 
 them without writes.
 """
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterator, Sequence
 from functools import cache
 from itertools import pairwise, product
 from random import Random
 from typing import NamedTuple
 
+from raftimpl.additions import is_own_message
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
 from raftimpl.description import Description
+from raftimpl.timed_design import TimePassed
 from raftimpl.timers import TimerState
 from raftproof.checking.engine.semantics import describe
 from raftproof.checking.raft.bounds import Bounds
@@ -26,7 +28,7 @@ from raftproof.checking.raft.liveness.failed_recovery import changed_timer_lines
 from raftproof.checking.raft.liveness.lasting_faults import LastingFault
 from raftproof.checking.raft.liveness.recovery_survey import MAX_EXPECTED_TIMEOUTS, kind_of_state
 from raftproof.checking.raft.liveness.sampling import STEADY_TIMEOUTS
-from raftproof.checking.raft.liveness.stuck_runs import input_text
+from raftproof.checking.raft.liveness.stuck_runs import input_text, own_field_texts, state_lines, timer_texts
 from raftproof.checking.raft.liveness.timed_cluster import (
     ModelDriver,
     Reaction,
@@ -35,6 +37,7 @@ from raftproof.checking.raft.liveness.timed_cluster import (
     TimedEvent,
     TimedState,
 )
+from raftproof.checking.raft.own_values import own_names
 from raftproof.checking.raft.rule_effects import StepWatch, watched_rules
 from raftproof.common.errors import ModelError
 from raftproof.model import Property, always
@@ -129,14 +132,36 @@ class HealthyRun:
         steps = [step for step in self._steps if step.tick > since]
         yield f"{name} loses its office in term {leader.current_term}, although all servers and links work"
         yield f"An election timeout lasts at least {self._driver.ticks_per_timeout} ticks. In this run:"
-        yield f"  tick {since}: {beginning}"
         in_office = [step for step in steps if step.before.id == leader.id and is_in_office(step.before, leader)]
         sending = [step.tick for step in in_office[:-1] if step.reaction.messages and step.tick < self._tick]
-        yield f"  tick {max(sending, default=since)}: after this, {name} sends nothing before tick {self._tick}"
-        for tick, before, (after, inputs, *_) in steps[: steps.index(in_office[-1]) + 1]:
-            if (before.role, before.current_term) != (after.role, after.current_term):
-                what = " and ".join(map(input_text, inputs))
-                yield f"  tick {tick}: s{before.id} {what}, and is {after.role.value} in term {after.current_term}"
+        steps = self._steps[: self._steps.index(in_office[-1]) + 1]
+        silence = (max(sending, default=since), f"after this, {name} sends nothing before tick {self._tick}")
+        events = [(since, beginning), silence, *notable_events(steps, since)]
+        yield from (f"  tick {tick}: {text}" for tick, text in sorted(events, key=lambda event: event[0]))
+        if own_names(type(leader)):
+            yield "At that point:"
+            yield from state_lines(step.reaction.state for step in steps)
+
+
+def notable_events(steps: Sequence[ObservedStep], since: int) -> Iterator[tuple[int, str]]:
+    """Yield each server's last own message and last change of own fields, and all later roles and terms."""
+    last_message, last_change = {}, {}
+    for position, (_, before, (after, inputs, *_)) in enumerate(steps):
+        if any(isinstance(input, core.Receive) and is_own_message(input.message) for input in inputs):
+            last_message[before.id] = position
+        if own_field_texts(before, after):
+            last_change[before.id] = position
+    for position, (tick, before, (after, inputs, _, resets_election)) in enumerate(steps):
+        is_turn = tick > since and (before.role, before.current_term) != (after.role, after.current_term)
+        if not (is_turn or position in (last_message.get(before.id), last_change.get(before.id))):
+            continue
+        effects = [*timer_texts(before, inputs[0], after), *own_field_texts(before, after)]
+        if is_turn:
+            effects.append(f"is {after.role.value} in term {after.current_term}")
+        elif position == last_message.get(before.id) and not leads(after):
+            effects.append("resets its election timer" if resets_election else "does not reset its election timer")
+        causes = [input for input in inputs if not isinstance(input, TimePassed)] or inputs
+        yield tick, ", and ".join([f"s{before.id} {' and '.join(map(input_text, causes))}", *effects])
 
 
 def is_in_office(server: core.ServerState, leader: core.ServerState) -> bool:

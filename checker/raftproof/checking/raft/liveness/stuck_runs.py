@@ -13,11 +13,12 @@ from typing import NamedTuple
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.timed_design import TimedState, TimePassed, TimerExpired, timers_in
 from raftproof.checking.raft.liveness.changed_rules import (
     LABELS,
     ChangedRules,
     RuleEffect,
-    comparisons_with_designs,
+    comparisons,
     output_texts,
 )
 from raftproof.common.wording import counted, listed, span
@@ -85,17 +86,14 @@ def explain_stuck_run(
     for prefix, episode in ending.episodes:
         lines += explainer.episode_lines(prefix, episode)
     lines.append("When the checker stops the run:")
-    final = {step.before.id: step.result.state for step in steps}
-    lines += [f"  s{pid} is {state_text(final[pid])}" for pid in sorted(final)]
+    lines += state_lines(step.result.state for step in steps)
     return [*lines, *explainer.rule_lines([*shown, *reversed(steps)], recovers)]
 
 
 def comparison_for(rules: Raft, standard: Raft, recovers: Callable[[Raft], bool] | None) -> ChangedRules:
     """Compare the rules with the nearest of their designs that recovers, or else with the standard rules."""
-    for changed in comparisons_with_designs(rules, standard):
-        if recovers and recovers(changed.without(changed.names)):
-            return changed
-    return ChangedRules(rules, standard)
+    *designs, raft = comparisons(rules, standard)
+    return next((changed for changed in designs if recovers and recovers(changed.without(changed.names))), raft)
 
 
 # Finding the loop
@@ -216,11 +214,15 @@ class RunExplainer:
         self._effect = cache(self._find_effect)
 
     def _find_effect(self, step: TakenStep) -> RuleEffect | None:
+        if not self._changed.knows(step.input):
+            return None
         return self._changed.effect_on(lambda rules: rules.step(step.before, step.input))
 
     def is_idle(self, episode: Episode) -> bool:
-        """Return whether an episode is only the heartbeat timeout of a server that does not lead."""
+        """Return whether an episode is only the heartbeat timeout of a non-leader, or only makes timers older."""
         step = episode[0]
+        if isinstance(step.input, TimePassed):
+            return not step.result.outputs and LABELS.value(step.result.state) == LABELS.value(step.before)
         is_unused = isinstance(step.input, core.HeartbeatTimeout) and step.before.role is not core.Role.LEADER
         return is_unused and step.result == core.Step(step.before)
 
@@ -244,8 +246,9 @@ class RunExplainer:
 
         def importance(position: int) -> tuple[bool, ...]:
             step = episode[position]
-            changes_role = step.before.role is not step.result.state.role
-            return position == 0, bool(self._effect(step)), changes_role or is_refused(step), bool(step.result.outputs)
+            before, _, (after, outputs), _ = step
+            is_turn = before.role is not after.role or is_refused(step) or bool(own_field_texts(before, after))
+            return position == 0, bool(self._effect(step)), is_turn, bool(outputs)
 
         shown = sorted(sorted(range(len(episode)), key=importance, reverse=True)[:MAX_SHOWN_STEPS])
         for position in shown:
@@ -289,11 +292,12 @@ def summary_lines(episodes: Sequence[Episode]) -> list[str]:
 
 
 def summary_text(episode: Episode) -> str:
-    """Return the input of an episode, and its effect on the servers that lead or campaign."""
+    """Return the input of an episode, its effect on the servers that lead or campaign, and on any own fields."""
     changes: dict[int, list[str]] = defaultdict(list)
     for before, _, (after, _), _ in episode:
         if {before.role, after.role} != {core.Role.FOLLOWER}:
             changes[before.id] += change_texts(before, after)
+        changes[before.id] += own_field_texts(before, after)
     effects = [f"s{pid} {listed(texts)}" for pid, texts in changes.items() if texts]
     cause = f"s{episode[0].before.id} {input_text(episode[0].input)}"
     return f"{cause}: {'; '.join(effects)}" if effects and len(episode) < ENDLESS_STEPS else cause
@@ -303,7 +307,8 @@ def step_text(step: TakenStep) -> str:
     """Return a step in words. The fields of a message are shown only where it is sent."""
     before, input, (after, outputs), lost = step
     visible = [output for output in outputs if not isinstance(output, core.ResetElectionTimer | core.Apply)]
-    effects = [*change_texts(before, after), *output_texts(visible, lost)]
+    effects = [*timer_texts(before, input, after), *change_texts(before, after), *own_field_texts(before, after)]
+    effects += output_texts(visible, lost)
     if not isinstance(input, core.Receive):
         effect = listed(effects) or f"stays {after.role.value} and sends nothing"
         return f"s{before.id} {input_text(input)}: it {effect}"
@@ -364,6 +369,23 @@ def change_texts(before: core.ServerState, after: core.ServerState) -> list[str]
     return texts
 
 
+def own_field_texts(before: core.ServerState, after: core.ServerState) -> list[str]:
+    """Return the changes of a design's own fields, other than its timers."""
+    old, new = LABELS.own_fields(before), LABELS.own_fields(after)
+    if isinstance(after, TimedState):
+        del new["timers"]
+    return [f"sets {name} to {text}" for name, text in new.items() if text != old.get(name)]
+
+
+def timer_texts(before: core.ServerState, input: object, after: core.ServerState) -> Iterator[str]:
+    """Yield the timers that end in a step, and those that start without an output that says so."""
+    old, new = ({LABELS.value(timer): timer for timer in timers_in(state)} for state in (before, after))
+    expired = LABELS.value(input) if isinstance(input, TimerExpired) else None
+    ending = "sees its timer {} end" if isinstance(input, TimePassed) else "stops its timer {}"
+    yield from (ending.format(name) for name in old if name not in new and name != expired)
+    yield from (f"starts its timer {name}" for name, timer in new.items() if timer.age == 0 and timer != old.get(name))
+
+
 def input_text(input: core.Input) -> str:
     return LABELS.input(Deliver(input.sender, input.message) if isinstance(input, core.Receive) else input)
 
@@ -372,8 +394,15 @@ def role_text(server: core.ServerState) -> str:
     return f"{server.role.value} in term {server.current_term}"
 
 
+def state_lines(states: Iterable[core.ServerState]) -> list[str]:
+    """Return a line for the last of each server's states."""
+    final = {state.id: state for state in states}
+    return [f"  s{pid} is {state_text(final[pid])}" for pid in sorted(final)]
+
+
 def state_text(server: core.ServerState) -> str:
     log = server.log
     is_short = log.last_index <= MAX_SHOWN_ENTRIES
     entries = LABELS.value(log) if is_short else f"up to entry {log.last_index} of term {log.last_term}"
-    return f"{role_text(server)}, commit index {server.commit_index}, log {entries}"
+    own = "".join(f", {name} {text}" for name, text in LABELS.own_fields(server).items())
+    return f"{role_text(server)}, commit index {server.commit_index}, log {entries}{own}"

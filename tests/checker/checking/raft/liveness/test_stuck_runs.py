@@ -1,6 +1,7 @@
 """A liveness counterexample shows its loop, the message that is refused or never sent, and the changed rule."""
 
 import json
+import re
 from collections import deque
 from pathlib import Path
 from random import Random
@@ -10,11 +11,14 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftimpl.design import Design
+from raftimpl.timed_design import TimedDesign
 from raftproof import check
 from raftproof.checking.raft import Bounds, raft_system
 from raftproof.checking.raft.liveness.stuck_runs import TakenStep, explain_stuck_run, sends_in
 from raftproof.checking.raft.liveness.synchrony import SynchronousCluster, liveness_property
 from raftproof.checking.raft.process import RaftProcess
+from raftproof.checking.raft.properties import property_named
 from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.report.counterexample_file import narrated
 from raftproof.checking.report.counterexample_text import counterexample_text
@@ -111,6 +115,91 @@ def test_a_counterexample_names_the_loop_and_the_harmful_rule(rules: type[Raft])
     text = counterexample_text(found, narrated(found, bounds, design_of(f"{__name__}:{rules.__name__}")))
     assert [phrase for phrase in EXPECTED[rules] if phrase not in " ".join(text.split())] == []
     assert text.count("Changed rule") == 1
+
+
+class Ping(core.Value, frozen=True):
+    term: int
+
+
+class OnlyPings(Design):
+    messages = (Ping,)
+
+    def broadcast(self, leader):
+        return tuple(core.Send(peer, Ping(leader.current_term)) for peer in self.peers(leader))
+
+
+class PingsAsHeartbeats(Design):
+    messages = (Ping,)
+
+    def handle_heartbeat_timeout(self, state):
+        return core.Step(state, OnlyPings.broadcast(self, state) if state.role is core.Role.LEADER else ())
+
+
+class Correct(Design):
+    def may_campaign(self, state):
+        return super().may_campaign(state)
+
+
+class AddsPings(Correct):
+    """Its base class is a design too, but does not know the message."""
+
+    messages = (Ping,)
+    broadcast = OnlyPings.broadcast
+
+
+class Quitter(core.ServerState, frozen=True):
+    has_quit: bool = False
+
+
+class Quits(Design):
+    state_class = Quitter
+
+    def handle(self, state, input):
+        if state.has_quit and isinstance(input, core.Receive):
+            return core.Step(state)
+        after, outputs = super().handle(state, input)
+        is_done = after.role is core.Role.FOLLOWER and after.commit_index > 0
+        return core.Step(replace(after, has_quit=state.has_quit or is_done), outputs)
+
+
+class QuitsForGood(Quits):
+    durable_fields = ("has_quit",)
+
+
+class ResignsOnTime(TimedDesign):
+    durations = {"office": 0.05}
+
+    def become_leader(self, state):
+        return super().become_leader(self.start_timer(state, "office"))
+
+    def handle_timer(self, state, name, key):
+        return core.Step(self.follower_in_term(state, state.current_term, state.voted_for))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("rules", "name", "phrases"),
+    [
+        (OnlyPings, "Liveness Under Synchrony", ["s1 receives Ping from s0: nothing changes", "OnlyPings.broadcast"]),
+        (AddsPings, "Liveness Under Synchrony", ["s1 receives Ping from s0: nothing changes", "AddsPings.broadcast"]),
+        (Quits, "Liveness Under Synchrony", ["s1 sets has_quit to True", "log [1:no-op], has_quit True"]),
+        (QuitsForGood, "Liveness Under Synchrony", ["s1 sets has_quit to True", "rule: Quits.handle"]),
+        (OnlyPings, "Recovery", ["sends Ping(term=", "rule: OnlyPings.broadcast"]),
+        (Quits, "Recovery", ["sets has_quit to True", ", has_quit True", "rule: Quits.handle"]),
+        (ResignsOnTime, "Recovery", ["starts its timer office", "sees its timer office end", ".handle_timer"]),
+        (PingsAsHeartbeats, "Leader Stability", ["receives Ping(term=", "and does not reset its election timer"]),
+        (Quits, "Leader Stability", ["from s1, and sets has_quit to True", ", has_quit True"]),
+        (ResignsOnTime, "Leader Stability", ["sees its timer office end, and is follower in term 1"]),
+    ],
+)
+def test_a_stuck_run_shows_own_fields_messages_and_timers(rules: type[Raft], name: str, phrases: list[str]) -> None:
+    bounds, design = Bounds(servers=2, terms=1, writes=0, crashes=0), design_of(rules)
+    checked = property_named(name, bounds, design)
+    found = check(raft_system(bounds, rules), [checked], mode="reference", symmetry=False).counterexample
+    assert found
+    text = " ".join(counterexample_text(found, narrated(found, bounds, design)).split())
+    assert [phrase for phrase in phrases if phrase not in text] == []
+    assert not re.search(r"raises no exception|rule: (Timed)?Design\.|change to (step|durable_writes)", text)
 
 
 def test_all_forms_of_a_counterexample_explain_it(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
