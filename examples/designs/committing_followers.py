@@ -3,10 +3,10 @@
 Among three voters, the leader and one follower are a majority. The idea was proposed for Zab on ZooKeeper's developer
 list (https://www.mail-archive.com/dev@zookeeper.apache.org/msg31553.html). Unlike that proposal, this design still
 sends the commit index, so it also works with more voters. It gives up membership changes, ReadIndex and parallel disk
-writes, for the reasons that stand at their methods. The check has the four terms and two rivals of Figure 8.
+writes, for the reasons that stand in `omits`. The check has the four terms and two rivals of Figure 8.
 
     raftproof check --rules examples/designs/committing_followers.py:CommittingFollowers --terms 4 \\
-        --candidates 1:s0,2:s1,3:s0,4:s1 --writes 0 --batch 1 --reads 1 --lost-entries --crashes 1
+        --candidates 1:s0,2:s1,3:s0,4:s1 --writes 0 --batch 1 --crashes 1
     raftproof prove --rules examples/designs/committing_followers.py:CommittingFollowers
 """
 
@@ -14,16 +14,18 @@ from committing_followers_spec import SPECIFICATION
 from msgspec.structs import replace
 
 from raftimpl.core import types as core
-from raftimpl.core.raft import Raft
 from raftimpl.core.types import ServerState, Step
+from raftimpl.design import Design
 
 
-class CommittingFollowers(Raft):
+class CommittingFollowers(Design):
+    omits = (
+        "reads",  # the leader's commit index, which ReadIndex uses, may now be behind a follower's
+        "membership changes",  # a follower may not know the configuration that its leader uses
+        "postponed writes",  # a follower counts the leader's copy of each entry
+    )
     waivers = {
         "HandleAppendEntries.commit index": "a follower commits before its leader does",
-        "A linearizable read is answered": "reads are refused",
-        "A follower answers a linearizable read": "reads are refused",
-        "Liveness Under Synchrony": "reads are refused",
     }
     specification = SPECIFICATION
 
@@ -39,22 +41,6 @@ class CommittingFollowers(Raft):
     def commits_as_follower(self, state: ServerState, leader: int, index: int) -> bool:
         """Return whether an entry is committed, given that this follower and its leader store it."""
         return self.is_quorum(state, {leader, state.id}) and state.log.term_at(index) == state.current_term
-
-    def may_write_last(self, disk: core.DurableState, state: ServerState) -> bool:
-        """Write before sending, because a follower counts the leader's copy of each entry."""
-        return False
-
-    def handle_read_request(
-        self, state: ServerState, origin: int, request: core.ReadRequest | core.ReadIndexRequest
-    ) -> Step:
-        """Refuse ReadIndex, because the leader's commit index may now be behind a follower's."""
-        return Step(state)
-
-    def configuration_after(
-        self, state: ServerState, change: core.Change | core.JointChange | None
-    ) -> core.Configuration | None:
-        """Refuse membership changes, because a follower may not know the configuration that its leader uses."""
-        return None
 
 
 class CommitsAnyTerm(CommittingFollowers):

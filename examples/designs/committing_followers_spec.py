@@ -49,8 +49,4 @@ MEMBERS_ARE_FIXED = proposition(
     [leader_log[t, i]],
 )
 
-SPECIFICATION = RAFT.extended(
-    add=[FOLLOWER_COMMIT, LEADERS_KEEP_WHAT_THEY_SEND, MEMBERS_ARE_FIXED],
-    # A follower may now commit before its leader does. Only ReadIndex needs the invariant that this breaks.
-    remove=[CHANGE_CONFIGURATION, LOSE_ENTRIES, *READ_ACTIONS, "Leaders Know Their Commits"],
-)
+SPECIFICATION = RAFT.extended(add=[FOLLOWER_COMMIT, LEADERS_KEEP_WHAT_THEY_SEND, MEMBERS_ARE_FIXED])

@@ -9,7 +9,7 @@
 Examples:
     >>> resign = Action("Resign", "A leader gives up.", "", (n,), (Guard("it leads", leader[n], "resign-again"),),
     ...                 (leader[n].becomes(FALSE),))
-    >>> RAFT.extended(add=[resign], remove=[*READ_ACTIONS, "Leaders Know Their Commits"]).has_action("Resign")
+    >>> RAFT.extended(add=[resign]).has_action("Resign")
     True
 """
 

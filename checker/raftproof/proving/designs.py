@@ -1,17 +1,32 @@
-"""Designs: `Raft` subclasses whose attribute `specification` extends the specification of Raft.
+"""What the provers make of a design: the specification that it must refine, and the features that it leaves out.
 
-The provers never read a class's `waivers`, so these have no effect on a proof.
+The provers never read a design's `waivers`, so these have no effect on a proof.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from raftimpl.core.raft import Raft
 from raftimpl.description import Description, Tool, describe, refusal
+from raftimpl.features import Feature
 from raftproof.common.errors import ModelError, UsageError
+from raftproof.common.wording import listed
 from raftproof.proving.safety.extensions import require_valid
+from raftspec import raft
+from raftspec.extension import READ_ACTIONS, removed_features
 from raftspec.logic import Specification
 from raftspec.proof import RAFT
+
+ACTIONS_OF = {
+    Feature.READS: READ_ACTIONS,
+    Feature.CHANGES: (raft.CHANGE_CONFIGURATION,),
+    Feature.PRE_VOTE: (raft.REQUEST_PRE_VOTE, raft.HANDLE_REQUEST_PRE_VOTE),
+    Feature.POSTPONED_WRITES: (raft.LOSE_ENTRIES,),
+}
+"""The features that have actions of their own in the specification."""
+
+INVARIANT_FOR_READS = "Leaders Know Their Commits"
+"""Only ReadIndex needs this invariant, which fails as soon as another server may commit before the leader does."""
 
 
 def design_from_argument(rules: type[Raft] | Callable[[], type[Raft]]) -> Description:
@@ -21,6 +36,8 @@ def design_from_argument(rules: type[Raft] | Callable[[], type[Raft]]) -> Descri
 
 def specification_of(design: Description) -> Specification:
     """Return the specification that a design claims to refine, which is `RAFT` itself unless it has its own.
+
+    A design's own specification loses the actions of the features that it omits.
 
     Raises:
         ModelError: The specification is not well formed, or it is weaker than Raft's.
@@ -35,7 +52,38 @@ def specification_of(design: Description) -> Specification:
         )
     extension = replace(specification, base=RAFT)  # however it was made, the limits of an extension apply
     require_valid(extension)
-    return extension
+    return without_features(extension, refused_features(design))
+
+
+def refused_features(design: Description) -> frozenset[Feature]:
+    """Return the omitted features that the proof of the code leaves out, and shows that the class refuses.
+
+    A class that merely returns None from `configuration_after` is still proved for logs with membership changes, which
+    claims more, unless it does not read its members from the log.
+    """
+    return design.omits if design.declares_omissions or design.has_own_members else frozenset()
+
+
+def without_features(specification: Specification, features: Collection[Feature]) -> Specification:
+    """Return a specification without the actions of some features. It has no behaviour that the given one lacks."""
+    names = [action.name for feature in features for action in ACTIONS_OF.get(feature, ())]
+    unneeded = list(filter(specification.has_action, names))
+    if Feature.READS in features:
+        unneeded += [invariant.name for invariant in specification.invariants if invariant.name == INVARIANT_FOR_READS]
+    return specification.extended(remove=unneeded) if unneeded else specification
+
+
+def has_reads(design: Description) -> bool:
+    return Feature.READS not in design.omits and specification_of(design).has_action(raft.ANSWER_READ.name)
+
+
+def lacking_text(design: Description, features: Collection[Feature]) -> str:
+    """Return the end of a claim, such as ", without reads", for these omissions and a specification's removals."""
+    specification = specification_of(design)
+    names = removed_features(specification)
+    named = [feature for feature, actions in ACTIONS_OF.items() if not specification.has_action(actions[-1].name)]
+    names += [name for name in design.omitted_names if name in features and name not in named]
+    return f", without {listed(names)}" if names else ""
 
 
 def require_provable(design: Description) -> None:

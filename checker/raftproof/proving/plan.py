@@ -6,9 +6,12 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
+from raftimpl.description import STANDARD, Description
+from raftimpl.features import Feature
 from raftproof.common.errors import UsageError
-from raftproof.common.wording import sentence
+from raftproof.common.wording import listed, sentence
 from raftproof.proving.code import theorems as code
+from raftproof.proving.designs import has_reads, specification_of
 from raftproof.proving.export.notation import formula_text
 from raftproof.proving.liveness import theorems as liveness
 from raftproof.proving.liveness.logic import Lemma, RunFact
@@ -29,7 +32,6 @@ from raftspec.extension import added
 from raftspec.logic import Specification
 from raftspec.proof import RAFT
 from raftspec.properties import LINEARIZABLE_READS
-from raftspec.raft import ANSWER_READ
 
 SUBJECTS = ("all", "quorum", "raft", "code", "liveness")
 
@@ -91,10 +93,10 @@ def lemmas_about_runs(facts: list[RunFact]) -> dict[str, Lemma]:
 
 
 @cache
-def liveness_lemmas() -> dict[str, tuple[str, Lemma]]:
+def liveness_lemmas(omits: frozenset[Feature] = frozenset()) -> dict[str, tuple[str, Lemma]]:
     """Return each lemma about runs by its name, with the theorem that proves it, which is the first that needs it."""
     found: dict[str, tuple[str, Lemma]] = {}
-    for theorem, (_, conclusions) in liveness.CONCLUSIONS.items():
+    for theorem, conclusions in liveness.conclusions_without(omits).items():
         for name, lemma in lemmas_about_runs(list(conclusions)).items():
             found.setdefault(name, (theorem, lemma))
     return found
@@ -115,47 +117,48 @@ def plan_subject(
     certificate: Path | None,
     write_certificate: Path | None,
     rules_stage: MakeRulesStage,
-    specification: Specification = RAFT,
+    design: Description = STANDARD,
 ) -> list[ProofStage]:
     """Return the stages that prove one of SUBJECTS, with the quick ones first.
 
-    If the user has given custom quorums, `prove_overlap` proves that they overlap. If `specification` is a design's,
-    the proof of the code includes its safety, and "all" leaves out liveness, which cannot be proved for a design.
+    If the user has given custom quorums, `prove_overlap` proves that they overlap. If the design has its own
+    specification, the proof of the code includes its safety. "all" leaves out liveness if that has no proof.
     """
-    is_design = specification.base is not None
+    specification = specification_of(design)
+    obstacle = liveness.obstacle(design)
     stages: list[ProofStage] = [CustomQuorumStage(prove_overlap)] if prove_overlap else []
     if subject in ("all", "quorum"):
         stages.append(QuorumStage(quorum.THEOREMS))
-    if subject in ("all", "raft") or (subject == "code" and is_design):
+    if subject in ("all", "raft") or (subject == "code" and specification.base):
         stored = load_certificate(certificate) if certificate else {}
         stages.append(SpecificationStage(specification, stored, write_certificate))
     if subject in ("all", "code"):
-        stages.append(rules_stage("code", code.theorem_names(specification)))
-    if subject in ("all", "liveness") and not is_design:
-        stages.append(rules_stage("liveness", list(liveness.THEOREMS)))
-    if subject == "liveness" and is_design:
-        stages.append(DesignLivenessStage())
+        stages.append(rules_stage("code", code.theorem_names(design)))
+    if subject in ("all", "liveness") and not obstacle:
+        stages.append(rules_stage("liveness", liveness.theorem_names(design)))
+    if subject == "liveness" and obstacle:
+        stages.append(DesignLivenessStage(obstacle))
     return stages
 
 
-def plan_property(
-    name: str, cold: bool, has_rules: bool, rules_stage: MakeRulesStage, specification: Specification = RAFT
-) -> NamedProperty:
-    """Plan the proof of a property. If `has_rules`, the proof also has to read the source of the user's rules.
+def plan_property(name: str, cold: bool, rules_stage: MakeRulesStage, design: Description = STANDARD) -> NamedProperty:
+    """Plan the proof of a property. For any design but our own Raft, the proof also has to read the source.
 
-    Raises UsageError if the property is about a feature that a design has removed.
+    Raises UsageError if the property is about a feature that a design has left out.
     """
+    specification = specification_of(design)
     subject = provable_names(specification)[name]
     if subject == "quorum":
         return plan_quorum_property(name)
     if subject == "liveness":
-        planned = plan_liveness_property(name, has_rules, rules_stage)
-        return replace(planned, stages=[DesignLivenessStage()]) if specification.base else planned
-    if name == LINEARIZABLE_READS.name and not specification.has_action(ANSWER_READ.name):
+        planned = plan_liveness_property(name, design, rules_stage)
+        obstacle = liveness.obstacle(design)
+        return replace(planned, stages=[DesignLivenessStage(obstacle)]) if obstacle else planned
+    if name == LINEARIZABLE_READS.name and not has_reads(design):
         raise UsageError(f"{name} says nothing about this design, whose specification has no reads")
     planned = plan_safety_property(name, load_certificate(), cold, specification)
-    if has_rules:
-        planned.stages.append(rules_stage("code", code.theorem_names(specification)))
+    if not design.is_standard:
+        planned.stages.append(rules_stage("code", code.theorem_names(design)))
     return planned
 
 
@@ -193,16 +196,18 @@ def plan_quorum_property(name: str) -> NamedProperty:
     return NamedProperty(name, "quorum", sentence(statement), [QuorumStage(parts)], lemmas)
 
 
-def plan_liveness_property(name: str, has_rules: bool, rules_stage: MakeRulesStage) -> NamedProperty:
-    if name in liveness.THEOREMS:
-        theorem, statement = name, liveness.THEOREMS[name].meaning
+def plan_liveness_property(name: str, design: Description, rules_stage: MakeRulesStage) -> NamedProperty:
+    names = liveness.theorem_names(design)
+    if name not in (*names, *liveness_lemmas(design.omits)):
+        raise UsageError(f"{name} says nothing about this design, which omits {listed(design.omitted_names)}")
+    if name in names:
+        theorem, statement = name, liveness.meaning_of(name, design)
         premises: list[RunFact] = list(liveness.CONCLUSIONS[name][1]) if name in liveness.CONCLUSIONS else []
     else:
-        theorem, lemma = liveness_lemmas()[name]
+        theorem, lemma = liveness_lemmas(design.omits)[name]
         statement, premises = lemma.meaning, list(lemma.premises)
-    names = list(liveness.THEOREMS)
     last = names.index(theorem)
     # Each theorem proves only the lemmas that no earlier theorem needs, so all earlier theorems have to run.
-    first = 0 if has_rules else min(last, names.index(FIRST_ARGUMENT_THEOREM))
+    first = min(last, names.index(FIRST_ARGUMENT_THEOREM)) if design.is_standard else 0
     lemmas = [SupportingLemma(title, used.meaning) for title, used in lemmas_about_runs(premises).items()]
     return NamedProperty(name, "liveness", statement, [rules_stage("liveness", names[first : last + 1])], lemmas)

@@ -174,14 +174,15 @@ class SpecificationStage(ProofStage):
 
 
 class DesignLivenessStage(ProofStage):
-    """The liveness of a design with its own specification, which no theorem covers."""
+    """The liveness of a design that no theorem covers, for the reason `obstacle`."""
 
-    def __init__(self) -> None:
+    def __init__(self, obstacle: str) -> None:
         super().__init__("liveness", [])
+        self._obstacle = obstacle
 
     @property
     def other_conditions(self) -> tuple[str, ...]:
-        return (liveness.NOT_FOR_DESIGNS,)
+        return (self._obstacle,)
 
     def prove(self, tasks: Tasks, on_result: OnResult, open_status: OpenStatus) -> None:
         """Do nothing."""
@@ -209,7 +210,7 @@ class RulesStage(ProofStage):
 
     @cached_property
     def claim(self) -> str:
-        return code.claim_of(specification_of(self._design)) if self.subject == "code" else super().claim
+        return code.claim_of(self._design) if self.subject == "code" else liveness.claim_of(self._design)
 
     @property
     def proof(self) -> code.CodeProofData:
@@ -260,6 +261,11 @@ class ProofRun(BaseResult):
         """The specification of the design if it extends Raft's, and otherwise None."""
         specification = specification_of(self.design)
         return specification if specification.base else None
+
+    @cached_property
+    def excludes_liveness(self) -> bool:
+        """Whether the design is one whose liveness has no proof."""
+        return liveness.obstacle(self.design) is not None
 
     @property
     def outcomes(self) -> list[TheoremResult]:

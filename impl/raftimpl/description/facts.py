@@ -10,7 +10,7 @@ from inspect import getmembers, isfunction
 from typing import Any
 
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import Apply, ServerState
+from raftimpl.core.types import Apply, Configuration, ServerState
 from raftimpl.description.idle_names import idle_names
 from raftimpl.description.lineage import BaseClass, is_declared_design, is_ours, lineage_of
 from raftimpl.description.omissions import WORK, served_in_trial, unserved_in_trial
@@ -210,7 +210,21 @@ class Description:
             return 0 < len(appliers) < 3
         return False
 
+    @cached_property
+    def keeps_initial_voters(self) -> bool:
+        """Whether all initial servers are voters, and the design seems to refuse every membership change."""
+        with suppress(Exception):
+            raft = self.for_trial(3, {})
+            is_fixed = Feature.CHANGES in self.omits or Feature.CHANGES in self.unserved_features
+            return is_fixed and raft.configuration(raft.start(0)) == Configuration(frozenset(range(3)))
+        return False
+
     # Omitted features
+
+    @property
+    def declares_omissions(self) -> bool:
+        """Whether the attribute `omits` names a feature. A design can also lack membership changes without it."""
+        return bool(omitted_by(self.rules))
 
     @cached_property
     def omits(self) -> frozenset[Feature]:

@@ -34,6 +34,12 @@ def own_members(design: Description) -> Iterator[str]:
         yield "keeps its members outside the log"
 
 
+def own_changing_members(design: Description) -> Iterator[str]:
+    # Members that always equal the initial voters agree with a log that has no membership change.
+    if design.has_own_members and not design.keeps_initial_voters:
+        yield from own_members(design)
+
+
 def classes_beyond_the_state(design: Description) -> Iterator[str]:
     added = (cls for cls in design.added_classes if not issubclass(cls, core.ServerState))
     return (f"has {describe_addition(cls)}" for cls in added)
@@ -72,7 +78,11 @@ class Tool(Limits, Enum):
         (own_timers, own_members),  # the survivors would wait for their timers, or for servers that do not vote
         "use raftproof check --property recovery",
     )
-    PROVE = ("prove {}", (durable_fields, own_messages, own_timers), "use raftproof check --rules")
+    PROVE = (
+        "prove {}",
+        (durable_fields, own_messages, own_timers, own_changing_members),
+        "use raftproof check --rules",
+    )
     JUDGE = ("judge an implementation against {}", (own_members,), "the judge reads the members from the log")
     REFERENCE_ADAPTER = (
         "judge {}",

@@ -96,7 +96,7 @@ def test_the_list_names_everything_that_can_be_proved(capsys: Capture) -> None:
 
 @pytest.mark.parametrize("name", ["Election Safety", "Linearizable Reads", "Every write is applied", "Quorum overlap"])
 def test_every_printed_lemma_is_a_name(name: str) -> None:
-    planned = plan_property(name, False, False, lambda *about: RulesStage(*about, design_of(None), CodeOptions()))
+    planned = plan_property(name, False, lambda *about: RulesStage(*about, design_of(None), CodeOptions()))
     assert planned.lemmas
     assert {lemma.name for lemma in planned.lemmas} <= provable_names().keys()
 

@@ -159,7 +159,8 @@ def prove(options: ProveOptions) -> int:
     the specification or the liveness lemmas.
 
     A design is a --rules class whose attribute `specification` extends Raft's. `prove raft` proves that specification
-    safe, and the other proofs also show that the class follows it. The liveness of a design is not proved.
+    safe, and the other proofs also show that the class follows it. The liveness of such a design is not proved. If a
+    class has the attribute `omits`, the proofs leave out those features, and show that the class refuses them.
 
     Exit codes:
       0  proved
@@ -185,7 +186,7 @@ def prove(options: ProveOptions) -> int:
     rule_options = options.arguments_for("mutant", "rules")
     design = design_from_options(options.mutant, options.rules)
     specification = specification_of(design)
-    subject = resolve_name(options.subject, rule_options, specification)
+    subject = resolve_name(options.subject, rule_options, design)
     refuse_ignored(subject, options, specification)
     o.require_range("--seed", options.seed, 0, MAX_SEED)
     quorums = QuorumRules(options.election_rule, options.commit_rule, options.fixed_members)
@@ -199,13 +200,13 @@ def prove(options: ProveOptions) -> int:
     if subject in SUBJECTS:
         stored = None if options.cold else options.certificate or BUILT_IN_CERTIFICATE
         prove_overlap = quorums.prove_overlap if quorums.are_given else None
-        stages = plan_subject(subject, prove_overlap, stored, options.write_certificate, rules_stage, specification)
+        stages = plan_subject(subject, prove_overlap, stored, options.write_certificate, rules_stage, design)
         quorum_options = options.arguments_for("election_rule", "commit_rule")
         quorum_options += ["--changes", "0"] if quorums.fixed_members else []
         run = ProofRun(subject, stages, design, quorums.text)
         reporter = Reporter(run, options.verbose, rule_options, quorum_options)
     else:
-        planned = plan_property(subject, options.cold, not design.is_standard, rules_stage, specification)
+        planned = plan_property(subject, options.cold, rules_stage, design)
         is_checkable = any(planned.name in exploration.properties for exploration in SUITE)
         run = ProofRun(subject, planned.stages, design)
         reporter = PropertyReporter(run, options.verbose, rule_options, planned, is_checkable)

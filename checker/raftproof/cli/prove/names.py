@@ -3,17 +3,17 @@
 import shlex
 from collections.abc import Sequence
 
+from raftimpl.description import STANDARD, Description
 from raftproof.checking.raft.suite import SUITE
 from raftproof.common.errors import UsageError, unknown_name
 from raftproof.common.report.wrapping import wrapped, wrapped_list
 from raftproof.common.wording import counted, find_name, slug_of
 from raftproof.proving.code import theorems as code
+from raftproof.proving.designs import specification_of
 from raftproof.proving.plan import QUORUM_OVERLAP, QUORUM_PROPERTIES, SUBJECTS, provable_names
 from raftproof.proving.report.stages import MAIN_THEOREMS
 from raftproof.proving.report.theorems import INDENT
 from raftproof.proving.safety import induction
-from raftspec.logic import Specification
-from raftspec.proof import RAFT
 from raftspec.properties import CATALOGUE, REFINES_THE_SPECIFICATION
 
 SYNONYMS = {
@@ -36,11 +36,12 @@ RELATED_PROOFS = {
 """Maps names without a proof of their own to the proof that the error message suggests instead."""
 
 
-def resolve_name(given: str, rule_options: Sequence[str] = (), specification: Specification = RAFT) -> str:
-    """Return one of SUBJECTS, or the exact name of a property that can be proved for a specification.
+def resolve_name(given: str, rule_options: Sequence[str] = (), design: Description = STANDARD) -> str:
+    """Return one of SUBJECTS, or the exact name of a property that can be proved for a design.
 
     Raises UsageError. A command that the error suggests keeps the `rule_options`, such as --rules.
     """
+    specification = specification_of(design)
     known = {name: name for name in (*SUBJECTS, *provable_names(specification))} | SYNONYMS
     if name := find_name(given, known):
         return known[name]
@@ -51,7 +52,7 @@ def resolve_name(given: str, rule_options: Sequence[str] = (), specification: Sp
         closest = shlex.join(["raftproof", "prove", subject, *rule_options])
         raise UsageError(f"{unproved or repr(given)} has no proof of its own: the closest one is {closest}")
     # The steps of an induction prove nothing on their own, so their names stand for the whole proof.
-    if find_name(given, code.theorem_names(specification)):
+    if find_name(given, code.theorem_names(design)):
         return "code"
     steps = [induction.preservation_name(action.name) for action in specification.actions]
     if find_name(given, (induction.HOLDS_INITIALLY, *steps, induction.NOT_VACUOUS)):

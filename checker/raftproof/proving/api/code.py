@@ -48,7 +48,8 @@ def prove_code(
 
     This function is not thread-safe. To prove that Raft's specification itself is safe, use `prove_raft`. If the class
     is a design with its own `specification`, this function first proves that specification safe, because refining an
-    unsafe specification would mean nothing.
+    unsafe specification would mean nothing. For each feature in the class's `omits`, it proves that no step serves
+    that feature.
 
     `raftproof docs tutorials/prove` lists the supported Python. In these places, the proof asks for more than CPython:
 
@@ -86,7 +87,8 @@ def prove_code(
 
     Raises:
         ModelError: The specification of a design is not well formed, or is weaker than Raft's.
-        UsageError: The class is a design with its own durable fields, messages or timers.
+        UsageError: The class is a design with its own durable fields, messages or timers, or with other
+            members than the log's. Or it serves a feature that it omits, in a short trial run.
 
     Examples:
         >>> from raftproof.checking.raft.mutants import mutant_named
@@ -97,13 +99,13 @@ def prove_code(
     design = design_from_argument(rules)
     require_provable(design)
     specification = specification_of(design)
-    names = theorem_names(specification)
+    names = theorem_names(design)
     results = tuple(map(CodeOutcome, prove_specification(None, specification).outcomes)) if specification.base else ()
     total = len(results) + len(names)
     if all(result.is_positive for result in results):
         prove = partial(prove_theorem, design, options or CodeOptions())
         results += prove_in_turn(prove, names, progress, tasks).results
-    proof = CodeProof(results, total, claim_of(specification))
+    proof = CodeProof(results, total, claim_of(design))
     if proof.is_positive and (unused := unused_actions(specification, results)):
         return replace(proof, claim=f"{proof.claim}; no step needs {listed(unused, 'or')}")
     return proof

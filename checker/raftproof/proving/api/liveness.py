@@ -8,8 +8,8 @@ from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.tasks import Tasks
 from raftproof.proving.api.code import CodeProof
 from raftproof.proving.code.theorems import CodeOptions, prove_in_turn
-from raftproof.proving.designs import design_from_argument, require_provable, specification_of
-from raftproof.proving.liveness.theorems import CLAIM, THEOREMS, prove_theorem
+from raftproof.proving.designs import design_from_argument, require_provable
+from raftproof.proving.liveness.theorems import claim_of, obstacle, prove_theorem, theorem_names
 
 
 @checks_arguments
@@ -26,7 +26,7 @@ def prove_liveness(
     - The code follows the Raft specification. Use `prove_code` to prove that it does.
     - The network and the timers behave as described in `raftproof.proving.liveness.assumptions`.
 
-    This function is not thread-safe.
+    The theorems about the features in the class's `omits` are left out. This function is not thread-safe.
 
     Args:
         rules: The implementation to verify: the `Raft` class or a subclass. If you use `tasks` and your class cannot
@@ -39,10 +39,12 @@ def prove_liveness(
     Returns:
         One result for each theorem that was attempted. The function stops at the first counterexample, which is a step
         of the code that breaks one of the proof's lemmas. Such a step is not always a bug, because the lemmas are
-        stricter than liveness itself. For a design with its own `specification`, the result is always inconclusive.
+        stricter than liveness itself. For a design with its own `specification`, or without CheckQuorum, the result is
+        always inconclusive.
 
     Raises:
-        UsageError: The class is a design with its own durable fields, messages or timers.
+        UsageError: The class is a design with its own durable fields, messages or timers, or with other
+            members than the log's. Or it serves a feature that it omits, in a short trial run.
 
     Examples:
         >>> from raftproof.checking.raft.mutants import mutant_named
@@ -54,6 +56,6 @@ def prove_liveness(
     require_provable(design)
     prove = partial(prove_theorem, design, options or CodeOptions())
     # The first theorem explains why a design is not covered, and the others would only repeat that.
-    names = list(THEOREMS)[:1] if specification_of(design).base else list(THEOREMS)
-    data = prove_in_turn(prove, names, progress, tasks, CLAIM)
-    return CodeProof(data.results, len(THEOREMS), CLAIM)
+    names = theorem_names(design)
+    data = prove_in_turn(prove, names[:1] if obstacle(design) else names, progress, tasks)
+    return CodeProof(data.results, len(names), claim_of(design))

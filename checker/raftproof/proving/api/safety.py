@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from raftimpl.core.raft import Raft
-from raftimpl.description import describe
+from raftimpl.description import Tool, describe, refusal
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.errors import UsageError
 from raftproof.common.tasks import Tasks
@@ -74,6 +74,8 @@ def prove_raft(
         if specification is not RAFT:
             raise UsageError("conflicting arguments: expected either `specification` or `rules`")
         design = describe(rules)
+        if reason := refusal(Tool.CHECK, design):  # unlike PROVE, it accepts every valid class
+            raise UsageError(reason)
         specification = specification_of(design)
         if specification is RAFT:
             raise UsageError(f"{design.title} has no `specification` of its own: prove its code with prove_code")

@@ -13,7 +13,7 @@ Read `step_theorem` first.
   choices.
 - `design_actions`: does the same for the actions that a design adds to the specification. `trial_write` shows that a
   design's class does something.
-- `step_theorem`: the theorem about one step.
+- `step_theorem`: the theorem about one step. `contract` and `refusals` add the conditions that no action states.
 - `cluster_induction`: extends the proof from single steps to all executions.
 - `counterexamples`: small examples, executed on CPython. `theorems` runs everything.
 

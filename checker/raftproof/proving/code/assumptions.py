@@ -28,6 +28,7 @@ from raftproof.proving.code.spec_state import (
     ENTRY,
     FIRST,
     MESSAGE,
+    OWN_TARGET,
     QUORUMS,
     READ_OF,
     TARGET,
@@ -171,8 +172,8 @@ def any_message(spec: SpecState, cls: type, to: Term) -> RecordValue:
 
 
 def is_never_sent(cls: type) -> bool:
-    """Return whether a design has removed the only actions that could justify a message of class `cls`."""
-    if TARGET.get().specification.base is None or not issubclass(cls, core.Message):
+    """Return whether a design has left out the only feature that could justify a message of class `cls`."""
+    if TARGET.get() is OWN_TARGET or not issubclass(cls, core.Message):
         return False
     spec = SpecState()
     conditions = message_conditions(spec, SENDER, spec.n, arbitrary(cls, "message"), RECEIVED)

@@ -10,10 +10,11 @@ from typing import NamedTuple, get_args
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.types import Membership, Role
+from raftimpl.features import Feature
 from raftproof.proving.code.assumptions import OPTIONS, SENDER
 from raftproof.proving.code.outputs import each_item, has_output, sends, sent
 from raftproof.proving.code.refinement_relation import APPENDS, has_role, last_index, record
-from raftproof.proving.code.spec_state import SpecState, as_set, is_quorum
+from raftproof.proving.code.spec_state import SpecState, as_set, is_quorum, omits
 from raftproof.proving.interpreter.operators import equal, is_subset
 from raftproof.proving.interpreter.path import for_all, path
 from raftproof.proving.interpreter.sequences import length, truth
@@ -53,9 +54,9 @@ def require_contract(call: SymbolicCall) -> None:
     require_requested_entry(call)
     require_timer_follows_leader(call)
     require_no_disruption(call)
-    if call.input.cls is core.CheckQuorum:
+    if call.input.cls is core.CheckQuorum and not omits(Feature.CHECK_QUORUM):
         path.require("a leader that hears no quorum steps down", call.after.role is not Role.LEADER)
-    if call.input.cls is core.Compact:
+    if call.input.cls is core.Compact and not omits(Feature.SNAPSHOTS):
         compacted = call.after.log.snapshot.last_included_index
         path.require("a compaction takes effect", compacted >= call.input.last_included_index)
     if call.input.cls is core.AppendEntries:
@@ -127,9 +128,9 @@ def require_no_disruption(call: SymbolicCall) -> None:
         has_won = is_quorum(granted, SpecState().members)
         with path.under(call.starts_election):
             path.require("a leader starts no election", call.before.role is not Role.LEADER, "property")
-            path.require(
-                "with PreVote, an election needs its quorum", implies(OPTIONS["pre_vote"], has_won), "property"
-            )
+            if not omits(Feature.PRE_VOTE):
+                is_justified = implies(OPTIONS["pre_vote"], has_won)
+                path.require("with PreVote, an election needs its quorum", is_justified, "property")
 
 
 def require_leader_stays(call: SymbolicCall) -> None:

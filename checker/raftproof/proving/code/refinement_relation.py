@@ -11,7 +11,17 @@ import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.types import Role
-from raftproof.proving.code.spec_state import ENTRY, GREATEST_ID, READ_OF, SpecState, configuration, has_action, is_id
+from raftimpl.features import Feature
+from raftproof.proving.code.spec_state import (
+    ENTRY,
+    GREATEST_ID,
+    READ_OF,
+    SpecState,
+    configuration,
+    has_action,
+    is_id,
+    omits,
+)
 from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import for_all
 from raftproof.proving.interpreter.sequences import exists, length
@@ -30,6 +40,13 @@ IS_STATE_AT = z3.Function("is_state_at", INT, INT, INT, BOOL)
 
 APPENDS = (core.AppendEntries, core.InstallSnapshot)
 """The message classes that the specification models as AppendEntries."""
+
+FEATURE_OF_MESSAGE = {
+    core.InstallSnapshot: Feature.SNAPSHOTS,
+    core.ForwardedRequest: Feature.FORWARDING,
+    core.ReadIndexRequest: Feature.FORWARDING,
+}
+"""The messages that no server may send if the design omits a feature, although the actions would justify them."""
 
 
 def record(cls: type, *fields: Value) -> RecordValue:
@@ -107,6 +124,8 @@ def server_conditions(spec: SpecState, state: RecordValue) -> Conditions:
     yield "its role", all_of(spec.leader(n) == leads, spec.candidate(n) == is_candidate)
     yield "it has applied all committed entries", spec.applied(n) == commit
     yield "its snapshot is committed", all_of(compacted >= 0, compacted <= commit, compacted <= spec.last)
+    if omits(Feature.SNAPSHOTS):
+        yield "the class refuses snapshots, which the design leaves out", compacted == 0
     yield "the content of its snapshot", if_else(compacted == 0, content.size == 0, is_state_at(content, compacted))
     yield "its term has had an election", any_of(spec.term == 0, spec.reached(spec.term))
     is_pending = spec.value(raft.last_change(raft.n)) > commit
@@ -210,6 +229,8 @@ def message_conditions(spec: SpecState, sender: Term, to: Term, message: RecordV
     """Yield the named conditions that relate a message in the network to `spec`, besides `carried_fields`."""
     cls = message.cls
     t = as_z3(message.term)
+    if cls in FEATURE_OF_MESSAGE and omits(FEATURE_OF_MESSAGE[cls]):
+        yield f"the class refuses {FEATURE_OF_MESSAGE[cls]}, which the design leaves out", False
     yield "it goes to another server", all_of(is_id(sender), sender != to)
     yield "no number is negative", all_of(*(number >= 0 for number in numbers_in(message)))
     yield (

@@ -15,8 +15,10 @@ import z3
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID
 from raftimpl.description import least_commit_size
+from raftimpl.features import Feature
 from raftproof.common.wording import requirement_text
 from raftproof.proving.code.lemmas import HISTORY_FUNCTIONS, NO_ROUND_YET, greatest_id, of_design, with_history
+from raftproof.proving.designs import without_features
 from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import UnsupportedError, choose, for_all, path
 from raftproof.proving.interpreter.sequences import cardinality, exists, truth
@@ -244,6 +246,7 @@ class Target:
     """The specification that the code must refine: Raft's own, or the extension that a design declares.
 
     Attributes:
+        omits: The features that the class must refuse. `specification` lacks their actions.
         with_history: The specification with the history variables of `lemmas`.
         changed: The names of the actions that a design has added or replaced.
         added_actions: The changed actions that `design_actions` takes, because `matching_actions` has no rule for them.
@@ -253,8 +256,9 @@ class Target:
         facts: What a step may assume about the state because of a design's differences.
     """
 
-    def __init__(self, specification: Specification) -> None:
-        self.specification = specification
+    def __init__(self, specification: Specification, omits: frozenset[Feature] = frozenset()) -> None:
+        self.specification = specification = without_features(specification, omits)
+        self.omits = omits
         self.with_history = with_history(specification)
         self.changed = {action.name for action in changed_actions(specification)}
         usual = list(filter(specification.has_action, (*STEP_ACTIONS, *OUTPUT_ACTIONS)))
@@ -328,7 +332,7 @@ class SpecState:
         """Like `take`, with a function that returns all arguments. For a removed action, `when` must be false."""
         target = TARGET.get()
         if not target.specification.has_action(name):
-            path.require(f"the class refuses {feature_of(name)}, which its specification has removed", negation(when))
+            path.require(f"the class refuses {feature_of(name)}, which the design leaves out", negation(when))
             return
         assert name in target.actions  # `cluster_induction` covers only these actions
         if when is not True:
@@ -373,6 +377,11 @@ def evaluated(parameters: dict[str, Any]) -> dict[str, Any]:
 def has_action(action: Action) -> bool:
     """Return whether the specification of the current theorem has an action of Raft, or a replacement for it."""
     return TARGET.get().specification.has_action(action.name)
+
+
+def omits(feature: Feature) -> bool:
+    """Return whether the current theorem is about a design that must refuse a feature."""
+    return feature in TARGET.get().omits
 
 
 def either(condition: Term, then: Callable[..., Term], otherwise: Callable[..., Term]) -> Callable[..., Term]:

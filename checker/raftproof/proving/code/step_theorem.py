@@ -7,7 +7,8 @@ From a state that is related to a specification state, and for any input:
 - each message that it sends and each read that it answers is justified by these actions;
 - a change of term, vote or log is written first, and completely;
 - the state machine gets exactly the newly committed entries, in order;
-- it keeps its `contract` with the driver: requests, timers, elections and limits.
+- it keeps its `contract` with the driver: requests, timers, elections and limits;
+- it serves no feature that the design omits.
 
 The rules are refuted if a step raises or fails a goal of the kind "property". If only other goals fail, they deviate.
 """
@@ -55,6 +56,7 @@ from raftproof.proving.code.refinement_relation import (
     record,
     server_conditions,
 )
+from raftproof.proving.code.refusals import require_refusals
 from raftproof.proving.code.spec_state import (
     MESSAGE,
     READ_OF,
@@ -213,7 +215,9 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
         require_applied(spec, before.commit_index, after, outputs)
         simple = after.but(**determined_fields(spec, after))  # proved equal by now, and much easier for the solver
         require_durable(interpreter, before, after, simple, outputs)
-    require_contract(SymbolicCall(before, members, given, after, outputs, explanation.appended))
+    call = SymbolicCall(before, members, given, after, outputs, explanation.appended)
+    require_contract(call)
+    require_refusals(call)
     for name, holds in checks.INVARIANTS.items():
         if holds is not checks.persist_first:  # it compares lists of all outputs; `require_durable` says the same
             is_kept = truth(interpreter.call(holds, before, result.but(state=simple)))

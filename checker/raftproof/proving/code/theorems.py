@@ -24,11 +24,10 @@ from raftproof.proving.code.quorums import quorums_of
 from raftproof.proving.code.spec_state import OWN_TARGET, QUORUMS, TARGET, Target, has_action
 from raftproof.proving.code.step_theorem import SymbolicStep
 from raftproof.proving.code.trial_write import NO_WRITE, applies_a_write
-from raftproof.proving.designs import specification_of
+from raftproof.proving.designs import lacking_text, refused_features, specification_of
 from raftproof.proving.interpreter.conversion import type_name
 from raftproof.proving.interpreter.path import Effort, Goal, SourceLine, TooComplexError, UnsupportedError, path
 from raftproof.proving.results import TheoremResult, conclusion_of, describe_unattempted
-from raftproof.proving.safety.extensions import without_text
 from raftproof.proving.smtlib import map_proofs, recording
 from raftspec import raft
 from raftspec.logic import Specification
@@ -150,16 +149,16 @@ APPLIES_A_WRITE = CodeTheorem(
 """A further theorem for designs, which a run on CPython shows. For other rules, the proof of liveness shows more."""
 
 
-def theorem_names(specification: Specification) -> list[str]:
-    """Return the names of the theorems which show that some rules refine a specification."""
-    return [APPLIES_A_WRITE.name, *THEOREMS] if specification.base else list(THEOREMS)
+def theorem_names(design: Description) -> list[str]:
+    """Return the names of the theorems which show that a design refines its specification."""
+    may_do_nothing = specification_of(design).base or refused_features(design)
+    return [APPLIES_A_WRITE.name, *THEOREMS] if may_do_nothing else list(THEOREMS)
 
 
-def claim_of(specification: Specification) -> str:
+def claim_of(design: Description) -> str:
     """Return what the theorems about the code establish, including the features that a design refuses."""
-    if specification.base is None:
-        return CLAIM
-    return f"every step of the code follows the extended specification{without_text(specification)}"
+    claim = "every step of the code follows the extended specification" if specification_of(design).base else CLAIM
+    return claim + lacking_text(design, refused_features(design))
 
 
 def unused_actions(specification: Specification, results: Iterable[CodeOutcome]) -> list[str]:
@@ -383,11 +382,12 @@ class Attempt:
 
     def _propose(self) -> None:
         specification = specification_of(self.seen.design)
-        TARGET.set(Target(specification) if specification.base else OWN_TARGET)
+        refused = refused_features(self.seen.design)
+        TARGET.set(Target(specification, refused) if specification.base or refused else OWN_TARGET)
         quorums = quorums_of(self.seen.design)
         classes = self.seen.custom_classes
         QUORUMS.set(quorums)
-        self.proposal = f"{quorums.text} {classes}"
+        self.proposal = f"{quorums.text} {classes} {sorted(refused)}"
         if quorums.text:
             self.extensions[f"flexible quorums: {quorums.text}"] = None
         for cls in chain.from_iterable(classes.values()):

@@ -222,7 +222,13 @@ def class_member(classes: tuple[type, ...], name: str) -> Any:
         if name in vars(cls):
             member = vars(cls)[name]
             function = member.fget if type(member) is property else getattr(member, "__func__", member)
-            if type(function) is FunctionType and not function.__code__.co_qualname.endswith(f"{cls.__name__}.{name}"):
+            if type(function) is FunctionType and not is_written_as_method(function, name):
                 raise UnsupportedError(f"a patched or decorated method ({cls.__name__}.{name})")
             return member
     raise KeyError(name)
+
+
+def is_written_as_method(function: FunctionType, name: str) -> bool:
+    """Return whether the body of some class defines a function under this name. Another class may have copied it."""
+    owner, _, own_name = function.__code__.co_qualname.rpartition(".")
+    return own_name == name and owner.rpartition(".")[2].isidentifier()

@@ -4,7 +4,7 @@ Like the safety proof, this proof covers all states and inputs that correspond t
 specification. This module computes the views from the state, the input and the result of the step.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import cached_property, reduce
 from typing import Any
 
@@ -14,14 +14,24 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID
 from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft
+from raftimpl.features import Feature
 from raftproof.proving.code import lemmas
-from raftproof.proving.code.assumptions import SENDER, any_input, any_state, assume_lemmas
+from raftproof.proving.code.assumptions import SENDER, any_input, any_state, assume_lemmas, is_never_sent
 from raftproof.proving.code.custom_classes import MESSAGES
 from raftproof.proving.code.custom_fields import number_limits
 from raftproof.proving.code.matching_actions import first_of
 from raftproof.proving.code.outputs import each_item, has_output, of_class, sent
 from raftproof.proving.code.refinement_relation import APPENDS, by_server, last_index
-from raftproof.proving.code.spec_state import GREATEST_ID, SERVER, SpecState, as_set, configuration, is_majority
+from raftproof.proving.code.spec_state import (
+    GREATEST_ID,
+    SERVER,
+    SpecState,
+    as_set,
+    configuration,
+    has_action,
+    is_majority,
+    omits,
+)
 from raftproof.proving.code.step_theorem import (
     SymbolicStep,
     after_a_loss,
@@ -306,8 +316,13 @@ class CodeStep(StepView):
         assume_lemmas(spec, lemmas.OF_TERMS, specification.OF_SERVER)
         self.before = view_before(before)
         self.sender = SENDER
+        self._omits = seen.design.omits
+        needs_forwarding = cls in (core.ClientRequest, core.ReadRequest) and not leads
+        self.is_refused = (needs_forwarding and Feature.FORWARDING in self._omits) or (
+            cls is core.ReadRequest and Feature.READS in self._omits
+        )
         if cls is Restart:
-            if leads and path.fork(arbitrary(bool, "loses_entries")):
+            if leads and has_action(raft.LOSE_ENTRIES) and path.fork(arbitrary(bool, "loses_entries")):
                 before = self._after_a_loss(spec, before)
                 seen.before = seen.before.but(log=before.log)
             seen.result = self._ask("start", SERVER, durable(before))
@@ -393,12 +408,15 @@ class CodeStep(StepView):
             )
 
         def is_possible(change: RecordValue | None) -> Term:
-            if change is None:
+            if change is None or (change.cls is core.JointChange and Feature.JOINT_CONSENSUS in self._omits):
                 return False
             if change.cls is core.Change:
                 has_other_voter = exists(members.voters, lambda voter: voter != change.server)
                 may_leave = all_of(self.before.is_member(change.server), has_other_voter)
-                return if_else(equal(change.to, core.Membership.REMOVED), may_leave, may_join(change.server))
+                is_valid = if_else(equal(change.to, core.Membership.REMOVED), may_leave, may_join(change.server))
+                if Feature.LEARNERS in self._omits:
+                    return all_of(is_valid, negation(equal(change.to, core.Membership.LEARNER)))
+                return is_valid
             voters = set_of(
                 lambda x: all_of(any_of(members.voters.has(x), change.added.has(x)), negation(change.removed.has(x)))
             )
@@ -445,17 +463,21 @@ def step_lemmas_for(leads: bool) -> list[StepLemma]:
     return [lemma for lemma in STEP_LEMMAS if lemma.leads in (None, leads)]
 
 
-def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
-    """Require that every step whose input has the class `cls` satisfies the step lemmas.
+def step(seen: SymbolicStep, leads: bool, cls: type, unneeded: Collection[StepLemma] = ()) -> None:
+    """Require that every step whose input has the class `cls` satisfies the step lemmas, except `unneeded`.
 
     The server that takes the step is a leader if `leads` is true, and a non-leader otherwise.
     """
+    if is_never_sent(cls) or (cls is core.TimeoutNow and omits(Feature.TRANSFERS)):
+        return  # by `transfers_on_request`, only a step that serves a transfer sends TimeoutNow
     view = CodeStep(seen, leads, cls)
     for lemma in step_lemmas_for(leads):
         if lemma.is_about_state or not (cls in classes_of(lemma.inputs) if lemma.inputs else cls is not Restart):
             continue
         if lemma is rounds_grow:
             path.forget("ranked")  # drop the facts about the commit quorum: the step lemmas of reads use other quorums
+        if lemma in unneeded:
+            continue
         if lemma.messages is None:
             require_step_lemma(lemma, view)
             continue

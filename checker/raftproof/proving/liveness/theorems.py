@@ -1,10 +1,11 @@
 """The theorems of the liveness proof, in the order in which they are proved."""
 
 from collections.abc import Iterable, Iterator
-from functools import partial
+from functools import cache, partial
 from itertools import chain
 
 from raftimpl.description import Description
+from raftimpl.features import Feature
 from raftproof.proving.code.cluster_induction import ProofPart
 from raftproof.proving.code.custom_classes import MESSAGES
 from raftproof.proving.code.spec_state import MAJORITIES, OWN_TARGET, QUORUMS, TARGET
@@ -17,6 +18,7 @@ from raftproof.proving.code.theorems import (
     attempt_theorem,
     in_order_of_cost,
 )
+from raftproof.proving.designs import lacking_text, specification_of
 from raftproof.proving.interpreter.path import UnsupportedError, path
 from raftproof.proving.liveness import message_filter, state_lemmas, state_proofs, step_proofs
 from raftproof.proving.liveness.argument import (
@@ -32,14 +34,14 @@ from raftproof.proving.liveness.argument import (
 )
 from raftproof.proving.liveness.assumptions import ASSUMPTIONS, TIMERS
 from raftproof.proving.liveness.logic import Instance, Lemma, RunFact, needed_for
-from raftproof.proving.liveness.step_lemmas import STEP_LEMMAS
+from raftproof.proving.liveness.step_lemmas import STEP_LEMMAS, StepLemma
 from raftproof.proving.liveness.views import Restart
 
 
 def about_input(cls: type) -> CodeTheorem:
     def parts(seen: SymbolicStep) -> Iterator[ProofPart]:
         for leads in (False, True):
-            yield partial(step_proofs.step, seen, leads, cls)
+            yield partial(step_proofs.step, seen, leads, cls, unneeded_step_lemmas(seen.design.omits))
             if cls is Restart:
                 yield partial(step_proofs.states, leads)
 
@@ -96,11 +98,40 @@ CONCLUSIONS: dict[str, tuple[str, tuple[Lemma, ...]]] = {
 """For each liveness theorem, its statement in words and the lemmas that conclude its proof."""
 
 
-def new_facts(name: str) -> list[RunFact]:
+THEOREM_OF = {
+    Feature.CHANGES: "Membership changes complete",
+    Feature.READS: "Every read is answered",
+    Feature.TRANSFERS: "Leadership transfers complete",
+}
+"""The theorems that are left out if a design omits a feature."""
+
+ABOUT_REQUESTS = ("Every write is applied", "Every read is answered")
+"""The theorems that cover a request at a follower only if the design has forwarding."""
+
+
+def conclusions_without(omits: frozenset[Feature]) -> dict[str, tuple[Lemma, ...]]:
+    """Return the concluding lemmas of each theorem of the argument that applies without some features."""
+    left_out = [THEOREM_OF.get(feature) for feature in omits]
+    return {name: lemmas for name, (_, lemmas) in CONCLUSIONS.items() if name not in left_out}
+
+
+@cache
+def unneeded_step_lemmas(omits: frozenset[Feature]) -> tuple[StepLemma, ...]:
+    """Return the step lemmas that only the theorems about some omitted features need."""
+
+    def needed(features: frozenset[Feature]) -> set[object]:
+        return {fact.function for fact in needed_for(*chain.from_iterable(conclusions_without(features).values()))}
+
+    unneeded = needed(frozenset()) - needed(omits)
+    return tuple(lemma for lemma in STEP_LEMMAS if lemma.formula in unneeded)
+
+
+def new_facts(name: str, omits: frozenset[Feature]) -> list[RunFact]:
     """Return the facts that a theorem of the argument needs, and no earlier one does."""
-    names = list(CONCLUSIONS)
-    earlier = needed_for(*(lemma for theorem in names[: names.index(name)] for lemma in CONCLUSIONS[theorem][1]))
-    return [fact for fact in needed_for(*CONCLUSIONS[name][1]) if fact not in earlier]
+    conclusions = conclusions_without(omits)
+    names = list(conclusions)
+    earlier = needed_for(*(lemma for theorem in names[: names.index(name)] for lemma in conclusions[theorem]))
+    return [fact for fact in needed_for(*conclusions[name]) if fact not in earlier]
 
 
 OTHER_PROOFS = {
@@ -110,9 +141,10 @@ OTHER_PROOFS = {
 """The facts that are neither step lemmas nor statements about one state, with their proofs."""
 
 
-def require_source(fact: RunFact) -> None:
+def require_source(fact: RunFact, omits: frozenset[Feature]) -> None:
     """Require that a fact without a proof in the argument is proved by another theorem, or is a stated assumption."""
-    proved = [*(lemma.formula for lemma in STEP_LEMMAS), *state_proofs.STEPS_TO, *OTHER_PROOFS]
+    step_lemmas = [lemma.formula for lemma in STEP_LEMMAS if lemma not in unneeded_step_lemmas(omits)]
+    proved = [*step_lemmas, *state_proofs.STEPS_TO, *OTHER_PROOFS]
     assumed = [premise.function for assumption in ASSUMPTIONS for premise in assumption.facts]
     path.require(f"{fact.name} is proved or assumed", fact.function in (*proved, *assumed))
 
@@ -120,9 +152,9 @@ def require_source(fact: RunFact) -> None:
 def argument_parts(name: str, seen: SymbolicStep) -> Iterator[ProofPart]:
     if seen.design.changes_timers and set(TIMERS.facts) & set(needed_for(*CONCLUSIONS[name][1])):
         raise UnsupportedError("the rules have their own timers, which only raftproof check covers (Recovery)")
-    for fact in new_facts(name):
+    for fact in new_facts(name, seen.design.omits):
         if not isinstance(fact, Instance):
-            yield fact.prove if isinstance(fact, Lemma) else partial(require_source, fact)
+            yield fact.prove if isinstance(fact, Lemma) else partial(require_source, fact, seen.design.omits)
 
 
 def statement_parts(_: SymbolicStep) -> Iterator[ProofPart]:
@@ -134,10 +166,13 @@ def filter_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
     return (partial(message_filter.require_admission, seen, leads, cls) for cls in MESSAGES for leads in (False, True))
 
 
+STEP_THEOREMS = {theorem.name: theorem for theorem in map(about_input, (Restart, *in_order_of_cost(INPUTS)))}
+"""The theorems that read the code. All others follow from these and from Raft's specification."""
+
 THEOREMS = {
     theorem.name: theorem
     for theorem in (
-        *map(about_input, (Restart, *in_order_of_cost(INPUTS))),
+        *STEP_THEOREMS.values(),
         CodeTheorem(
             "The driver admits valid messages",
             "The driver admits every message from rules that satisfy the step lemmas.",
@@ -166,18 +201,41 @@ THEOREMS = {
 
 CLAIM = "a live quorum elects a leader and answers all requests"
 
-NOT_FOR_DESIGNS = "the proof of liveness rests on Raft's own specification, which this design extends"
+
+def obstacle(design: Description) -> str | None:
+    """Return why the proof of liveness does not apply to a design, or None if it can be attempted."""
+    if specification_of(design).base:
+        return "the proof of liveness rests on Raft's own specification, which this design extends"
+    if Feature.CHECK_QUORUM in design.omits:
+        return "the proof of liveness needs a leader without a quorum to step down, but this design omits CheckQuorum"
+    return None
+
+
+def theorem_names(design: Description) -> list[str]:
+    """Return the names of the theorems, except those about the features that a design omits."""
+    return [name for name in THEOREMS if name not in CONCLUSIONS or name in conclusions_without(design.omits)]
+
+
+def claim_of(design: Description) -> str:
+    return CLAIM + lacking_text(design, design.omits)
+
+
+def meaning_of(name: str, design: Description) -> str:
+    is_limited = name in ABOUT_REQUESTS and Feature.FORWARDING in design.omits
+    return THEOREMS[name].meaning + (" Without forwarding, requests must go to the leader." if is_limited else "")
 
 
 def prove_theorem(design: Description, options: CodeOptions, name: str) -> CodeOutcome:
-    theorem = THEOREMS[name]
-    return attempt_theorem(theorem._replace(parts=partial(supported_parts, theorem)), design, options)
+    theorem = CodeTheorem(name, meaning_of(name, design), partial(supported_parts, THEOREMS[name]))
+    return attempt_theorem(theorem, design, options)
 
 
 def supported_parts(theorem: CodeTheorem, seen: SymbolicStep) -> Iterable[ProofPart]:
-    """Return the proof parts of a theorem. Raises UnsupportedError for a design, and for flexible quorums."""
-    if TARGET.get() is not OWN_TARGET:
-        raise UnsupportedError(NOT_FOR_DESIGNS)
+    """Return the proof parts of a theorem. Raises UnsupportedError for an `obstacle`, and for flexible quorums."""
+    if reason := obstacle(seen.design):
+        raise UnsupportedError(reason)
+    if theorem.name not in STEP_THEOREMS:
+        TARGET.set(OWN_TARGET)  # its behaviours include all those without the omitted features
     if QUORUMS.get() is not MAJORITIES:
         raise UnsupportedError("flexible quorums: the proof of liveness counts majorities")
     return theorem.parts(seen)

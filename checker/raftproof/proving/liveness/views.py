@@ -212,6 +212,7 @@ class StepView:
     sender: Number
     hears_leader: Truth
     has_quorum_with_sender: Truth  # whether the server, the sender and the earlier votes are a quorum
+    is_refused: Truth  # whether the input is a client's request that needs reads or forwarding, which the design omits
     is_possible_change: Truth  # whether the input requests a membership change that is valid in the configuration
 
     # Outputs

@@ -105,7 +105,7 @@ class PropertyReporter(Reporter):
         if self._property.subject == "liveness" and not self.verbose:
             return wrapped(f"Assumed: {self.premise}; {DISKS}; {LIVENESS_SUMMARY}. Add --verbose for all assumptions.")
         related = wrapped(BEYOND_QUORUM_SIZES) if self._property.name == FAULT_TOLERANCE else []
-        is_design = self.run.extension is not None
+        is_design = self.run.excludes_liveness
         return [*scope_lines(self.premise, self.subjects, self.verbose, self.rule_options, is_design), *related]
 
     def check_options(self) -> list[str]:
@@ -134,10 +134,10 @@ class PropertyReporter(Reporter):
         if self._property.subject == "raft" and self.run.extension:
             return f" holds for the design {rules} for every cluster size{self.without_text()}"
         if self._property.subject == "raft":
-            follows = f", and {rules} follows the specification" if rules else ""
+            follows = f", and {rules} follows the specification{self.without_text()}" if rules else ""
             return f" holds in the specification for every cluster size{follows}"
         if self._property.subject == "liveness":
-            return f" holds for {self.rules}"
+            return f" holds for {self.rules}{self.without_text()}"
         if self._property.name in QUORUM_PROPERTIES:
             statement, _ = QUORUM_PROPERTIES[self._property.name]
             return f" ({statement})"

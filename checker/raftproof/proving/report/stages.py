@@ -10,18 +10,17 @@ from raftproof.common.verdict import Conclusion, Verdict
 from raftproof.common.wording import counted, listed
 from raftproof.proving.code.counterexamples import Refutation
 from raftproof.proving.code.theorems import CodeProofData, unused_actions
+from raftproof.proving.designs import has_reads, lacking_text, refused_features
 from raftproof.proving.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.proving.report.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines
 from raftproof.proving.report.document import SYMBOLS, proof_document
 from raftproof.proving.report.refutation import advice_blocks, refutation_blocks, refutation_document
 from raftproof.proving.report.theorems import INDENT, counterexample_sections, theorem_lines, verdict_sentence
 from raftproof.proving.results import TheoremResult
-from raftproof.proving.safety.extensions import without_text
 from raftproof.proving.stages import TITLES, ProofRun, ProofStage, RulesStage, Subject
 from raftspec.extension import removed_features
 from raftspec.proof import RAFT
 from raftspec.properties import LINEARIZABLE_READS
-from raftspec.raft import ANSWER_READ
 
 SHORT_CLAIMS = {
     "raft": "safe for any number of servers, terms and entries",
@@ -142,11 +141,13 @@ class Reporter:
 
     def _main_theorem_lines(self, stage: ProofStage) -> list[str]:
         if stage.subject == "raft" and (self.run.subject == "all" or self.run.extension):
-            has_reads = (self.run.extension or RAFT).has_action(ANSWER_READ.name)
+            reads = has_reads(self.run.design)
             return wrapped_list(
-                [name for name in HIGHLIGHTS["raft"] if has_reads or name != LINEARIZABLE_READS.name], ",", INDENT
+                [name for name in HIGHLIGHTS["raft"] if reads or name != LINEARIZABLE_READS.name], ",", INDENT
             )
         names: Sequence[str] = MAIN_THEOREMS.get(stage.subject, ())
+        if stage.subject == "liveness":  # a design may omit the features of some
+            names = [name for name in names if name in stage.theorems]
         if self.run.subject == "all":
             names = () if self.run.extension else HIGHLIGHTS.get(stage.subject, ())
         elif stage.subject == "quorum":
@@ -165,7 +166,7 @@ class Reporter:
 
     def scope_lines(self) -> list[str]:
         rule_options = None if self.quorum_options else self.rule_options  # `prove liveness` needs majorities
-        lines = scope_lines(self.premise, self.subjects, self.verbose, rule_options, self.run.extension is not None)
+        lines = scope_lines(self.premise, self.subjects, self.verbose, rule_options, self.run.excludes_liveness)
         return lines if self.verbose else [*lines, "Add --verbose to see every theorem and assumption in full."]
 
     def check_options(self) -> list[str]:
@@ -176,9 +177,11 @@ class Reporter:
         if self.verdict == "inconclusive":
             return f"INCONCLUSIVE: {self.open_conditions_text()}"
         text = verdict_sentence(self.conclusion, self.run.outcomes, self.refutation)
-        if self.verdict == "proved" and self.run.extension:
+        if self.verdict == "proved" and self.run.excludes_liveness:
             subject = "The design" if "code" in self.subjects else "The design's specification"
             text += f" {subject} is safe{self.without_text()}. Its liveness is not proved."
+        elif self.verdict == "proved" and (without := self.without_text()):
+            text += f" They hold for the design{without}."
         return text + self.unused_text()
 
     def unused_actions(self) -> list[str]:
@@ -193,8 +196,9 @@ class Reporter:
         return f" No step of its class needs {listed(unused, 'or')}." if unused else ""
 
     def without_text(self) -> str:
-        """Return the end of a sentence that names the features that a design has removed, if there are any."""
-        features = without_text(self.run.extension or RAFT)
+        """Return the end of a sentence that names the features that a design has left out, if there are any."""
+        design = self.run.design
+        features = lacking_text(design, design.omits if "liveness" in self.subjects else refused_features(design))
         return f"{features}, which its class refuses" if features and "code" in self.subjects else features
 
     def open_conditions_text(self) -> str:
@@ -244,6 +248,8 @@ class Reporter:
             "interrupted": self.run.is_interrupted,
             "unfinished": self.run.unfinished,
         }
+        if self.run.design.omits:
+            more["omits"] = self.run.design.omitted_names
         if self.run.extension:
             removed = removed_features(self.run.extension)
             more |= {"rules": self.run.design.name, "removed": removed, "unused_actions": self.unused_actions()}

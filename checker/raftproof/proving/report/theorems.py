@@ -22,8 +22,8 @@ INDENT = " " * 4
 
 def code_proof_text(proof: CodeProofData) -> str:
     """Return the report on a result of `prove_code` or `prove_liveness`."""
-    subject = "liveness" if proof.claim == LIVENESS_CLAIM else "code"
-    is_design = proof.claim not in (LIVENESS_CLAIM, CODE_CLAIM)
+    subject = "liveness" if proof.claim.startswith(LIVENESS_CLAIM) else "code"
+    is_design = not proof.claim.startswith((LIVENESS_CLAIM, CODE_CLAIM))
     return theorems_text(subject, proof.conclusion, proof.outcomes, proof.refutation, is_design)
 
 

@@ -6,9 +6,12 @@ from raftspec.logic import Specification
 from raftspec.vocabulary import *
 from tests.conftest import ROOT
 
-COMMITTING = f"{ROOT}/examples/designs/committing_followers.py"
+OMITTING = f"{ROOT}/examples/designs/committing_followers.py"
+COMMITTING = f"{ROOT}/tests/data/designs/committing_followers_0_4.py"
+"""The same design without `omits`. Its specification removes the features, so it can be proved without the class."""
 SYNCED = f"{ROOT}/examples/designs/synced_followers.py"
 
+OmittingFollowers = import_rules(f"{OMITTING}:CommittingFollowers")
 CommittingFollowers = import_rules(f"{COMMITTING}:CommittingFollowers")
 CommitsAnyTerm = import_rules(f"{COMMITTING}:CommitsAnyTerm")
 SyncedFollowers = import_rules(f"{SYNCED}:SyncedFollowers")

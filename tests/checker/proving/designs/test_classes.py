@@ -210,18 +210,21 @@ def test_additions_without_a_theorem_are_refused(
     require_provable(describe(HasAField))
 
 
+WITHOUT_FEATURES = (
+    "The design is safe, without membership changes, reads and lost entries (postponed writes), which its class "
+    "refuses. Its liveness is not proved."
+)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("rules", "ending"),
     [
-        (
-            f"{extensions.COMMITTING}:CommittingFollowers",
-            "The design is safe, without membership changes, reads and lost entries (postponed writes), which its "
-            "class refuses. Its liveness is not proved.",
-        ),
+        (f"{extensions.OMITTING}:CommittingFollowers", WITHOUT_FEATURES),
+        (f"{extensions.COMMITTING}:CommittingFollowers", WITHOUT_FEATURES),
         (f"{extensions.SYNCED}:SyncedFollowers", "The design is safe. Its liveness is not proved."),
     ],
-    ids=["committing followers", "synced followers"],
+    ids=["committing followers", "committing followers of 0.4.0", "synced followers"],
 )
 def test_the_whole_proof_of_an_example(rules: str, ending: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["prove", "--rules", rules]) == 0

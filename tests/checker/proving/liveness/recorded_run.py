@@ -134,6 +134,7 @@ class RealStep:
     answering: frozenset[int] = frozenset()
     earlier_votes: frozenset[int] = frozenset()
     is_possible_change = False
+    is_refused = False
 
     actor = property(lambda self: self.after.state.id)
     input = property(lambda self: RealMessage(getattr(self.given, "message", self.given)))

@@ -152,7 +152,7 @@ def all_know_the_leader(k: State, p: Server) -> Claim:
 
 
 def is_request(k: Step, kinds: Any) -> Term:
-    return all_of(is_ready(k), is_connected(actor(k)), gets(k, kinds))
+    return all_of(is_ready(k), is_connected(actor(k)), gets(k, kinds), negation(step(k).is_refused))
 
 
 def at_leader(k: Step) -> Term:

@@ -14,7 +14,7 @@ from raftproof.proving.liveness.views import Forwarded, MessageView, Number, Rea
 def forwards_requests(step: StepView, peer: Id) -> Term:
     """A follower forwards a client's request to its leader."""
     is_following = all_of(step.before.is_follower, step.before.follows(peer))
-    return implies(is_following, step.sent(Forwarded, peer).exists)
+    return implies(all_of(is_following, negation(step.is_refused)), step.sent(Forwarded, peer).exists)
 
 
 @step_lemma(messages=Forwarded)
