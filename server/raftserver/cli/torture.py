@@ -10,7 +10,7 @@ import typer
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof import UsageError
-from raftproof.server_support.checker import server_design, torture_workers
+from raftproof.server_support.checker import require_runnable, server_design, torture_workers
 from raftproof.server_support.commands import (
     JSON,
     OUTPUT,
@@ -118,6 +118,7 @@ def torture(
     design = server_design(rules)
     broken = mutant_named(mutant) if mutant else None
     plan = TorturePlan(seed_or_random(seed), servers, broken, None if simulated else seconds, faults, links, design)
+    require_runnable(plan.running_design)  # a mutant may serve a feature that the design omits
     if not simulated:
         runs = runs or 1
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C, so that no server outlives this process

@@ -58,3 +58,9 @@ def test_ctrl_c_while_shrinking_keeps_the_violation(monkeypatch: pytest.MonkeyPa
     assert out.startswith("VIOLATED: seed 2 fails the 'history' check")
     assert "raftserver torture --simulated" in out
     assert "Logs and recordings" not in out
+
+
+def test_a_mutant_that_serves_an_omitted_feature_is_refused(capsys: Capture) -> None:
+    rules = "tests.server.torture.test_designs:Bare"
+    assert main([*TORTURE.split(), "--mutant", "asks-one-first", "--rules", rules]) == 2
+    assert "but still serves that feature" in capsys.readouterr().err

@@ -102,13 +102,16 @@ def test_a_subclass_with_the_name_of_raft_is_told_apart() -> None:
     assert describe(type("Raft", (Raft,), {"__module__": "mine"})).public_name == "mine.Raft"
 
 
+@pytest.mark.parametrize("is_old", [False, True])
 @on_hosts
-async def test_only_a_node_with_the_same_rules_joins(hosts: Hosts) -> None:
+async def test_only_a_node_with_the_same_rules_joins(hosts: Hosts, is_old: bool, monkeypatch: Any) -> None:
+    if is_old:  # like version 0.4.0, the member admits any rules
+        monkeypatch.setattr("raftserver.node.transport.admission.require_same_rules_at_first_start", lambda *_: None)
     [a] = await start(hosts, OWN)
     await a.process.call(a.node.add_member("http://b:1"))
     hosts.append(b := Host("b", a.peers | {"b": "http://b:1"}, hosts.network))
     await b.restart(joins=True)
-    assert "a runs the rules Own, but the new server runs Raft" in str(b.error)
+    assert f"runs the rules Own, but {'b' if is_old else 'the new server'} runs Raft" in str(b.error)
     await b.restart(design=OWN)
     await b.process.call(b.node.wait_joined())
     assert recorded_members(Path("/data"), b.files).rules == "Own"

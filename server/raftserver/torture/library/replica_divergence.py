@@ -82,7 +82,8 @@ class DisputeScenario(LedgerCluster):
     async def read(self, host: NodeHost) -> bool:
         """Read without checking the commands, because a disputed node serves its damaged state."""
         with suppress(*REQUEST_FAILURES):
-            return await host.call(lambda node: node.inspect(lambda _: True))
+            await host.call(lambda node: node.inspect(lambda _: None))
+            return True
         return False
 
     def on_host_error(self, host: NodeHost, error: BaseException) -> None:
