@@ -102,10 +102,7 @@ class Refusals(Raft):
 
 def install_refusals(rules: type[Raft]) -> None:
     """Replace Raft's rules for the features that a class omits, and restore those that it serves unlike its base."""
-    omitted = omitted_by(rules)
-    if "omits" in vars(rules):  # `configuration_after` reads it, and the prover accepts only immutable constants
-        rules.omits = tuple(feature.value for feature in Feature if feature in omitted)  # type: ignore[attr-defined]
-    needed = {REFUSING_RULES[feature] for feature in omitted}
+    needed = {REFUSING_RULES[feature] for feature in omitted_by(rules)}
     for name in REFUSING_RULES.values():
         inherited, standard, refusing = (getattr(cls, name) for cls in (rules, Raft, Refusals))
         wanted = refusing if name in needed else standard

@@ -14,7 +14,10 @@ from raftproof.proving.interpreter.path import path
 from raftproof.proving.interpreter.terms import Term, all_of, implies, negation
 from raftproof.proving.interpreter.values import cases
 
-FEATURE_OF_INPUT = {core.CheckQuorum: Feature.CHECK_QUORUM, core.TransferLeadership: Feature.TRANSFERS}
+FEATURE_OF_INPUT: dict[type, Feature] = {
+    core.CheckQuorum: Feature.CHECK_QUORUM,
+    core.TransferLeadership: Feature.TRANSFERS,
+}
 
 
 def require_refusals(call: SymbolicCall) -> None:

@@ -33,7 +33,7 @@ class NeverStepsDown(Design):
 
 
 class SingleVoterChanges(Design):
-    omits = ["learners", "joint consensus"]
+    omits = ("learners", "joint consensus")
 
 
 class NoReads(Design):
