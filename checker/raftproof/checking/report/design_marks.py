@@ -129,6 +129,8 @@ def false_guards(validator: Callable[[frozenset[str]], Refinement], step: ModelS
     """Return all violations in a step by their names. A validator names only the first that it does not ignore."""
     found: dict[str, StepViolation] = {}
     while not (judge := validator(frozenset(found))).holds(*step) and (violation := judge.violation(*step)):
+        if guard_name(violation) in found:  # not every name can be waived
+            break
         found[guard_name(violation)] = violation
     return found
 
