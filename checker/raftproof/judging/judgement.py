@@ -209,8 +209,10 @@ class JudgementData(BaseResult):
 
     @property
     def title(self) -> str:
-        """The subject, and the design that it was judged against, if any."""
-        return f"{self.subject} against {self.design.name}" if self.design else self.subject
+        """The subject, and the design that it was judged against, unless the subject is that design."""
+        if self.design is None or (self.design.rules and self.design.rules in self.subject):
+            return self.subject
+        return f"{self.subject} against {self.design.name}"
 
     @property
     def conclusion(self) -> Conclusion:

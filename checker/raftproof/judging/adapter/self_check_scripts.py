@@ -93,7 +93,7 @@ class QuestionScripts:
     A test raises InconclusiveError if it cannot bring the cluster into the situation that it needs.
 
     Attributes:
-        excused: The duties that the user accepts or the design waives. No test blames the adapter for their neglect.
+        excused: The duties and guards that the user accepts or the design waives. No test insists on them.
         nondeterminism: The first difference between a test's run and a repetition of that run.
         endless_exchange: The first endless exchange of messages that has kept a test's cluster from making progress.
     """
@@ -227,7 +227,8 @@ class QuestionScripts:
         expect(not vote_requests(steps_of(cluster, "heartbeat", follower)), "a heartbeat timeout starts an election")
         for _ in range(ELECTION_ATTEMPTS):
             receivers = [message.to for message in vote_requests(steps_of(cluster, "timeout", follower))]
-            is_one_election = cluster.record.states[follower].term <= term + 1 and len(set(receivers)) == len(receivers)
+            is_one_term = cluster.record.states[follower].term <= term + 1 or "skip-terms" in self.excused
+            is_one_election = is_one_term and len(set(receivers)) == len(receivers)
             expect(is_one_election, "one election timeout starts two elections")
             term = max(term, cluster.record.states[follower].term)
 

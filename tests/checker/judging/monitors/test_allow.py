@@ -14,6 +14,7 @@ from raftproof.oracle.guards import (
     GUARDS,
     HARMLESS,
     KEPT_VOTE,
+    SERVED_FEATURE,
     NEEDED,
     NEUTRAL,
     UNCOMMITTED_WRITE,
@@ -60,7 +61,7 @@ def test_every_listed_guard_is_named_by_the_specification_or_by_the_judge() -> N
         file for folder in ("oracle", "judging/monitors") for file in (ROOT / "checker/raftproof" / folder).glob("*.py")
     ]
     source = "".join(file.read_text(encoding="utf-8") for file in files if file.name != "guards.py")
-    known = {*MEANINGS, *EFFECT_NAMES.values(), KEPT_VOTE, UNCOMMITTED_WRITE}
+    known = {*MEANINGS, *EFFECT_NAMES.values(), KEPT_VOTE, SERVED_FEATURE, UNCOMMITTED_WRITE}
     listed = [name for table in (HARMLESS, NEUTRAL, NEEDED) for names in table.values() for name in names]
     assert [name for name in listed if name not in known and f'"{name}"' not in source] == []
 
