@@ -10,6 +10,7 @@ from raftserver.common.json_logging import logger
 from raftserver.torture import runs
 from raftserver.torture.checks import FAULTS_FILE, HISTORY_FILE, LOG_FILE, TRACE_FILE
 from raftserver.torture.runs import TorturePlan, run_cluster, simulate
+from raftserver.torture.simulated import virtual_time
 
 PLAN = TorturePlan(1, servers=1, faults=1)
 
@@ -52,3 +53,18 @@ def test_an_interrupted_run_stops_its_servers_without_checks(tmp_path: Path, mon
 
     assert set(simulate(PLAN, interrupt(), tmp_path / LOG_FILE)) == {True}
     disasters.assert_not_called()
+
+
+def test_ctrl_c_ends_the_processes_that_no_cluster_knows() -> None:
+    """Otherwise, the garbage collector would end their tasks without an event loop, and print their errors."""
+    tasks = []
+
+    async def interrupt() -> None:
+        process = virtual_time.ProcessLoop(virtual_time.HostClock(asyncio.get_running_loop()))
+        tasks.append(process.create_task(asyncio.sleep(10)))
+        await asyncio.sleep(1)
+        raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt):
+        virtual_time.run(interrupt())
+    assert tasks[0].cancelled()

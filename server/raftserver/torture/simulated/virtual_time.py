@@ -89,7 +89,7 @@ def run[T](main: Coroutine[Any, Any, T], max_steps: float = inf) -> T:
     with replacing_running_loop(None), asyncio.Runner(loop_factory=partial(VirtualTimeLoop, max_steps)) as runner:
         try:
             return runner.run(main)
-        except OutOfStepsError:
+        except OutOfStepsError, KeyboardInterrupt:
             runner.run(unwind_all())
             raise
 
