@@ -1,6 +1,6 @@
 """The contract that an implementation is judged against: Raft, or a design. `judging.designs` builds the latter."""
 
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -10,7 +10,7 @@ from raftproof.oracle.guards import GUARDS, NEVER_WAIVED
 from raftproof.oracle.trace_format import TraceConfiguration
 
 
-class Quorums(Protocol):
+class Quorums(Hashable, Protocol):
     """Says which servers can elect a leader, and which can commit an entry or confirm a read.
 
     Every election quorum is also a commit quorum.
