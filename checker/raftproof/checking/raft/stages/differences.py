@@ -5,6 +5,7 @@ that waives all that it may, and omits the features that the design does not ser
 are the differences. The survey never changes the verdict.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
@@ -25,6 +26,9 @@ RARELY_INTENDED = (ELECTION_SAFETY.name, LEADER_COMPLETENESS.name)
 
 SUGGESTED = [name for name in CATALOGUE if name not in (*SEEN_BY_CLIENTS, *RARELY_INTENDED)]
 
+SUSPECTED = "may need the waiver of "
+"""How the items of `Result.covered` begin that name a waiver which no real behaviour is known to need."""
+
 
 class Differences(NamedTuple):
     """What a design would have to declare beyond its present declarations."""
@@ -35,6 +39,8 @@ class Differences(NamedTuple):
     """Whether a survey has covered the whole check."""
     obstacle: str | None = None
     """A property that is violated even with all waivers."""
+    suspected: tuple[str, ...] = ()
+    """The further waivers that abstract states need. No run has shown them, and no search has excluded them."""
 
 
 @dataclass(frozen=True)
@@ -98,7 +104,13 @@ def surveyed_differences(first: Differences, surveyed: ResultData, design: Descr
     # An omission may have removed the first finding. If so, the survey has not needed its waiver.
     known = () if omits and surveyed.complete else first.waivers
     names = dict.fromkeys([*known, *needed, *missing_situations(surveyed)])
-    return Differences(tuple(name for name in names if not design_waives(design, name)), omits, surveyed.complete)
+    items = (item for item in surveyed.covered if isinstance(item, str) and item.startswith(SUSPECTED))
+    suspected = sorted({item.removeprefix(SUSPECTED) for item in items} - {*names})
+
+    def undeclared(waivers: Iterable[str]) -> tuple[str, ...]:
+        return tuple(name for name in waivers if not design_waives(design, name))
+
+    return Differences(undeclared(names), omits, surveyed.complete, suspected=undeclared(suspected))
 
 
 def design_waives(design: Description, name: str) -> bool:

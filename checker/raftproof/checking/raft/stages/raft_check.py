@@ -47,7 +47,7 @@ from raftproof.checking.raft.stages.deviations import (
     tightened,
     tolerating,
 )
-from raftproof.checking.raft.stages.differences import is_survey
+from raftproof.checking.raft.stages.differences import SUSPECTED, is_survey
 from raftproof.checking.raft.stages.fewer_features import with_fewest_features
 from raftproof.checking.raft.stages.headline import with_best_headline
 from raftproof.checking.raft.stages.timed_search import search_by_order_of_timers
@@ -311,17 +311,23 @@ def waived_steps(
 def with_real_waivers(
     problem: RaftCheck, case: Case, result: ResultData, options: dict[str, Any], budget: Budget
 ) -> ResultData:
-    """Return the result of a survey without the waivers that only abstract states have needed."""
+    """Return the result of a survey without the waivers that only abstract states have needed.
+
+    They remain as `SUSPECTED` unless a search has ruled them out, because a check without them could be inconclusive.
+    """
     if result.counterexample or not result.is_abstract:
         return result
     known = {needed.kind for needed in problem.followed_waivers}
-    with suppress(LimitError):  # the next check reports a difference that this one could not confirm
+    is_decided = False
+    with suppress(LimitError):
         followed = tuple(KnownDeviation(kind, problem.bounds.servers) for kind in known)
         limited = options | {"max_states": MAX_CONFIRMING_STATES}
         for name, _ in waived_steps(replace(problem, followed_waivers=followed), case, result, limited, budget):
             known.add(name)
-    unreal = {NEEDED + needed.kind for needed in needed_waivers(result, 0) if needed.kind not in known}
-    return replace(result, covered=result.covered - unreal)
+        is_decided = not problem.unlimited  # the exact search counts the events
+    unseen = [needed.kind for needed in needed_waivers(result, 0) if needed.kind not in known]
+    suspected = {SUSPECTED + name for name in unseen if not is_decided}
+    return replace(result, covered=result.covered - {NEEDED + name for name in unseen} | suspected)
 
 
 def progress_properties(

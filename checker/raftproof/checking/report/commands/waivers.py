@@ -10,6 +10,7 @@ from raftproof.common.report.model import Block, Paragraph
 from raftproof.common.wording import counted, listed_briefly, printable
 
 PLACEHOLDER = "say why this is safe"
+UNSEEN = "no run shows it, but the quick search needs it"
 
 
 def waivers_text(design: Description, verbose: bool) -> str:
@@ -24,7 +25,11 @@ def declarations_document(design: Description, differences: Differences) -> dict
     """Return the fields that a JSON report has only for a design with waivers, omissions or undeclared differences."""
     declared = {"waivers": dict(waivers_of(design)), "omits": design.omitted_names}
     if differences.waivers or differences.omits:
-        declared["differences"] = {"waivers": differences.waivers, "omits": differences.omits}
+        declared["differences"] = {
+            "waivers": differences.waivers,
+            "omits": differences.omits,
+            "suspected": differences.suspected,
+        }
     return {name: value for name, value in declared.items() if value}
 
 
@@ -38,6 +43,7 @@ def declarations_advice(differences: Differences, design: Description) -> list[B
         lines.append(f"    omits = ({', '.join(map(quoted, names))}{'' if names[1:] else ','})")
     if differences.waivers:
         reasons = dict(waivers_of(design)) | dict.fromkeys(differences.waivers, PLACEHOLDER)
+        reasons |= dict.fromkeys(differences.suspected, UNSEEN)
         entries = (f"        {quoted(name)}: {quoted(reason)}," for name, reason in reasons.items())
         lines += ["    waivers = {", *entries, "    }"]
     count = counted(len(differences.waivers) + len(differences.omits), "difference")
