@@ -50,8 +50,8 @@ class StampsEntries(Raft):
         return super().append(state, Stamped(**asdict(entry)))
 
 
-@pytest.mark.parametrize("rules", [Raft, Design, Volatile])
-def test_volatile_fields_are_no_obstacle(rules: type[Raft]) -> None:
+@pytest.mark.parametrize("rules", [Raft, Design, Volatile, Waives])
+def test_volatile_fields_and_waivers_are_no_obstacle(rules: type[Raft]) -> None:
     assert refusal(Tool.SERVER, describe(rules)) is None
 
 
@@ -63,7 +63,6 @@ def test_volatile_fields_are_no_obstacle(rules: type[Raft]) -> None:
         (Durable, "its own durable fields"),
         (WritesByHand, "its own durable fields"),
         (StampsEntries, "Stamped, a subclass of Entry"),
-        (Waives, "waives 'Log Matching'"),
         (Leases, "its own timers"),
     ],
 )

@@ -163,7 +163,7 @@ def arcs_of(bounds: Bounds, design: Description, inputs: Mapping[ModelNode, Iter
             for node in inputs:
                 process.require_refusals(node.server)
             steps = [execute_step(process, node, input) for node in inputs for input in inputs[node]]
-            reached = {step.state for step in steps if isinstance(step, Step)}  # raising may be a way to refuse
+            reached: set[Any] = {step.state for step in steps if isinstance(step, Step)}  # a refusal may raise
         if uncalled_rules(calls, design):  # a rule may run only to refuse a request, in a state that no step leaves
             for node in reached - inputs.keys():
                 process.ignored_inputs(node)
