@@ -2,7 +2,7 @@
 
 - `bounds`: each short command, with the bounds that it chooses and their estimated time.
 - `mutants`: plain `check --rules` on harmful mutants, which gets `--within` CPU seconds for each. Some of them were
-  used to tune the order of the explorations, so expect a lower share for other bugs.
+  used to tune the random runs, so expect a lower share for other bugs.
 - `suite`: a complete `check --rules` on a harmless mutant. This takes about ten minutes.
 """
 

@@ -14,8 +14,8 @@ Read `process` first, which runs one server, and then `system`, which joins the 
 - `stages` takes a check from its bounds to its verdict. Its callers are the `suite` of small explorations with its
   `coverage`, `mutant_checks`, and the table of `fault_tolerance`. `longer_runs` tells which findings exceed the
   user's bounds.
-- Single runs: `walk_runner` takes random events at the rates in `walk_setup`, and `macro_steps` takes whole elections
-  and writes.
+- Single runs: `macro_steps` takes whole elections and writes. The `walker` chooses them at random, and `random_runs`
+  repeats and shrinks its walks. For `simulate`, `walk_runner` takes single events at the rates in `walk_setup`.
 """
 
 import lazy_loader

@@ -13,21 +13,14 @@ from typing import Any
 
 from raftimpl.additions import is_own_message
 from raftimpl.core import types as core
-from raftimpl.core.checks import leads
 from raftimpl.timed_design import TimerExpired, timers_in
 from raftproof.checking.engine import Event
 from raftproof.checking.engine.execution import Execution, TakenEvent
-from raftproof.checking.engine.property_monitor import Monitor
 from raftproof.checking.engine.semantics import Semantics
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.own_timers import LateExpiry
-from raftproof.checking.raft.process import Resume
 from raftproof.checking.raft.state_machine import command
-from raftproof.common.randomness import Rng
 from raftproof.model import Envelope
 from raftproof.model.networks import QueuesNetwork
-from raftproof.model.properties import RAISED
-from raftspec.quorum import majority
 
 Group = Collection[int]
 
@@ -36,8 +29,6 @@ MAX_DELIVERIES = 200
 
 MAX_TIMEOUTS = 10
 """The most election timeouts that a server may let pass before it campaigns, as with leader priorities."""
-
-EXPIRY_CHANCE = 0.2
 
 VOTING = core.VoteRequest | core.VoteResponse | core.TimeoutNow
 
@@ -152,64 +143,3 @@ class MacroStepRun:
 
     def change(self, pid: int, change: core.Change | core.JointChange, among: Group = ()) -> None:
         self.give(pid, core.ClientRequest(None, change), among)
-
-
-def kind_of_input(input: object) -> type:
-    """Return the class of an input. A membership change is a kind of its own, although a client requests it."""
-    return core.Change if isinstance(input, core.ClientRequest) and input.change else type(input)
-
-
-class RandomRun(MacroStepRun):
-    """A run of random macro steps, which checks the properties after every event and stops at the first violation."""
-
-    def __init__(self, semantics: Semantics, bounds: Bounds, monitor: Monitor, rng: Rng) -> None:
-        super().__init__(semantics, bounds)
-        self.violated: str | None = None
-        self._monitor = monitor
-        self._rng = rng
-        self._servers = range(bounds.all_servers)
-
-    def take(self, event: Event) -> TakenEvent | None:
-        taken = None if self.violated else super().take(event)
-        if taken and taken.move.error:
-            self.events.append(event)
-            self.violated = RAISED
-        elif taken and taken.move.step:
-            by_step = self._monitor.broken_by_step(event.pid, taken.before, event.input, taken.move.step, 0)
-            self.violated = self._monitor.broken_by_state(self.execution.without_network(), 0) or by_step
-        return taken
-
-    def _win(self, pid: int, voters: Group) -> None:
-        self.campaign(pid, voters)
-        if not leads(self.server(pid)):  # its term may have been too old
-            self.campaign(pid, voters)
-
-    def _give_random(self, pid: int, kind: type, among: Group) -> None:
-        """Give a random input of a kind. If the server takes no such input, an old message arrives instead.
-
-        One of the server's own timers may expire first, or its pause may end.
-        """
-        node: Any = self.execution.processes[pid]
-        if (timers_in(node.server) or node.held is not None) and self._rng.chance(EXPIRY_CHANCE):
-            self.give(pid, self._rng.one_of(self._inputs(pid, TimerExpired, LateExpiry, Resume)), among)
-        if kind is core.ClientRequest:
-            self.write(pid, among)
-        elif kind is core.ReadRequest:
-            self.read(pid, among)
-        elif inputs := self._inputs(pid, kind):
-            self.give(pid, self._rng.one_of(inputs), among)
-        elif inbox := [envelope for envelope in self.sent if envelope.to == pid]:
-            self.deliver([self._rng.one_of(inbox)], among)
-
-    def _inputs(self, pid: int, *kinds: type) -> list[Any]:
-        inputs = self.execution.semantics.inputs(pid, self.execution.processes[pid])
-        return [input for input in inputs if kind_of_input(input) in kinds]
-
-    def _group(self, pid: int) -> list[int]:
-        """Draw the servers on the same side of a partition as `pid`. Half of the time, they are a bare majority."""
-        rng = self._rng
-        others = [other for other in self._servers if other != pid]
-        if leads(self.server(pid)) and rng.chance(0.7):  # the others would only depose it
-            others = [other for other in others if self.server(other).current_term <= self.server(pid).current_term]
-        count = majority(self.bounds.servers) - 1 if rng.chance(0.5) else rng.below(len(others) + 1)
-        return [pid, *(others.pop(rng.below(len(others))) for _ in range(min(count, len(others))))]

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import repeat
 from typing import Any, cast
 
 import msgspec
@@ -21,12 +22,13 @@ from raftproof.checking.raft.liveness.changed_rules import outcome_of
 from raftproof.checking.raft.process import ExtraRequest, ModelNode, RaftProcess
 from raftproof.checking.raft.properties.derived_state import derived_state_property_for
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, last_step
-from raftproof.checking.raft.stages.deviations import Continuation, kind_of_deviation
+from raftproof.checking.raft.random_runs import walks
+from raftproof.checking.raft.stages.deviations import kind_of_deviation
 from raftproof.checking.raft.system import raft_system
+from raftproof.checking.raft.walker import WalkPlan
 from raftproof.checking.report.behaviour import Behaviour, ExecutedEvent
 from raftproof.checking.report.model_narrator import arguments_after, note_if_false
 from raftproof.common.errors import ModelError
-from raftproof.common.randomness import Rng
 from raftproof.model import Property, System
 from raftproof.model.properties import RAISED
 
@@ -95,14 +97,11 @@ class RuleExperiments:
         try:
             semantics = Semantics(system_of(RaftProcess(rules, bounds)), MAX_CACHED)
             monitor = Monitor(self._violated_property(rules))
-            for seed in range(SIMILAR_RUNS if monitor.properties else 0):
-                run = Continuation(semantics, bounds, monitor, events, Rng(seed))
-                run.go_on(leaderships=1)
-                if run.violated == self.found.violated:
-                    return True
+            plan = WalkPlan(bounds, semantics, monitor, rounds=2, start=events)
+            runs = walks(repeat(plan), range(SIMILAR_RUNS if monitor.properties else 0))
+            return any(walker.violated == self.found.violated for walker in runs)
         except CANNOT_JUDGE:
-            pass
-        return False
+            return False
 
     def faults(self, transition: ExecutedEvent, rules: Raft) -> set[str]:
         """Repeat a step, and return its exception, or else its false guard and the properties that it breaks.

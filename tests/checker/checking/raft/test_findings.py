@@ -17,6 +17,7 @@ from raftproof.checking.raft.coverage.tours import FIXED
 from raftproof.checking.raft.macro_steps import MacroStepRun
 from raftproof.checking.raft.mutants import MUTANTS
 from raftproof.checking.raft.properties import property_named
+from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME
 from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.fewer_features import with_fewest_features
 from raftproof.checking.raft.stages.headline import FIGURE_3, with_best_headline
@@ -61,7 +62,7 @@ def test_the_properties_of_the_paper_are_preferred_in_its_order() -> None:
 @pytest.mark.slow
 def test_a_counterexample_from_a_script_loses_the_features_that_it_does_not_need() -> None:
     script = next(part for part in SUITE if part.name == "script: voter")
-    run = SuiteRun(design_of(f"{__name__}:CutsTooMuch"), (), None, symmetry=True, has_gaps=False)
+    run = SuiteRun(design_of(f"{__name__}:CutsTooMuch"), (REFINEMENT_NAME,), None, symmetry=True, has_gaps=False)
     result = run.problem_of(script, ()).check(())
     found, bounds = result.counterexample, Bounds.from_dict(result.bounds)
     assert found.length <= 22

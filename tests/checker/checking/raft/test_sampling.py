@@ -94,7 +94,7 @@ FOUND = (
     "PreCandidateWithASnapshotAndAChangeNeverWins",
     "ChangeAfterAFullMessageIsNeverSent",
 )
-"""These bugs are found early, so they do not depend on one lucky seed."""
+"""Several of the runs find each of these bugs, so they do not depend on one lucky seed."""
 
 
 @pytest.mark.slow

@@ -1,6 +1,5 @@
 """The searches of rules with their own fields, messages and quorums: they decide them, and lose no real state."""
 
-from collections import Counter
 from dataclasses import replace as with_fields
 from typing import Any
 
@@ -20,8 +19,6 @@ from raftproof.checking.raft.properties.refinement import refinement_of
 from raftproof.checking.raft.rules_loader import design_of
 from raftproof.checking.raft.stages.raft_check import new_check
 from raftproof.checking.raft.suite.explorations import FOR_DESIGNS, SAMPLED, SUITE
-from raftproof.checking.raft.suite.ordering import likely_explorations
-from raftproof.checking.raft.suite.rule_comparison import Clues, Difference
 from raftproof.checking.raft.suite.selection import select_explorations
 from raftproof.checking.raft.term_by_term import by_terms, is_evidence
 from raftproof.common.errors import ModelError
@@ -287,12 +284,3 @@ class OwnQuorums(Raft):
 @pytest.mark.parametrize(("rules", "more"), [(OnlyWaives, FOR_DESIGNS), (OwnQuorums, FOR_DESIGNS), (Pledging, ())])
 def test_the_suite_goes_further_for_waivers_and_own_quorums(rules: type[Raft], more: Any) -> None:
     assert select_explorations((), design=design_of(rules)) == [*SUITE, *more, *SAMPLED]
-
-
-def test_the_explorations_for_designs_run_first_unless_a_step_is_already_forbidden() -> None:
-    suite = [SUITE[1], *FOR_DESIGNS]
-    differences = Counter([Difference(core.RequestVoteResponse, core.Role.CANDIDATE, ("role",))])
-    clues = {part.name: Clues(differences=differences) for part in suite}
-    assert likely_explorations(suite, clues)[0] in FOR_DESIGNS
-    clues[SUITE[1].name].forbidden.add(core.RequestVoteResponse)
-    assert likely_explorations(suite, clues)[0] == SUITE[1]

@@ -138,11 +138,11 @@ def test_the_harm_of_a_deviation_counts_only_within_the_named_bounds(
 
 
 def test_harm_within_the_named_bounds_is_found_after_a_longer_run(capsys: Capture) -> None:
-    command = f"check {NO_LOG_CHECK} --terms 2 --writes 0 --crashes 0 --cut 0-2 --workers 1"
+    command = f"check {NO_LOG_CHECK} --terms 2 --writes 0 --crashes 0 --cut 0-1 --workers 1"
     code, out, err = run([*command.split(), "--json", "-"], capsys)
     document = json.loads(out)
     assert "searching again" in " ".join(err.split())
-    assert (code, document["bounds"]["cut"], "longer_run" in document) == (1, [[0, 2]], False)
+    assert (code, document["bounds"]["cut"], "longer_run" in document) == (1, [[0, 1]], False)
 
 
 @pytest.mark.parametrize("search", ["", "--mode reference"])

@@ -7,6 +7,6 @@
 - `cases`: the division of a large check by the terms of its events.
 - `deviations`: the random continuations of a step that the specification forbids.
 - `waived_steps`: the longer continuations of a step that a design has waived.
-- `fewer_features`: simplifies a counterexample from a script.
+- `fewer_features`: simplifies a counterexample from a script or a sampled run.
 - `headline`: chooses among the properties that one step breaks.
 """

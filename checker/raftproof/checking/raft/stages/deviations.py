@@ -1,72 +1,40 @@
 """Follows a *deviation*, a step that the specification forbids, to a violated property.
 
 A deviation only shows that the rules differ from Raft's. Whether they are unsafe often becomes clear only many steps
-later, beyond the bounds in which the step was found. So random continuations of its behaviour are tried, in larger
-bounds. They consist of macro steps within a partition: most violations require a whole election by just the right
-servers, which single random steps rarely complete.
+later, beyond the bounds in which the step was found. So the walker continues its behaviour, in larger bounds.
 """
 
 from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
 from dataclasses import replace
+from functools import partial
+from itertools import cycle
 from typing import Any, NamedTuple
 
-from raftimpl.core import types as core
-from raftimpl.core.checks import leads
 from raftimpl.description import Description
-from raftproof.checking.engine import Counterexample, Event, ResultData, SimulationData
-from raftproof.checking.engine.counterexamples import counterexample, execute, explained
-from raftproof.checking.engine.execution import MAX_CACHED, TakenEvent
-from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.semantics import Semantics
-from raftproof.checking.engine.shrinking import shrink_behaviour
+from raftproof.checking.engine import Counterexample, ResultData, SimulationData
 from raftproof.checking.raft.bounds import MAX_COUNT, Bounds
 from raftproof.checking.raft.liveness.synchrony import LIVENESS, liveness_property
-from raftproof.checking.raft.macro_steps import Group, RandomRun, kind_of_input
-from raftproof.checking.raft.process import Crash, CrashWithin, HearsLeader
 from raftproof.checking.raft.properties import raft_properties, safety
 from raftproof.checking.raft.properties.contract import CLAUSES
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, last_step, refinement_of
 from raftproof.checking.raft.properties.waivers import guard_name, waived_names
-from raftproof.checking.raft.system import raft_system
-from raftproof.common.errors import UsageError
-from raftproof.common.randomness import Rng
+from raftproof.checking.raft.random_runs import Finding, PropertiesWithin, finding_of, plan_walks, walks
 from raftproof.common.resource_limits import INTERRUPTED, Budget, Limit, LimitError, LimitKind
 from raftproof.model import Property, PropertyKind
 from raftspec.properties import DERIVED_STATE_FOLLOWS_THE_LOG
 
 CONTINUATIONS = 300
-LEADERSHIPS = 3
-"""The length of a continuation, as the number of attempts to elect a new leader."""
+ROUNDS = 4
+"""The length of a continuation."""
 
 LIVENESS_CONTINUATIONS = 20
-"""The number of short continuations that are checked for liveness, which is slow."""
+"""The number of continuations of one round that are checked for liveness, which is slow."""
 
-MORE_EVENTS = {"terms": 6, "writes": 3, "reads": 5, "crashes": 2, "heartbeats": 19, "quorum_timeouts": 4}
+MORE_EVENTS = {"terms": 14, "writes": 10, "reads": 5, "crashes": 2, "heartbeats": 19, "quorum_timeouts": 4}
 """How much each bound grows."""
 
 MORE_IF_ANY = {"compactions": 2, "changes": 2, "transfers": 1}
 """How much these bounds grow, unless they are 0: events that the deviation did not need would only distract."""
-
-KINDS: Sequence[type] = (
-    core.ClientRequest,
-    core.ReadRequest,
-    core.Change,
-    core.Compact,
-    core.HeartbeatTimeout,
-    core.TransferLeadership,
-    Crash,
-    CrashWithin,
-    HearsLeader,
-)
-"""The kinds of input that occur between elections. If an input is impossible, an old message arrives instead."""
-
-
-class Consequence(NamedTuple):
-    """A behaviour that violates a property, and bounds that contain it."""
-
-    counterexample: Counterexample
-    bounds: Bounds
 
 
 class KnownDeviation(NamedTuple):
@@ -110,25 +78,17 @@ def tolerating(checked: Property, known: Collection[KnownDeviation], bounds: Bou
     return replace(checked, function=is_allowed_or_known)
 
 
-def enlarged(bounds: Bounds, kept: Collection[str]) -> Bounds:
-    """Return larger bounds for the continuations, with free elections and all links. The `kept` bounds stay."""
+def enlarged(bounds: Bounds, kept: Collection[str]) -> tuple[Bounds, Bounds]:
+    """Return two larger bounds for the continuations, with free elections and all links. The `kept` bounds stay."""
+
+    def changed(base: Bounds, **values: Any) -> Bounds:
+        return replace(base, **{name: value for name, value in values.items() if name not in kept})
+
     more = MORE_EVENTS | {name: count for name, count in MORE_IF_ANY.items() if getattr(bounds, name)}
-    counts: dict[str, Any] = {name: min(getattr(bounds, name) + count, MAX_COUNT) for name, count in more.items()}
-    larger: dict[str, Any] = counts | {"candidates": {}, "cut": ()}
-    return replace(bounds, **{name: value for name, value in larger.items() if name not in kept})
-
-
-def tightened(bounds: Bounds, design: Description, events: Sequence[Event]) -> Bounds:
-    """Return bounds with the least counts that still contain a behaviour."""
-    for name in (*MORE_EVENTS, *MORE_IF_ANY):
-        for count in range(getattr(bounds, name)):
-            fewer: dict[str, Any] = {name: count}
-            with suppress(UsageError):  # some flags need at least one event
-                smaller = replace(bounds, **fewer)
-                if execute(Semantics(raft_system(smaller, design)), events) is not None:
-                    bounds = smaller
-                    break
-    return bounds
+    counts = {name: min(getattr(bounds, name) + count, MAX_COUNT) for name, count in more.items()}
+    larger = changed(bounds, candidates={}, cut=(), **counts)
+    # If a message has room for the leader's no-op, no entry of an earlier term ever arrives alone, as in Figure 8.
+    return larger, changed(larger, batch=1, lost_entries=larger.crashes > 0)
 
 
 def has_deviation_to_follow(result: ResultData | SimulationData) -> bool:
@@ -191,26 +151,37 @@ def consequence_of(
     names: Collection[str],
     kept: Collection[str],
     budget: Budget,
-) -> Consequence | None:
-    """Search for a violation of one of the named properties after a deviation. Raises LimitError.
+) -> Finding | None:
+    """Search for a violation of one of the named properties after a deviation. Raises LimitError."""
+    settings = enlarged(bounds, kept)
+    properties = partial(harms, bounds, design=design, names=names)
+    found = violation_after([deviation], settings, design, properties, CONTINUATIONS, ROUNDS, budget)
+    if not found and (wants_all(bounds, design, names) or LIVENESS in names) and LIVENESS not in waived_names(design):
 
-    The result is shrunk, and is the same in every run. None proves nothing.
+        def liveness(larger: Bounds) -> list[Property]:
+            return [liveness_property(larger, design)]
+
+        return violation_after([deviation], settings[:1], design, liveness, LIVENESS_CONTINUATIONS, 1, budget)
+    return found
+
+
+def violation_after(
+    starts: Sequence[Counterexample],
+    settings: Sequence[Bounds],
+    design: Description,
+    properties: PropertiesWithin,
+    runs: int,
+    rounds: int,
+    budget: Budget,
+) -> Finding | None:
+    """Continue each of the `starts` within each of the `settings` in turn, of which the first is the mildest.
+
+    The result is shrunk, and is the same in every run. None proves nothing. Raises LimitError.
     """
-    larger = enlarged(bounds, kept)
-    semantics = Semantics(raft_system(larger, design), MAX_CACHED)
-    searches = [(Monitor(harms(bounds, larger, design, names)), CONTINUATIONS, LEADERSHIPS)]
-    if (wants_all(bounds, design, names) or LIVENESS in names) and LIVENESS not in waived_names(design):
-        searches.append((Monitor([liveness_property(larger, design)]), LIVENESS_CONTINUATIONS, 0))
-    for monitor, count, leaderships in searches:
-        for seed in range(count):
-            budget.require_within_limits(0, 0, 0, count - seed)
-            run = Continuation(semantics, larger, monitor, deviation.events, Rng(seed))
-            run.go_on(leaderships)
-            if run.violated:
-                shortest = shrink_behaviour(semantics, monitor.properties, run.violated, run.events)
-                found = counterexample(semantics, run.violated, run.events if shortest is None else shortest)
-                return Consequence(explained(found, monitor.properties), tightened(larger, design, found.events))
-    return None
+    plans = [plan_walks(bounds, design, properties(bounds), rounds) for bounds in settings]
+    in_turn = cycle(plan._replace(start=start.events) for start in starts for plan in plans)
+    violating = next((walker for walker in walks(in_turn, range(runs), budget) if walker.violated), None)
+    return finding_of(violating, design, properties, settings[0]) if violating else None
 
 
 def wants_all(bounds: Bounds, design: Description, names: Collection[str]) -> bool:
@@ -226,76 +197,3 @@ def harms(bounds: Bounds, larger: Bounds, design: Description, names: Collection
     is_complete = wants_all(bounds, design, names)  # the larger bounds have reads, and so one more property
     wanted = (checked for checked in safety(larger, design) if is_complete or checked.name in names)
     return [checked for checked in wanted if checked.name not in skipped]
-
-
-class Continuation(RandomRun):
-    """A deviation, followed by random macro steps. It ends at the first violation."""
-
-    def __init__(
-        self, semantics: Semantics, bounds: Bounds, monitor: Monitor, deviation: Sequence[Event], rng: Rng
-    ) -> None:
-        super().__init__(semantics, bounds, monitor, rng)
-        self._deviation = deviation
-        # The kinds of input that led to one wrong step are likely to lead to another.
-        self._suspects = [kind for event in deviation if (kind := kind_of_input(event.input)) in KINDS]
-
-    def go_on(self, leaderships: int) -> None:
-        """Replay the deviation, let the current leaders handle some inputs, and then elect other leaders."""
-        self._deviate(is_interrupted=leaderships > 0 and self._rng.chance(0.5))
-        self._work()
-        for _ in range(leaderships):
-            pid = self._rng.one_of(self._servers)
-            self._win(pid, self._group(pid) if self._rng.chance(0.5) else self._servers)
-            self._work()
-
-    def _deviate(self, is_interrupted: bool) -> None:
-        """Take the events of the deviation, or similar ones: the shortest wrong behaviour is often harmless."""
-        rng = self._rng
-        varies = rng.chance(0.5)
-        length = len(self._deviation)
-        interruption = max(rng.below(length), rng.below(length)) if is_interrupted else None
-        taken = None
-        for position, event in enumerate(self._deviation):
-            if position == interruption:
-                waiting = self._deviation[position:] if rng.chance(0.5) else [event]
-                self._commit_without({event.pid for event in waiting})
-            is_varied = varies and kind_of_input(event.input) is core.Change
-            taken = (None if is_varied else self.take(event)) or self._take_similar(event)
-        if taken and rng.chance(0.5):  # a wrong message does harm only if it arrives
-            self.deliver(taken.move.envelopes)
-
-    def _take_similar(self, event: Event) -> TakenEvent | None:
-        """Take the last message of the same type on the same link, or any input of the same kind."""
-        if event.envelope:
-            to, sender, message = event.envelope
-            similar = [Event.delivery(envelope) for envelope in self.messages(type(message), sender, to)[-1:]]
-        else:
-            similar = [Event(event.pid, input) for input in self._inputs(event.pid, kind_of_input(event.input))]
-        return self.take(self._rng.one_of(similar)) if similar else None
-
-    def _commit_without(self, absent: Group) -> None:
-        """Let the other servers try to commit a write, under their leader or a new one."""
-        group = [pid for pid in self._servers if pid not in absent]
-        if group:
-            pid = self._rng.one_of([pid for pid in group if leads(self.server(pid))] or group)
-            if not leads(self.server(pid)):
-                self._win(pid, group)
-            self.write(pid, group)
-            self.heartbeat(pid, group)
-
-    def _work(self) -> None:
-        """Give some inputs, mostly to leaders. Then let each leader replicate to a part of the cluster."""
-        rng = self._rng
-        servers = self._servers
-        groups = {pid: self._group(pid) for pid in servers}
-        leaders = [pid for pid in servers if leads(self.server(pid))]
-        for _ in range(rng.below(4)):
-            pid = rng.one_of(leaders if leaders and rng.chance(0.7) else servers)
-            kind = rng.one_of(self._suspects if self._suspects and rng.chance(0.5) else KINDS)
-            self._give_random(pid, kind, groups[pid] if rng.chance(0.6) else ())
-        for pid in leaders:
-            if rng.chance(0.7):
-                self.heartbeat(pid, groups[pid])
-        if core.ReadRequest in self._suspects:  # a read can be stale only after a later commit
-            for pid in sorted(leaders, key=lambda pid: self.server(pid).current_term)[:-1]:
-                self.read(pid, self._group(pid))

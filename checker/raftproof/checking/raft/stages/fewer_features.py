@@ -1,6 +1,6 @@
-"""Cuts a counterexample from a script down to the features that it needs.
+"""Cuts a counterexample from a script or a sampled run down to the features that it needs.
 
-A script uses PreVote, snapshots and transfers to reach its situations. Shrinking cannot remove those steps, because
+Such runs use PreVote, snapshots and transfers to reach their situations. Shrinking cannot remove those steps, because
 the later ones depend on them: with PreVote, every election needs pre-votes. So each feature is switched off in turn,
 and the same violation is sought without it, first in the same steps and then in random variations of them.
 """
@@ -8,33 +8,21 @@ and the same violation is sought without it, first in the same steps and then in
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import repeat
 from typing import Any
 
 from raftimpl.core import types as core
 from raftimpl.description import Description
 from raftproof.checking.engine import Counterexample, Event, ResultData
-from raftproof.checking.engine.counterexamples import counterexample, explained
-from raftproof.checking.engine.execution import MAX_CACHED
-from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.semantics import Semantics
-from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.raft.bounds import DECLARATIONS, Bounds
 from raftproof.checking.raft.liveness.synchrony import LIVENESS
 from raftproof.checking.raft.process import is_delivery
 from raftproof.checking.raft.properties import property_named
-from raftproof.checking.raft.stages.deviations import (
-    LEADERSHIPS,
-    Consequence,
-    Continuation,
-    is_deviation,
-    known_deviation,
-    tightened,
-)
-from raftproof.checking.raft.system import raft_system
+from raftproof.checking.raft.random_runs import Finding, plan_walks, shrunk, tightened, walks
+from raftproof.checking.raft.stages.deviations import ROUNDS, is_deviation, known_deviation
+from raftproof.checking.raft.walker import WalkPlan
 from raftproof.common.errors import UsageError
-from raftproof.common.randomness import Rng
 from raftproof.common.resource_limits import Budget, LimitError
-from raftproof.model import Property
 
 FEATURES = ("pre_vote", "transfers", "compactions", "changes", "reads", "forwarding", "crashes", "quorum_timeouts")
 """The bounds to switch off, in this order."""
@@ -44,14 +32,14 @@ VARIATIONS = 60
 
 
 def with_fewest_features(result: ResultData, design: Description, budget: Budget) -> ResultData:
-    """Return the result of a script with a simpler counterexample or deviation, and the least bounds that contain it.
+    """Return a result with a simpler counterexample or deviation, and the least bounds that contain it.
 
     A limit or Ctrl-C ends the search with the simplest one so far.
     """
     found = result.counterexample or result.deviation
     if found is None:
         return result
-    best = Consequence(found, Bounds.from_dict(result.bounds))
+    best = Finding(found, Bounds.from_dict(result.bounds))
     with suppress(LimitError, KeyboardInterrupt):
         for name in () if result.limit else FEATURES:
             best = same_finding_within(switched_off(name, best.bounds), best, found.length, design, budget) or best
@@ -69,40 +57,32 @@ def switched_off(feature: str, bounds: Bounds) -> Bounds:
 
 
 def same_finding_within(
-    bounds: Bounds, known: Consequence, max_steps: int, design: Description, budget: Budget
-) -> Consequence | None:
+    bounds: Bounds, known: Finding, max_steps: int, design: Description, budget: Budget
+) -> Finding | None:
     """Search for the `known` finding within smaller bounds. None proves nothing. Raises LimitError."""
     found = known.counterexample
     if bounds == known.bounds:
         return None
     try:
-        semantics = Semantics(raft_system(bounds, design), MAX_CACHED)
+        properties = [] if found.error else [property_named(found.violated, bounds, design)]
+        plan = plan_walks(bounds, design, properties, ROUNDS)
     except UsageError:  # the rules insist on the feature
         return None
-    properties = [] if found.error else [property_named(found.violated, bounds, design)]
-    for events in variations(found, semantics, bounds, properties, budget):
-        if shortest := shrink_behaviour(semantics, properties, found.violated, events):
-            other = Consequence(explained(counterexample(semantics, found.violated, shortest), properties), bounds)
-            if len(shortest) <= max_steps and is_same_finding(other, known, design):
-                return other
+    for events in variations(found, plan, budget):
+        other = shrunk(events, found.violated, bounds, design, properties)
+        if other and other.counterexample.length <= max_steps and is_same_finding(other, known, design):
+            return other
     return None
 
 
-def variations(
-    found: Counterexample, semantics: Semantics, bounds: Bounds, properties: Sequence[Property], budget: Budget
-) -> Iterator[Sequence[Event]]:
+def variations(found: Counterexample, plan: WalkPlan, budget: Budget) -> Iterator[Sequence[Event]]:
     """Yield the events of a counterexample, and then those of its random variations that violate the same property."""
-    servers = len(semantics.system.processes)  # without membership changes, there are no spare servers
-    events = [substitute(event, bounds) for event in found.events if event.pid < servers]
+    servers = plan.bounds.all_servers  # without membership changes, there are no spare servers
+    events = [substitute(event, plan.bounds) for event in found.events if event.pid < servers]
     yield events
-    if found.violated == LIVENESS:  # checking it in every state of every variation would take minutes
-        return
-    for seed in range(VARIATIONS):
-        budget.require_within_limits(0, 0, 0, VARIATIONS - seed)
-        run = Continuation(semantics, bounds, Monitor(properties), events, Rng(seed))
-        run.go_on(LEADERSHIPS)
-        if run.violated == found.violated:
-            yield run.events
+    if found.violated != LIVENESS:  # checking it in every state of every variation would take minutes
+        runs = walks(repeat(plan._replace(start=events)), range(VARIATIONS), budget)
+        yield from (walker.events for walker in runs if walker.violated == found.violated)
 
 
 def substitute(event: Event, bounds: Bounds) -> Event:
@@ -115,7 +95,7 @@ def substitute(event: Event, bounds: Bounds) -> Event:
     return event
 
 
-def is_same_finding(one: Consequence, other: Consequence, design: Description) -> bool:
+def is_same_finding(one: Finding, other: Finding, design: Description) -> bool:
     """Return whether two violations of a property raise the same exception, or deviate in the same way, if at all."""
     if is_deviation(one.counterexample):
         return known_deviation(*one, design) == known_deviation(*other, design)

@@ -36,6 +36,7 @@ from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, refin
 from raftproof.checking.raft.properties.user_defined import with_core_classes
 from raftproof.checking.raft.properties.waivers import require_not_waived, waived_names, waivers_of
 from raftproof.checking.raft.property_selection import select_properties
+from raftproof.checking.raft.random_runs import tightened
 from raftproof.checking.raft.rule_effects import StepWatch
 from raftproof.checking.raft.rules_loader import code_of, needs_full_audit, require_supported
 from raftproof.checking.raft.stages.cases import CaseConstraint, case_name, smaller_cases
@@ -44,7 +45,6 @@ from raftproof.checking.raft.stages.deviations import (
     follow_deviation,
     has_deviation_to_follow,
     in_remaining_time,
-    tightened,
     tolerating,
 )
 from raftproof.checking.raft.stages.differences import SUSPECTED, is_survey
@@ -278,7 +278,7 @@ def check_case(problem: RaftCheck, case: Case, options: dict[str, Any]) -> Resul
             result = in_remaining_time(search_others, budget)
         rest = tuple(checked for checked in result.properties if checked.name != REFINEMENT_NAME)
         result = replace(result, properties=rest, warning=None if result.counterexample else IGNORED_DEVIATIONS)
-    if problem.tour:
+    if problem.tour or first.sampled_runs:
         result = with_fewest_features(result, problem.design, budget)
     if result.complete and not result.counterexample and needed_waivers(result, problem.bounds.servers):
         Budget(SearchLimits(), options.get("progress")).note("continuing the waived steps with random runs")

@@ -9,38 +9,15 @@ these continuations go further: until a client could see it.
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import product
 from typing import Any
 
-from raftimpl.core import types as core
-from raftimpl.core.checks import leads
 from raftimpl.description import Description
-from raftimpl.design import term_of
 from raftproof.checking.engine import Counterexample, PropertyResult, ResultData
-from raftproof.checking.engine.counterexamples import counterexample, explained
-from raftproof.checking.engine.execution import MAX_CACHED
-from raftproof.checking.engine.property_monitor import Monitor
-from raftproof.checking.engine.semantics import Semantics
-from raftproof.checking.engine.shrinking import shrink_behaviour
 from raftproof.checking.raft.bounds import Bounds
-from raftproof.checking.raft.macro_steps import Group, RandomRun
-from raftproof.checking.raft.process import Crash
 from raftproof.checking.raft.properties import without_waivers
 from raftproof.checking.raft.properties.refinement import REFINEMENT_NAME, Refinement, last_step, refinement_of
 from raftproof.checking.raft.properties.waivers import MAJORITY_STORAGE, waived_names
-from raftproof.checking.raft.stages.deviations import (
-    LEADERSHIPS,
-    Consequence,
-    Continuation,
-    KnownDeviation,
-    enlarged,
-    harms,
-    is_deviation,
-    tightened,
-)
-from raftproof.checking.raft.state_machine import whole
-from raftproof.checking.raft.system import raft_system
-from raftproof.common.randomness import Rng
+from raftproof.checking.raft.stages.deviations import KnownDeviation, enlarged, harms, is_deviation, violation_after
 from raftproof.common.resource_limits import INTERRUPTED, Budget, LimitError
 from raftproof.model import Property, PropertyKind, always_step
 from raftspec.properties import ACKNOWLEDGED_WRITES_ARE_NEVER_LOST
@@ -53,10 +30,8 @@ WATCHER = "watches the waiver of "
 RUNS = 1_000
 """The number of continuations in one search. All waived steps share them, so that its time does not multiply."""
 
-REIGNS = 7
-
-MORE_TERMS = 8
-"""How many more terms the reigns need than the continuations of a deviation."""
+ROUNDS = 8
+"""The length of a continuation."""
 
 
 def waived_properties(bounds: Bounds, design: Description) -> dict[str, Property]:
@@ -136,8 +111,10 @@ def follow_waived_steps(
     budget: Budget,
 ) -> ResultData:
     """Return the `result` of a search that has violated nothing, or else the harm that follows one of the `starts`."""
+    settings = enlarged(bounds, kept=())
+    properties = partial(harms, bounds, design=design, names=names)
     try:
-        found = harm_after(list(starts), bounds, design, names, budget)
+        found = violation_after(list(starts), settings, design, properties, RUNS, ROUNDS, budget)
     except (LimitError, KeyboardInterrupt) as error:
         limit = error.limit if isinstance(error, LimitError) else INTERRUPTED
         warning = "your bounds were explored, but the random runs that continue the waived steps were not finished"
@@ -154,112 +131,3 @@ def follow_waived_steps(
         depth=found.counterexample.length,
         seconds=budget.seconds,
     )
-
-
-def harm_after(
-    starts: list[Counterexample], bounds: Bounds, design: Description, names: Collection[str], budget: Budget
-) -> Consequence | None:
-    """Search for a violation of the named properties after one of the `starts`. None proves nothing."""
-    if not starts:
-        return None
-    larger = enlarged(bounds, kept=())
-    larger = replace(larger, terms=larger.terms + MORE_TERMS, writes=larger.writes + REIGNS)
-    # If a message has room for the leader's no-op, no entry of an earlier term ever arrives alone, as in Figure 8.
-    harsher = replace(larger, batch=1, lost_entries=True)
-    properties = harms(bounds, larger, design, names)
-    settings = [
-        (within, Semantics(raft_system(within, design), MAX_CACHED), Monitor(properties))
-        for within in (larger, harsher)
-    ]
-    choices = list(product(starts, settings))
-    for seed in range(RUNS):
-        budget.require_within_limits(0, 0, 0, RUNS - seed)
-        start, (within, semantics, monitor) = choices[seed % len(choices)]
-        run = Reigns(semantics, within, monitor, start.events, Rng(seed))
-        run.reign_after_start()
-        if run.violated:
-            return mildest(run, run.violated, bounds, design, properties)
-    return None
-
-
-def mildest(
-    run: RandomRun, violated: str, bounds: Bounds, design: Description, properties: Sequence[Property]
-) -> Consequence:
-    """Shrink the violation of a run, and put back each setting of `bounds` that it does not need to be harsher."""
-    within, events = run.bounds, run.events
-    own_settings: list[dict[str, Any]] = [{}, {"lost_entries": bounds.lost_entries}, {"batch": bounds.batch}]
-    for setting in own_settings:
-        milder = replace(within, **setting)
-        if shorter := shrink_behaviour(Semantics(raft_system(milder, design)), properties, violated, events):
-            within, events = milder, shorter
-    found = counterexample(Semantics(raft_system(within, design)), violated, events)
-    return Consequence(explained(found, properties), tightened(within, design, found.events))
-
-
-class Reigns(Continuation):
-    """A waived step, followed by short reigns. Each is chosen from the state, to undo what clients have seen."""
-
-    def reign_after_start(self) -> None:
-        rng = self._rng
-        if rng.chance(0.3):
-            self.go_on(LEADERSHIPS)
-        else:
-            self._deviate(is_interrupted=rng.chance(0.2))
-        for _ in range(REIGNS):
-            if self.violated:
-                return
-            self._serve()
-            self._elect()
-
-    def _lacks_an_applied_entry(self, pid: int) -> bool:
-        history: Any = self.execution.ghost
-        applied = tuple(committed.entry for committed in history.committed)
-        return whole(self.server(pid).log)[: len(applied)] != applied
-
-    def _elect(self) -> None:
-        """Let a server campaign, mostly one that would lose an applied entry. If such a server wins, it overwrites."""
-        rng = self._rng
-        lacking = [pid for pid in self._servers if self._lacks_an_applied_entry(pid)]
-        pid = rng.one_of(lacking if lacking and rng.chance(0.5) else self._servers)
-        if rng.chance(0.15):
-            self._give_random(rng.one_of(self._servers), Crash, ())
-        voters = self._servers if rng.chance(0.3) else self._group(pid)
-        self._win(pid, voters)
-        if pid in lacking and leads(self.server(pid)):
-            self.heartbeat(pid, voters)
-            self.write(pid, voters)
-
-    def _serve(self) -> None:
-        """Let each leader write, replicate and read within a part of the cluster, or do nothing."""
-        rng = self._rng
-        if rng.chance(0.25):
-            self._work()
-        for pid in self._servers:
-            if leads(self.server(pid)):
-                group = self._group(pid)
-                if rng.chance(0.4):
-                    self.write(pid, group if rng.chance(0.5) else ())
-                if rng.chance(0.5):
-                    self._replicate(pid, group)
-                if rng.chance(0.3):
-                    self.read(pid, self._group(pid))
-        for pid in self._servers:
-            if leads(self.server(pid)) and self._lacks_an_applied_entry(pid) and rng.chance(0.5):
-                self._read_at_deposed_leader(pid)
-
-    def _read_at_deposed_leader(self, pid: int) -> None:
-        """Ask a leader that has missed a commit, and repeat all messages to it that do not reveal a newer term."""
-        term = self.server(pid).current_term
-        self.read(pid, [other for other in self._servers if self.server(other).current_term <= term])
-        self.deliver(envelope for envelope in self.sent if envelope.to == pid and term_of(envelope.message) <= term)
-
-    def _replicate(self, pid: int, among: Group) -> None:
-        """Replicate, and often stop as soon as one more entry is applied: that is when the fewest servers have it."""
-
-        def applied() -> int:
-            history: Any = self.execution.ghost
-            return len(history.committed)
-
-        before = applied()
-        stops = self._rng.chance(0.6)
-        self.give(pid, core.HeartbeatTimeout(), among, until=lambda: stops and applied() > before)

@@ -3,8 +3,7 @@
 Read `explorations` first, which defines the suite. `selection` finds explorations by name, `runner` executes them, and
 `results` combines their results.
 
-For changed rules, `rule_comparison` finds out where they differ from the standard rules, `ordering` chooses the
-explorations that run early, and `sampling` adds random runs.
+For changed rules, `sampling` adds random runs.
 """
 
 from raftproof.checking.raft.suite.explorations import BY_HAND, SAMPLED, SUITE, Exploration

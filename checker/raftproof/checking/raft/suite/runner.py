@@ -4,7 +4,6 @@ import gc
 import inspect
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from functools import partial
 from importlib import import_module
 from itertools import pairwise
 from typing import Any, NamedTuple
@@ -22,9 +21,7 @@ from raftproof.checking.raft.stages.deviations import KnownDeviation, known_devi
 from raftproof.checking.raft.stages.differences import is_survey
 from raftproof.checking.raft.stages.raft_check import RaftCheck
 from raftproof.checking.raft.stages.waived_steps import needed_waivers
-from raftproof.checking.raft.suite.explorations import Exploration
-from raftproof.checking.raft.suite.ordering import likely_explorations
-from raftproof.checking.raft.suite.rule_comparison import compare_rules
+from raftproof.checking.raft.suite.explorations import FOR_DESIGNS, Exploration
 from raftproof.checking.raft.suite.sampling import SampledCheck
 from raftproof.common.capacity import default_memory
 from raftproof.common.resource_limits import (
@@ -100,7 +97,7 @@ def run_suite(
     After a violation, only earlier explorations are awaited. So the first violated one does not depend on timing.
 
     Args:
-        suite: The explorations, in the order in which they start. For changed rules, the likely ones start early.
+        suite: The explorations, in the order in which they start. For changed rules, see `plan_waves`.
         tasks: The workers.
         design: The rules under test.
         only: The names of the properties to check, by default all.
@@ -113,7 +110,7 @@ def run_suite(
     in_new_process = not design.is_standard or limits != SearchLimits()
     width, budget = share_limits(limits, tasks, len(suite))
     run = SuiteRun(design, only, mode, symmetry)
-    for wave in plan_waves(suite, tasks, run, budget):
+    for wave in plan_waves(suite, design):
         awaited = set(wave)
         run.followed_waivers = tuple(sorted(run.needed_waivers))
         known = {position: run.deviations_known_at(position) for position in wave}
@@ -138,25 +135,18 @@ def run_suite(
             return
 
 
-def plan_waves(suite: Sequence[Exploration], tasks: Tasks, run: SuiteRun, budget: Budget) -> Iterator[Sequence[int]]:
-    """Yield each position in the suite once, in waves. The likely explorations form an extra wave after the first.
+def plan_waves(suite: Sequence[Exploration], design: Description) -> list[Sequence[int]]:
+    """Return each position in the suite once, in waves.
 
-    The first wave takes less time than the comparisons, and finds the most common bugs.
+    The first wave is quick, and finds the most common bugs with the shortest counterexamples. An extra wave follows it:
+    one batch of sampled runs, which tries all features within seconds, and the explorations that only designs get.
     """
-    ends = () if run.design.is_standard else WAVE_ENDS
+    ends = () if design.is_standard else WAVE_ENDS
     first, *later = (range(len(suite))[start:end] for start, end in pairwise((0, *ends, len(suite))))
-    yield first
-    rest = suite[len(first) :]
-    early = []
-    if len(rest) > 1:
-        compare = partial(compare_rules, run.design, only=run.only, max_seconds=budget.remaining_limits().max_seconds)
-        ((_, clues),) = tasks.completed(compare, [rest], 1)
-        has_own_timers = run.design.changes_timers
-        likely = likely_explorations(rest, clues, has_own_timers) if clues else []
-        early = [suite.index(exploration, len(first)) for exploration in likely]
-        yield early
-    for wave in later:
-        yield [position for position in wave if position not in early]
+    rest = range(len(first), len(suite))
+    early = [position for position in rest if suite[position].seeds][:1]
+    early += [position for position in rest if suite[position] in FOR_DESIGNS]
+    return [first, early, *([position for position in wave if position not in early] for wave in later)]
 
 
 def share_limits(limits: SearchLimits, tasks: Tasks, explorations: int) -> tuple[int, Budget]:
