@@ -25,6 +25,11 @@ def test_the_facts_of_a_design() -> None:
     assert (design.is_timed, describe(LeaseReads).own_timers) == (False, ("promise", "lease"))
 
 
+def test_one_of_our_rules_under_another_name_is_a_change() -> None:
+    rules = type("Impatient", (Raft,), {"campaign": Raft.start_election})
+    assert describe(rules).changed_rules == ("campaign",)
+
+
 def test_a_mutant_within_a_design_is_pickled_by_name() -> None:
     design = design_of("forget-log+examples.designs.flexiraft:FlexiRaft")
     assert issubclass(design.rules, FlexiRaft)

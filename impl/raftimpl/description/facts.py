@@ -24,7 +24,7 @@ from raftimpl.description.quorums import (
 )
 from raftimpl.description.trial import TrialRun, classes_in_trial, keeps_members_outside_the_log
 from raftimpl.design import own_field_names
-from raftimpl.features import Feature, omitted_by
+from raftimpl.features import Feature, Refusals, omitted_by
 from raftimpl.timed_design import TimedDesign
 from raftimpl.timers import Timers, timers_of
 from raftspec.properties import LIVENESS
@@ -101,8 +101,8 @@ class Description:
         """The methods of our classes that the design overrides, apart from its constructor and from declarations."""
         base = next(cls for cls in self.rules.__mro__ if is_ours(cls))
         declarations = ("__init__", "configuration_after") if self._returns_no_configuration else ("__init__",)
-        overridden = (name for name, _ in getmembers(base, isfunction) if not is_ours(getattr(self.rules, name)))
-        return tuple(name for name in overridden if name not in declarations)
+        ours = {name: (rule, vars(Refusals).get(name, rule)) for name, rule in getmembers(base, isfunction)}
+        return tuple(name for name in ours if name not in declarations and getattr(self.rules, name) not in ours[name])
 
     def changes(self, *rules: str) -> bool:
         """Return whether the design overrides one of these methods."""
@@ -292,14 +292,7 @@ _described = lru_cache(1_000)(Description)  # reports derive many classes that a
 
 
 def describe(rules: type[Raft] | Description) -> Description:
-    """Return the description of a subclass of `Raft`. Each class is inspected only once.
-
-    >>> class Generous(Raft):
-    ...     def has_vote_for(self, state, candidate):
-    ...         return True
-    >>> describe(Generous).changed_rules
-    ('has_vote_for',)
-    """
+    """Return the description of a subclass of `Raft`. Each class is inspected only once."""
     return rules if isinstance(rules, Description) else _described(rules)  # type: ignore[arg-type]
 
 

@@ -55,7 +55,7 @@ def words(text):
 def test_a_missing_situation_is_vacuous_until_it_is_waived(capsys, tmp_path):
     code, output, _ = run(f"check --rules waiving:RefusesReads {READS}".split(), capsys)
     assert code == 4
-    assert 'waive "A linearizable read is answered"' in words(output)
+    assert 'waivers = { "A linearizable read is answered": ' in words(output)
 
     code, output, _ = run(f"check --rules waiving:DeclaresIt {READS} --json report.json".split(), capsys)
     assert code == 0
