@@ -35,7 +35,7 @@ from raftproof.checking.report.coverage import (
     coverage_summary,
     situation_blocks,
 )
-from raftproof.checking.report.raft_model_narrator import RaftNarrator
+from raftproof.checking.report.raft_model_narrator import RaftNarrator, forbidding_note, forbidding_text
 from raftproof.checking.report.text import result_rows, verdict_paragraph
 from raftproof.common.files import write_file
 from raftproof.common.report.json_text import json_text
@@ -179,7 +179,11 @@ def deviation_notice(result: ResultData, design: Description) -> str:
     assert result.deviation is not None
     narration = narrated(result.deviation, Bounds.from_dict(result.bounds), design)
     sentences = [
-        *(f"Raft forbids step {len(narration.steps)}: s{step.lane} {step.text}." for step in narration.steps[-1:]),
+        *(
+            f"{forbidding_text(note, len(narration.steps))}: s{step.lane} {step.text}."
+            for step in narration.steps[-1:]
+            if (note := forbidding_note(step))
+        ),
         narration.explanation,
         *(line for line in (narration.cause.changed_rules if narration.cause else ()) if not line.startswith(" ")),
         "The check goes on to look for a violation. Ctrl-C shows all steps.",
