@@ -134,7 +134,7 @@ def test_a_bad_file_gets_one_line(text: str | None, complaint: str, tmp_path: Pa
         ("--workers 0", "invalid --workers 0"),
         ("--max-seconds -1", "invalid"),
         ("--only script", "did you mean 'scripts'?"),
-        ("--rules mine:Raft", "expected either the COMMAND"),
+        ("--rules mine:Raft", "cannot load --rules mine:Raft"),
         ("--replay x --effort 2", "--replay cannot be combined with --effort"),
         ("--replay x --only random", "--replay cannot be combined with --only"),
         ("--replay x --seed 0", "--replay cannot be combined with --seed"),
