@@ -397,7 +397,7 @@ FOUND_BY_TOUR = {
             ("HeartbeatsNameReadsById", "a duplicated read", 1),
             ("JointAddsOnlyMembers", "joint consensus", 1),
             ("PreCandidateHidesItsSnapshot", "snapshots + PreVote", 5),
-            ("PreVotesSurviveAsVotes", "script: learner", 5),
+            ("PreVotesSurviveAsVotes", "script: learner", 1),
         ],
     ),
 )
