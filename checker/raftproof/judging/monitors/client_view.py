@@ -66,7 +66,7 @@ class ClientView:
             known = self._committed.setdefault(index, entry)
             has_other_data = None not in (entry.data, known.data) and entry.data != known.data  # a witness has no data
             if has_other_data or msg.term_and_change(entry) != msg.term_and_change(known):
-                reason = f"entry {index} is {entry_text(entry)}, but {entry_text(known)} was committed there"
+                reason = f"entry {index} is {entry_text(entry)}, but {entry_text(known)} was committed or applied there"
                 raise StepViolation(properties.STATE_MACHINE_SAFETY.name, reason)
             if entry.data is not None:
                 self._committed[index] = entry

@@ -66,6 +66,7 @@ class StepValidator:
         deviations: The guards violated so far, by name.
         assumptions: The premises under which an accepted run is safe.
         waived_violation: The first violation of a waived property. After it, only what clients see is checked.
+        waived_step: The number of the step with that violation.
     """
 
     def __init__(
@@ -92,6 +93,7 @@ class StepValidator:
         monitors = SAFETY_MONITORS if only_safety else DEVIATION_MONITORS + SAFETY_MONITORS
         self._monitors = [create(self.cluster) for create in monitors]
         self.waived_violation: Violation | None = None
+        self.waived_step = 0
         self._waived_properties = CHECKED_PROPERTIES.intersection(contract.waived)
         self._client_view = ClientView(self.cluster) if self._waived_properties else None
 
@@ -141,7 +143,7 @@ class StepValidator:
         except StepViolation as violation:
             if violation.action not in self._waived_properties:
                 raise
-            self.waived_violation = cluster.current.describe(violation)
+            self.waived_violation, self.waived_step = cluster.current.describe(violation), self.checked + 1
             cluster.deviations.note(StepViolation(violation.action, violation.reason, violation.action))
 
     def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:

@@ -3,6 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
 from contextlib import suppress
+from itertools import accumulate
 from typing import Any
 
 from raftproof.common.randomness import Rng
@@ -195,6 +196,7 @@ class RunCollector:
         a stall is queued for a longer test instead of being reported.
         """
         self._add_steps(run)
+        self._follow_waived_violation(run)
         unsafe: set[str] = set()
         for failure in failures_in(run):
             symptom = failure.symptom
@@ -208,6 +210,22 @@ class RunCollector:
                 if failure.is_waived or is_accepted(symptom.deviation, self.batch.knowledge.accepted):
                     continue
             self._add_new(failure, is_confirmed or symptom.kind != "stall")
+
+    def _follow_waived_violation(self, run: FinishedRun) -> None:
+        """Test liveness from the event that has violated a waived property, which often lets clients see the harm.
+
+        Without the waiver, the run would be a finding, so this test does not wait for a share of the budget.
+        """
+        validator = run.cluster.checker.validator
+        if validator.waived_violation is None or run.record.violation or self.has_violation:
+            return
+        steps = accumulate(len(executed.steps) for executed in (run.record.start, *run.record.executed))
+        length = next(length for length, total in enumerate(steps) if total >= validator.waived_step)
+        start = Schedule(run.record.setup, tuple(run.record.events[:length]), ())
+        self.totals.liveness_tests += 1
+        continued = replay(self.adapter, start, patience=1, tests_leader=False)
+        if continued.record.violation:
+            self.confirm_and_add(continued)
 
     def add_with_rechecks(self, run: FinishedRun) -> None:
         """Collect any new failures from the replay of a bug that was saved earlier.
