@@ -34,14 +34,11 @@ SLOW_TO_BUILD = ("go", "java", "rust")
 OUTSIDE_THE_SERVERS = {"play", "lease_free_reads", "pause", "resume"}
 """These never reach a kit's server. test_tapes.py tests the request "play"."""
 
-OF_EVENT_LOOPS = {"unreachable"}
-"""test_event_loops.py tests this request in the kits that have an event loop."""
-
 OF_TICK_ONLY_SERVERS = {"own_timers", "play_own_timers"}
 """test_own_timers.py and test_tapes.py test these capabilities."""
 
 OF_THREADS = {"threads"}  # see python/test_threads.py
-COVERED = OUTSIDE_THE_SERVERS | OF_THREADS | OF_EVENT_LOOPS | OF_TICK_ONLY_SERVERS
+COVERED = OUTSIDE_THE_SERVERS | OF_THREADS | OF_TICK_ONLY_SERVERS
 
 
 def covers[Function](*names: str) -> Callable[[Function], Function]:
@@ -124,8 +121,8 @@ def test_a_kit_declares_everything(stub: Stub, language: str) -> None:
     response = stub.begin(spares=["3"])
     assert (response.implementation, response.kit) == ("stub", f"{language} {__version__}")
     lacking = set() if language in ("go", "rust") else {"play"}
-    lacking.add("blocking_writes")  # the stubs have only pending writes
-    assert set(response.can) == set(get_args(Capability)) - lacking - OF_THREADS - OF_EVENT_LOOPS - OF_TICK_ONLY_SERVERS
+    lacking |= set() if language == "c" else {"blocking_writes"}  # the other stubs have only pending writes
+    assert set(response.can) == set(get_args(Capability)) - lacking - OF_THREADS - OF_TICK_ONLY_SERVERS
     assert response.options == {"limit": (2**40, 1), "offset": (7, 0, -1)}
     assert response.clock == DeclaredClock(1, 5, 9, 0.25)
     header = response.header
@@ -175,6 +172,13 @@ def test_a_request_becomes_a_call_and_a_step(stub: Stub, do: str, fields: dict[s
     stub.begin()
     step = stub.step(do, **fields)
     assert (step.event, step.log, step.state.commit, step.pending, step.disk) == (do, appended(0, seen), 1, 0, None)
+
+
+@covers("unreachable")
+def test_a_server_learns_that_a_connection_has_failed(stub: Stub) -> None:
+    stub.begin()
+    step = stub.step("unreachable", member="2")
+    assert (step.event, step.log) == ("other", appended(0, "unreachable 2"))
 
 
 @covers("heartbeat", "deliver", "hears_leader")
@@ -319,11 +323,22 @@ def test_after_failed_writes_a_server_continues_or_stops(stub: Stub) -> None:
 
 
 @covers("blocking_writes")
-def test_a_disk_error_may_come_while_no_write_is_pending(stub: Stub, language: str) -> None:
-    if language != "c":  # which cannot declare this capability
-        stub.begin(pending_writes=True)
-        step = stub.step("fail")
-        assert (step.event, step.pending) == ("fail", 0)
+def test_a_disk_error_may_come_while_no_write_is_pending(stub: Stub) -> None:
+    stub.begin(pending_writes=True)
+    step = stub.step("fail")
+    assert (step.event, step.pending) == ("fail", 0)
+
+
+@pytest.mark.parametrize("language", ["c"], indirect=True)
+@pytest.mark.parametrize("good_writes", range(3))
+def test_the_seed_chooses_the_blocking_write_that_fails_until_a_crash(stub: Stub, good_writes: int) -> None:
+    stub.begin(pending_writes=True, seed=30 + good_writes)
+    stub.step("fail")
+    for _ in range(good_writes):
+        stub.step("timeout")
+    assert "cannot save its vote" in stub.ask({"do": "timeout", "server": "1"})["error"]
+    assert stub.reboot().state.term == good_writes
+    assert stub.step("timeout").disk.term == good_writes + 1
 
 
 def test_a_kit_survives_failures_and_unknown_requests(stub: Stub) -> None:

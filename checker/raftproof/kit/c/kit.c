@@ -2,11 +2,12 @@
 #include "kit_internal.h"
 
 enum { STEP_BYTES = 64 << 20, TABLE_BYTES = 1 << 30 };
+enum { FAILING_WRITES = 3 }; // the seed chooses which of so many blocking writes fails
 
 // The event of the step for each RequestKind.
 static const char *const EVENTS[] = {
-    "",      "start",   "",     "receive",  "timeout",      "heartbeat", "propose",  "propose", "propose", "other",
-    "other", "compact", "read", "transfer", "check_quorum", "sync",      "complete", "fail",
+    "",      "start", "",        "receive", "timeout",  "heartbeat",    "propose", "propose",  "propose", "other",
+    "other", "other", "compact", "read",    "transfer", "check_quorum", "sync",    "complete", "fail",
 };
 
 static const KitLibrary *library;
@@ -58,7 +59,7 @@ static void crash(TestedServer *server) {
     if (library->crash) library->crash(&server->host);
     server->is_running = false;
     server->host.server = NULL;
-    server->host.applied.count = server->write_count = server->stored_count = 0;
+    server->host.applied.count = server->write_count = server->stored_count = server->failing_write = 0;
 }
 
 static void start(TestedServer *server) {
@@ -94,6 +95,7 @@ static bool is_supported(RequestKind kind) {
     case DO_CHANGE: return library->change;
     case DO_CHANGE_VOTERS: return library->change_voters;
     case DO_APPLY: return library->apply;
+    case DO_UNREACHABLE: return library->unreachable_peer;
     case DO_TIMEOUT: return library->timeout;
     case DO_HEARTBEAT: return library->heartbeat;
     case DO_TICK: return library->tick;
@@ -102,8 +104,8 @@ static bool is_supported(RequestKind kind) {
     case DO_TRANSFER: return library->transfer;
     case DO_CHECK_QUORUM: return library->check_quorum;
     case DO_SYNC:
-    case DO_COMPLETE:
-    case DO_FAIL: return library->store;
+    case DO_COMPLETE: return library->store;
+    case DO_FAIL: return kit_can_fail_writes(library);
     default: return kind != DO_UNKNOWN;
     }
 }
@@ -145,6 +147,10 @@ static void complete_write(TestedServer *server) {
 }
 
 static void fail_writes(TestedServer *server) {
+    if (!server->write_count) {
+        server->failing_write = 1 + begun->seed % FAILING_WRITES;
+        return;
+    }
     if (!library->failed) kit_fail("a write has failed, and the server stops");
     size_t count = server->write_count, size = count * sizeof *server->writes;
     server->write_count = 0;
@@ -162,6 +168,7 @@ static void give_input(TestedServer *server, const Request *request) {
     case DO_CHANGE: library->change(host, request->member, request->to); break;
     case DO_CHANGE_VOTERS: library->change_voters(host, request->add, request->remove); break;
     case DO_APPLY: library->apply(host); break;
+    case DO_UNREACHABLE: library->unreachable_peer(host, request->member); break;
     case DO_TICK: library->tick(host); break;
     case DO_COMPACT: library->compact(host); break;
     case DO_READ: library->read(host, request->read); break;
@@ -416,7 +423,7 @@ static void begin(const Request *request) {
         kit_put("{\"unsupported\":\"no membership changes\"}");
         return;
     }
-    if (request->pending_writes && !library->store) {
+    if (request->pending_writes && !kit_can_fail_writes(library)) {
         kit_put("{\"unsupported\":\"no pending writes\"}");
         return;
     }

@@ -149,6 +149,7 @@ typedef struct {
 
     // Set a capability only if the adapter follows it.
     bool can_crash_after; // writes and messages reach the kit in their real order
+    bool can_fail_blocking_writes; // it calls kit_write_fails
     bool can_pre_vote, can_batch, can_hear_leader, can_have_learners;
     bool has_lease_free_reads; // a quorum confirms each read
     bool reports_applied; // it calls kit_apply; reads and snapshots need this
@@ -170,6 +171,8 @@ typedef struct {
     void (*check_quorum)(KitHost *host);
     void (*change)(KitHost *host, int member, KitChange to);
     void (*change_voters)(KitHost *host, KitSet add, KitSet remove);
+    // "unreachable", which is a macro in C23: the connection to `peer` has failed, and with it all calls that wait.
+    void (*unreachable_peer)(KitHost *host, int peer);
 
     // For writes that complete later; see kit_write. `store` declares "pending_writes", and needs `written`.
     void (*store)(KitHost *host, void *write);   // call the kit_save_ functions, and do not tell the library
@@ -228,6 +231,10 @@ void kit_save_snapshot(KitHost *host, KitEntries snapshot, bool keeps_suffix);
 
 // Count a write to host->storage. Make it only if this returns true.
 bool kit_may_write(KitHost *host);
+
+// With `can_fail_blocking_writes`, call this before each write for which the library waits. If it returns true, skip
+// the write, and give the library the error of a failed disk.
+bool kit_write_fails(KitHost *host);
 
 // Begin a write that completes later: the kit passes it to `store`, and then to `written`. A crash forgets the pointer.
 void kit_write(KitHost *host, void *write);

@@ -122,6 +122,11 @@ bool kit_may_write(KitHost *host) {
     return false;
 }
 
+bool kit_write_fails(KitHost *host) {
+    TestedServer *server = (TestedServer *)host;
+    return server->failing_write && !--server->failing_write;
+}
+
 void kit_save_vote(KitHost *host, uint64_t term, int vote) {
     if (!kit_may_write(host)) return;
     host->disk.term = term;

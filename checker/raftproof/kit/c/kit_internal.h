@@ -50,6 +50,7 @@ typedef enum {
     DO_CHANGE,
     DO_CHANGE_VOTERS,
     DO_APPLY,
+    DO_UNREACHABLE,
     DO_TICK,
     DO_COMPACT,
     DO_READ,
@@ -90,6 +91,7 @@ void kit_put_message(const KitMessage *message, KitMembers members_before, uint6
 
 const char *kit_library_mistake(const KitLibrary *library); // NULL for a valid library
 size_t kit_option_count(const KitLibrary *library);
+bool kit_can_fail_writes(const KitLibrary *library); // pending or blocking ones
 void kit_put_declarations(const KitLibrary *library, const Request *begin); // the response to "begin", up to its steps
 
 // kit_host.c: the calls from the library
@@ -127,6 +129,7 @@ typedef struct {
     KitDisk disk;
     void **writes;                  // pending, the oldest first
     size_t write_count, stored_count; // the first `stored_count` are on the disk
+    unsigned failing_write;           // which of the next blocking writes fails, counted from 1; 0 if none does
 } TestedServer;
 
 KitMessage kit_unpack(Packet *packet);

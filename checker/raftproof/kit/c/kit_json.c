@@ -4,7 +4,7 @@
 // In the order of their enums.
 static const char *const REQUEST_KINDS[] = {
     "begin", "restart", "crash", "deliver", "timeout", "heartbeat", "propose", "change", "change_voters",
-    "apply", "tick", "compact", "read", "transfer", "check_quorum", "sync", "complete", "fail",
+    "apply", "unreachable", "tick", "compact", "read", "transfer", "check_quorum", "sync", "complete", "fail",
 };
 static const char *const CHANGES[] = {"", "voter", "learner", "removed"};
 static const char *const ROLES[] = {"follower", "pre-candidate", "candidate", "leader"};

@@ -7,6 +7,8 @@ size_t kit_option_count(const KitLibrary *library) {
     return count;
 }
 
+bool kit_can_fail_writes(const KitLibrary *library) { return library->store || library->can_fail_blocking_writes; }
+
 const char *kit_library_mistake(const KitLibrary *library) {
     if (!(library->name && library->start && library->propose && library->receive && library->state && library->entry))
         return "expected name, start, propose, receive, state and entry";
@@ -42,7 +44,9 @@ static void put_capabilities(const KitLibrary *library) {
     put_capability("batch", library->can_batch);
     put_capability("hears_leader", library->can_hear_leader);
     put_capability("crash_after", library->can_crash_after);
-    put_capability("pending_writes", library->store);
+    put_capability("pending_writes", kit_can_fail_writes(library));
+    put_capability("blocking_writes", library->can_fail_blocking_writes);
+    put_capability("unreachable", library->unreachable_peer);
     put_capability("apply", library->apply);
     put_capability("tick", library->tick);
     put_capability("own_timers", !library->timeout);

@@ -16,6 +16,7 @@ const OPTIONAL_METHODS = {
   read: "read",
   transfer: "transfer",
   check_quorum: "checkQuorum",
+  unreachable: "unreachable",
   apply: "apply",
   tick: "tick",
   pending_writes: "store",

@@ -18,6 +18,7 @@ const REQUESTS = {
   read: { method: "read", fields: ["read"], event: "read" },
   transfer: { method: "transfer", fields: ["member"], event: "transfer" },
   check_quorum: { method: "checkQuorum", event: "check_quorum" },
+  unreachable: { method: "unreachable", fields: ["member"], event: "other" },
   apply: { method: "apply", event: "other" },
   tick: { method: "tick", event: "other" },
   sync: { method: "store", event: "sync" },

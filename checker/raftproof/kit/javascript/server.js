@@ -27,6 +27,7 @@
  * - `read(name)`: begin a linearizable read, which `host.answer` ends.
  * - `transfer(member)`: transfer the leadership.
  * - `checkQuorum()`: no quorum has answered for an election timeout.
+ * - `unreachable(peer)`: the connection to a peer has failed. An event loop fails its calls by itself.
  * - `apply()`: with `host.laggingApply`, apply the oldest committed entry that is waiting.
  * - `tick()`: let one tick pass. Requires `library.clock`. A server without `timeout` and `heartbeat` gets ticks in
  *   every run, and the kit declares "own_timers" for it. Others get them with `host.ticks`.

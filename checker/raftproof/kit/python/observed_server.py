@@ -25,6 +25,7 @@ ARGUMENTS: Mapping[str, tuple[str, ...]] = {
     "read": ("read",),
     "transfer": ("member",),
     "check_quorum": (),
+    "unreachable": ("member",),
     "apply": (),
     "advance_clock": (),
 }
@@ -33,7 +34,7 @@ ARGUMENTS: Mapping[str, tuple[str, ...]] = {
 METHODS = {"tick": "advance_clock"}
 """The `Server` method that each request calls, where its name differs from the request's."""
 
-OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer", "check_quorum")
+OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer", "check_quorum", "unreachable")
 """The optional `Server` methods. Defining one of them declares the capability of the same name."""
 
 CALLED_METHODS = (
@@ -51,7 +52,7 @@ CALLED_METHODS = (
 
 WRITE_REQUESTS = ("sync", "complete", "fail")
 
-REQUESTS = sorted({*ARGUMENTS, *METHODS, *WRITE_REQUESTS, "deliver", "restart", "unreachable"} - {*METHODS.values()})
+REQUESTS = sorted({*ARGUMENTS, *METHODS, *WRITE_REQUESTS, "deliver", "restart"} - {*METHODS.values()})
 """The requests that a server can declare as unsupported."""
 
 EVENTS = {
@@ -61,6 +62,7 @@ EVENTS = {
     "change_voters": "propose",
     "apply": "other",
     "tick": "other",
+    "unreachable": "other",
 }
 """The `event` under which a request's step is reported, where it differs from the request's name."""
 

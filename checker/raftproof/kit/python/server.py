@@ -200,6 +200,7 @@ class Server(ABC):
     - `read(name)`: begin a linearizable read, and call `self.host.answer` when it completes. Requires `applied`.
     - `transfer(member)`: transfer the leadership.
     - `check_quorum()`: act as if no quorum had responded within an election timeout.
+    - `unreachable(peer)`: tell the library that its connection to a peer has failed. An event loop does this itself.
 
     To use either of the next two methods, define it and add its keyword to the class attribute `can`:
 

@@ -46,6 +46,7 @@ static void timeout(KitHost *host) {
     kit_refuse(host, "transfer");
     kit_refuse(host, "change");
     stub(host)->state.vote = host->id;
+    if (kit_write_fails(host)) kit_fail("the stub cannot save its vote");
     kit_save_vote(host, ++stub(host)->state.term, host->id);
     record(host, "timeout");
 }
@@ -98,6 +99,7 @@ static void store(KitHost *host, void *write) { kit_save_entries(host, host->dis
 static void crash(KitHost *host) { kit_refuse(host, "change"); }
 static void compact(KitHost *host) { record(host, "compact"); }
 static void transfer(KitHost *host, int member) { record(host, "transfer %d", member); }
+static void unreachable_peer(KitHost *host, int peer) { record(host, "unreachable %d", peer); }
 static void check_quorum(KitHost *host) { record(host, "check_quorum"); }
 static void tick(KitHost *host) { if (host->ticks) record(host, "tick"); }
 static KitState state(KitHost *host) { return stub(host)->state; }
@@ -113,7 +115,7 @@ int main(void) {
         .store = store, .written = written, .failed = failed, .apply = apply, .tick = tick, .crash = crash,
         .clock = {1, 5, 9, 0.25}, .has_lease_free_reads = true,
         .options = {{"limit", 2, {1LL << 40, 1}}, {"offset", 3, {7, 0, -1}}},
-        .promises = promises,
+        .promises = promises, .unreachable_peer = unreachable_peer, .can_fail_blocking_writes = true,
     };
     return kit_main(&library);
 }

@@ -19,7 +19,7 @@ func main() {
 		Name: "stub", Network: "fifo", ConfigurationFrom: "appended",
 		New: func(host *kit.Host[uint64]) kit.Server[uint64] { return &stub{host: host} },
 		Can: []string{"lease_free_reads", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
-			"change_voters", "compact", "read", "transfer", "check_quorum", "apply", "tick", "pending_writes"},
+			"change_voters", "compact", "read", "transfer", "check_quorum", "apply", "tick", "pending_writes", "unreachable"},
 		Options: map[string][]int{"limit": {1 << 40, 1}, "offset": {7, 0, -1}},
 		Clock:   &kit.Clock{HeartbeatTicks: 1, MinElectionTicks: 5, MaxElectionTicks: 9, MaxDrift: 0.25},
 	})
@@ -122,13 +122,14 @@ func (p *stub) Describe(commit uint64) kit.Message {
 	return kit.Message{Type: "Heartbeat", Term: 1, Commit: commit}
 }
 
-func (p *stub) Heartbeat()           { p.host.Send(2, p.commit) }
-func (p *stub) Receive(m uint64)     { p.record(fmt.Sprint("receive ", m, p.host.HearsLeader), nil) }
-func (p *stub) Compact()             { p.record("compact", nil) }
-func (p *stub) Transfer(to kit.ID)   { p.record(fmt.Sprint("transfer ", to), nil) }
-func (p *stub) CheckQuorum()         { p.record("check_quorum", nil) }
-func (p *stub) Apply()               { p.appliedIndex = min(p.appliedIndex+1, p.commit) }
-func (p *stub) Store(index any)      { p.disk.Log = append(p.disk.Log, p.memory.Log[index.(uint64)-1]) }
-func (p *stub) Disk() kit.Disk       { return p.disk }
-func (p *stub) Log() []kit.Entry     { return p.memory.Log }
-func (p *stub) Applied() []kit.Entry { return p.memory.Log[:p.appliedIndex] }
+func (p *stub) Heartbeat()            { p.host.Send(2, p.commit) }
+func (p *stub) Receive(m uint64)      { p.record(fmt.Sprint("receive ", m, p.host.HearsLeader), nil) }
+func (p *stub) Compact()              { p.record("compact", nil) }
+func (p *stub) Transfer(to kit.ID)    { p.record(fmt.Sprint("transfer ", to), nil) }
+func (p *stub) Unreachable(id kit.ID) { p.record(fmt.Sprint("unreachable ", id), nil) }
+func (p *stub) CheckQuorum()          { p.record("check_quorum", nil) }
+func (p *stub) Apply()                { p.appliedIndex = min(p.appliedIndex+1, p.commit) }
+func (p *stub) Store(index any)       { p.disk.Log = append(p.disk.Log, p.memory.Log[index.(uint64)-1]) }
+func (p *stub) Disk() kit.Disk        { return p.disk }
+func (p *stub) Log() []kit.Entry      { return p.memory.Log }
+func (p *stub) Applied() []kit.Entry  { return p.memory.Log[:p.appliedIndex] }

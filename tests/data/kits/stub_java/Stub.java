@@ -9,7 +9,8 @@ public final class Stub extends Server {
 
     public static void main(String[] arguments) throws Exception {
         var can = List.of("lease_free_reads", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
-                "change_voters", "compact", "read", "transfer", "check_quorum", "apply", "tick", "pending_writes");
+                "change_voters", "compact", "read", "transfer", "check_quorum", "apply", "tick", "pending_writes",
+                "unreachable");
         var library = new Cluster.Library("stub", "fifo", "appended", can, Stub::new)
                 .withOption("limit", 1L << 40, 1)
                 .withOption("offset", 7, 0, -1)
@@ -89,6 +90,7 @@ public final class Stub extends Server {
     void changeVoters(List<String> add, List<String> remove) { record("joint", "voters", add, "outgoing", remove); }
     void compact() { record("compact"); }
     void transfer(String member) { record("transfer " + member); }
+    void unreachable(String peer) { record("unreachable " + peer); }
     void checkQuorum() { record("check_quorum"); }
     void tick() { if (cluster.begun.ticks()) record("tick"); }
     void apply() { appliedIndex = Math.min(appliedIndex + 1, commit); }

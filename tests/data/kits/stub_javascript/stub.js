@@ -59,6 +59,7 @@ class Stub extends Server {
   changeVoters(add, remove) { this.record("joint", { voters: add, outgoing: remove }); }
   compact() { this.record("compact"); }
   transfer(member) { this.record(`transfer ${member}`); }
+  unreachable(peer) { this.record(`unreachable ${peer}`); }
   checkQuorum() { this.record("check_quorum"); }
   tick() { if (this.host.ticks) this.record("tick"); }
   apply() { this.appliedIndex = Math.min(this.appliedIndex + 1, this.commit); }

@@ -86,6 +86,9 @@ class Stub(Server):
     def check_quorum(self) -> None:
         self.record("check_quorum")
 
+    def unreachable(self, peer: str) -> None:
+        self.record(f"unreachable {peer}")
+
     def read(self, name: str) -> None:
         if name == "r13":
             self.host.refuse(name)

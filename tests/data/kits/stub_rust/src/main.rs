@@ -12,7 +12,7 @@ struct Stub {
 
 fn main() {
     let can = "lease_free_reads crash_after pre_vote batch hears_leader learners applied change change_voters compact read transfer \
-               check_quorum apply tick pending_writes";
+               check_quorum apply tick pending_writes unreachable";
     let library = Library {
         network: "fifo",
         configuration_from: "appended",
@@ -85,6 +85,9 @@ impl Server for Stub {
     }
     fn transfer(&mut self, host: &mut Host<Self>, to: Id) {
         self.record(host, &format!("transfer {to}"), None);
+    }
+    fn unreachable(&mut self, host: &mut Host<Self>, peer: Id) {
+        self.record(host, &format!("unreachable {peer}"), None);
     }
     fn check_quorum(&mut self, host: &mut Host<Self>) {
         self.record(host, "check_quorum", None);
