@@ -169,7 +169,18 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
     if type(message) is msg.InstallSnapshot:
         append = append.without_known_entries(now.log)
     acknowledged, is_refused = responses_to(append, step)
-    last = append.entries.last
+    if not (type(message) is msg.AppendEntries and sequence.handle_part(append, acknowledged, is_refused)):
+        handle_whole(sequence, step, append, acknowledged, is_refused)
+    for index in acknowledged:
+        if index > sequence.acknowledged_in(append.term):
+            sequence.take("AcknowledgeCommitted", append=append, i=index)
+
+
+def handle_whole(
+    sequence: ActionSequence, step: TraceStep, append: Append, acknowledged: list[int], is_refused: bool
+) -> None:
+    """Take the action of a follower that accepts or refuses a request as a whole, if the step shows either."""
+    state, now, last = step.state, sequence.now, append.entries.last
     has_committed = state.commit != now.commit_index or state.last_committed > now.last_committed
     if is_refused or state.last < append.entries.start:
         sequence.refuse_entries(append, state.last)
@@ -177,9 +188,6 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
         sequence.handle(append)
     elif last in acknowledged:
         sequence.take("AcknowledgeCommitted", append=append, i=last)
-    for index in acknowledged:
-        if index > sequence.acknowledged_in(append.term):
-            sequence.take("AcknowledgeCommitted", append=append, i=index)
 
 
 def responses_to(append: Append, step: TraceStep) -> tuple[list[int], bool]:

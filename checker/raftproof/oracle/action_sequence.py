@@ -5,7 +5,7 @@ may update its term, step down and append. `ActionSequence` takes them one after
 that a trace does not show. Keyword arguments such as `i`, `t` and `q` are the parameters' names in `raftspec.raft`.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -199,6 +199,13 @@ class ActionSequence:
     def handle(self, append: Append) -> None:
         """Take HandleAppendEntries: append the entries that the log lacks, and update the commit index."""
         self.take("HandleAppendEntries", append=append, k=self.now.log.first_difference(append.entries))
+
+    def handle_part(self, append: Append, acknowledged: Sequence[int], is_refused: bool) -> bool:
+        """Take the actions of a follower that acts on only a part of a request, and return whether it has done so.
+
+        `acknowledged` and `is_refused` describe its responses. Only subclasses define such actions.
+        """
+        return False
 
     def refuse_entries(self, append: Append, last: int) -> None:
         """Take RefuseAppendEntries: reject the request, and keep the log only up to index `last`."""

@@ -88,6 +88,17 @@ class Append(msgspec.Struct, frozen=True, gc=False):
     entries: SpecLog
     commit: int
 
+    def up_to(self, last: int) -> Append:
+        """Return the shorter request that ends at index `last`. The leader could have sent it instead of this one."""
+        return replace(self, entries=self.entries.cut(last))
+
+    def matched_by(self, log: SpecLog) -> int | None:
+        """Return the last index up to which this request shows that `log` equals the leader's log.
+
+        The result is None if `log` lacks the entry before the request's entries.
+        """
+        return log.first_difference(self.entries) - 1 if log.contains(self.entries.start, self.prev_term) else None
+
     def without_known_entries(self, log: SpecLog) -> Append:
         """Return this snapshot without the leading entries that `log` already contains."""
         common = log.first_difference(self.entries) - 1

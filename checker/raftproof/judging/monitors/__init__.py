@@ -19,9 +19,11 @@ The monitors accept these steps, although Figure 2 does not have them:
   action LoseEntries.
 - A `start`, or a step that neither receives nor sends, advances the term by one, as after a crash between the writes of
   term and vote. The proof succeeds with `skip-terms`.
-- A follower crashes after some of the writes for its leader's message, which is an `other` step that sends nothing.
-  Storing the first entries equals handling a shorter message. Deleting conflicting entries from the end keeps all that
-  the complete step would keep.
+- A follower acts on only a part of its leader's request, by choice or because it crashes, which is an `other` step that
+  sends nothing. Storing the first entries equals handling a shorter request. Deleting conflicting entries from the end
+  keeps all that the complete step would keep.
+- A follower stores requests that it has held back, once the entries before them arrive. This equals a longer request.
+- A leader enters or leaves joint consensus before it has committed an entry of its term: see `voters.is_joint_step`.
 - A candidate wins, and crashes while it writes its first entries. The step does not show the deciding vote, so every
   vote sent to the candidate counts.
 - A candidate that has timed out reports the role `pre-candidate`, and still wins its term, unless it has restarted,

@@ -1,5 +1,6 @@
 """Find the actions of the specification that a step takes, and check the messages that it sends."""
 
+from collections import defaultdict, deque
 from collections.abc import Callable
 from functools import partial
 
@@ -30,6 +31,9 @@ from raftproof.oracle.server_state import SpecServer
 
 NO_MATCHES: dict[str, int] = {}
 
+MAX_EARLY_REQUESTS = 1_000
+"""How many requests beyond the end of its log a follower may hold back. It bounds the memory for a long trace."""
+
 
 class ReportedMatches(msgspec.Struct):
     """The match indexes that a leader has last reported in a term. They must not go back in this term."""
@@ -55,6 +59,7 @@ class ActionMatcher:
         self.deliveries = Deliveries(cluster, self.actions)
         self.matches: dict[str, ReportedMatches] = {}
         self._cluster = cluster
+        self._early_requests = defaultdict[str, deque[Append]](partial(deque, maxlen=MAX_EARLY_REQUESTS))
 
     def explain(self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog) -> ObservedStep:
         """Reproduce `step` with actions of the specification, note each deviation, and return those actions."""
@@ -65,14 +70,12 @@ class ActionMatcher:
         sequence = ObservedStep(self.actions, step, before, log, cluster.deviations.note)
         state = step.state
         if may_have_crashed and state.role == "follower":
-            sequence.store_part_of(content for _, content in self.deliveries.deliverable_to(step.server))
-            sequence.count_unreported_vote(message for message, _ in self.deliveries.deliverable_to(step.server))
-            sequence.delete_divergent_entries(content for _, content in self.deliveries.deliverable_to(step.server))
+            self._take_unreported_input(sequence)
         elif type(content) is LeaderNotice:
             sequence.delete_divergent_entries([content])
         sequence.return_from_pre_votes()
         if step.event != "start":
-            infer_actions(sequence, step, content, log)
+            infer_actions(sequence, step, self._with_early_requests(step, content, before.log, log), log)
         else:
             self._start(sequence, step)
         is_explained = sequence.is_explained()
@@ -90,10 +93,35 @@ class ActionMatcher:
             cluster.remember(step, sequence.led, log)
         return sequence
 
+    def _take_unreported_input(self, sequence: ObservedStep) -> None:
+        """Explain the writes of a server that has crashed, with any message that it may have been handling."""
+        sequence.store_part_of(content for _, content in self.deliveries.deliverable_to(sequence.n))
+        sequence.count_unreported_vote(message for message, _ in self.deliveries.deliverable_to(sequence.n))
+        sequence.delete_divergent_entries(content for _, content in self.deliveries.deliverable_to(sequence.n))
+
+    def _with_early_requests(self, step: msg.TraceStep, append: Content, old: SpecLog, log: SpecLog) -> Content:
+        """Return the request that a follower acts on, if its log changes from `old` to `log` when it gets `append`.
+
+        A follower may hold back requests that have overtaken others, and store them once the gap is filled. Together,
+        they are a longer request that the leader could have sent.
+        """
+        if type(append) is not Append or type(step.message) is not msg.AppendEntries:
+            return append
+        if append.entries.start > log.last:
+            self._early_requests[step.server].append(append)
+        elif log is not old and log.last > append.entries.last:
+            for early in sorted(self._early_requests[step.server], key=lambda early: early.entries.start):
+                last = append.entries.last
+                if early.term == append.term and early.entries.start <= last < min(early.entries.last, log.last):
+                    entries = append.entries.followed_by(early.entries.part(last, early.entries.last))
+                    append = replace(append, entries=entries, commit=max(append.commit, early.commit))
+        return append
+
     def _start(self, sequence: ObservedStep, step: msg.TraceStep) -> None:
         cluster = self._cluster
         self.actions.add_server(step.server)
         self.matches.pop(step.server, None)
+        self._early_requests.pop(step.server, None)
         closed_term = cluster.pasts[step.server].closed_term if cluster.remembers_past else step.state.term
         sequence.start(cluster.servers.get(step.server), closed_term)
 

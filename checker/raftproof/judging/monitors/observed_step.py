@@ -4,12 +4,18 @@ If a precondition (guard) of such an action is false, a deviation is reported. T
 rest of the step is checked, too.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
 from raftproof.judging.monitors.cluster_state import require_known
-from raftproof.judging.monitors.voters import is_sole_voter, may_be_no_voter, may_commit_alone, may_lead_unelected
+from raftproof.judging.monitors.voters import (
+    is_joint_step,
+    is_sole_voter,
+    may_be_no_voter,
+    may_commit_alone,
+    may_lead_unelected,
+)
 from raftproof.oracle.action_inference import (
     FROM_LEADER,
     Content,
@@ -166,7 +172,14 @@ class ObservedStep(ActionSequence):
             return self._abstains()
         if guard == "change-before-the-last-is-committed":
             return self._actions.when_appended and self._may_commit_alone()
+        if guard == "change-before-an-own-commit" and self._appends_joint_step():
+            return True
         return guard in WAIVED_FOR_A_SOLE_VOTER and self._may_commit_alone()
+
+    def _appends_joint_step(self) -> bool:
+        """Return whether the next entry that the leader appends enters or leaves joint consensus."""
+        members = self._log.change_at(self.now.log.last + 1)
+        return members is not None and is_joint_step(self.now.configuration, members)
 
     def _may_commit_alone(self) -> bool:
         return may_commit_alone(self.n, self.now, self._actions.when_appended)
@@ -249,8 +262,7 @@ class ObservedStep(ActionSequence):
         if not notice.lacks(last + 1, term):
             reason = f"it deletes entry {last + 1} of term {term}, which its leader also has"
             self.deviate(StepViolation("RefuseAppendEntries", reason, "truncate-what-matches"))
-        self.truncate(last)
-        self._note_last_entry(is_late=True)
+        self._delete_conflicts()
 
     def store_part_of(self, contents: Iterable[Content]) -> None:
         """Reproduce the log of a follower that crashed halfway through storing an AppendEntries request.
@@ -268,11 +280,42 @@ class ObservedStep(ActionSequence):
         if term > self.now.current_term:
             self.update_term(term)
         self.follow_leader(append)
-        if log.common_with(self.now.log) < log.last:  # the leader could have sent this shorter message
-            self.handle(replace(append, entries=append.entries.cut(log.last), commit=0))
+        if log.common_with(self.now.log) < log.last:
+            self.handle(replace(append.up_to(log.last), commit=0))
         else:
-            self.truncate(log.last)
-            self._note_last_entry(is_late=True)
+            self._delete_conflicts()
+
+    def handle_part(self, append: Append, acknowledged: Sequence[int], is_refused: bool) -> bool:
+        """Take the actions of a follower that acts on only a part of a request, and return whether it has done so.
+
+        A follower may stop anywhere, for example at a limit on its memory. Deleting conflicting entries is a truncation
+        without entries, and storing or acknowledging a prefix is the same as handling a shorter request. A follower
+        that acknowledges or commits more than it has stored is held to the whole request.
+        """
+        now, log, entries, commit = self.now, self._log, append.entries, self._step.state.commit
+        if entries.last in acknowledged and not is_refused:
+            return False
+        matched = append.matched_by(log)
+        known = max(self.acknowledged_in(append.term), now.commit_index)
+        is_whole = matched == entries.last and not (acknowledged or is_refused)
+        if is_whole or max((commit, *acknowledged)) > max(known, matched or 0):
+            return False
+        if log != now.log and not is_partly_stored(append, now.log, log):
+            return False
+        has_stored = log.common_with(now.log) < log.last
+        if not has_stored and log.last < now.log.last:
+            self._delete_conflicts()
+        if matched is not None and (has_stored or commit > now.commit_index or max(acknowledged, default=0) > known):
+            used = matched if has_stored or not acknowledged else max(entries.start, commit, *acknowledged)
+            self.handle(append.up_to(min(used, matched)))
+        if is_refused:
+            self.refuse_entries(append, log.last)
+        return True
+
+    def _delete_conflicts(self) -> None:
+        """Shorten the log to the reported one. The caller checks that the leader lacks the deleted entries."""
+        self.truncate(self._log.last)
+        self._note_last_entry(is_late=True)
 
     def count_unreported_vote(self, messages: Iterable[Message]) -> None:
         """Count the votes in `messages` for a candidate that won its election and crashed in the same step.
@@ -428,10 +471,7 @@ class ObservedStep(ActionSequence):
         now = self.now
         if append.term != now.current_term or now.role != "follower":
             return
-        entries = append.entries
-        last_term = entries.term_at(entries.last) or append.prev_term
-        matches = entries.last <= now.log.last and now.log.term_at(entries.last) == last_term
-        known = TermIndex(append.term, max(entries.last if matches else 0, now.commit_index))
+        known = TermIndex(append.term, max(append.matched_by(now.log) or 0, now.commit_index))
         self.now = replace(now, acknowledged=max(now.acknowledged, known))
 
     # The reported state

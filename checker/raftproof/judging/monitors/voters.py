@@ -40,6 +40,16 @@ def last_change_of_voters(server: SpecServer, index: int) -> int:
     return 0
 
 
+def is_joint_step(old: TraceConfiguration, new: TraceConfiguration) -> bool:
+    """Return whether a change enters or leaves joint consensus, which a leader may do before it commits an entry.
+
+    That commit keeps two leaders from changing one configuration into two with disjoint quorums. But a joint quorum is
+    also a quorum of the configuration before it, and a joint configuration has only one successor. Z3 proves this
+    variant safe, also next to changes of single servers: see tests/checker/proving/safety/controls/joint_changes.py.
+    """
+    return bool(old.voters and (old.outgoing or new.outgoing)) and old.may_lead_to(new)
+
+
 def configurations_from(server: SpecServer, index: int) -> list[TraceConfiguration]:
     """Return the configuration that is in effect at `index` in the server's log, followed by all later ones."""
     log = server.log

@@ -107,7 +107,6 @@ CHANGES = [
     ("commitment", -3, "log.entries.0.term", 2, "HandleAppendEntries", "Acknowledged Entries Stay"),
     ("commitment", -3, "sends.0.index", 2, "AcknowledgeCommitted", "Acknowledged Entries Stay"),
     ("commitment", -3, "state.commit", 1, "HandleAppendEntries", "deviates"),
-    ("commitment", -3, "sends.0.success", False, "RefuseAppendEntries", "deviates"),
     ("commitment", -2, "state.match.b", 2, "HandleAcknowledgement", "deviates"),
     ("commitment", -2, "state.match.c", 1, "HandleAcknowledgement", "deviates"),
     ("commitment", -2, "state.commit", 2, "AdvanceCommitIndex", "deviates"),
