@@ -335,6 +335,8 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
 
     Two optional fields only explain a step to its reader: `timer` names the timer that has fired, and `failed_call` is
     the request of a remote call that has ended without a reply.
+
+    Only an adapter's response may have `lost_write`: a crash has undone a write before the server sent anything.
     """
 
     server: ServerName
@@ -352,6 +354,7 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     timer: str | None = None
     failed_call: Message | None = None
     acknowledged: tuple[str, ...] = ()
+    lost_write: bool = False
 
     def __str__(self) -> str:
         received = f" {self.message.content_text()} from server {self.message.sender}" if self.message else ""

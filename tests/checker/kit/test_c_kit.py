@@ -222,14 +222,14 @@ def test_the_template_has_most_capabilities(template: Program) -> None:
 
 
 def test_a_crash_within_a_step(template: Program) -> None:
-    assert template.ask("timeout", server="1", crash_after=0) == {"steps": []}
+    assert template.step("timeout", server="1", crash_after=0)["lost_write"]
     assert template.step("restart", server="1")["state"]["term"] == 0
     assert [message["to"] for message in template.step("timeout", server="1", crash_after=2)["sends"]] == ["2"]
 
     template.ask("begin", servers=["1"])
-    partial = template.step("timeout", server="1", crash_after=1)  # it leads, but loses its no-op
-    assert partial["event"] == "other"
-    assert partial["state"] == {"term": 1, "vote": "1", "role": "candidate", "commit": 0, "last": 0}
+    assert template.step("timeout", server="1", crash_after=1)["lost_write"]  # it leads, but loses its no-op
+    start = template.step("restart", server="1")
+    assert (start["state"]["term"], start["log"]) == (1, {"keep": 0, "entries": []})
 
 
 class RandomCluster:

@@ -245,21 +245,31 @@ def test_a_tick_is_reported_if_it_has_an_effect(stub: Stub) -> None:
 
 @covers("crash_after")
 @pytest.mark.parametrize(
-    ("effects", "reported", "saved"),
-    [
-        (0, [], (0, 0)),
-        (1, [("other", "candidate", 0, 0)], (1, 0)),
-        (2, [("timeout", "follower", 1, 0)], (1, 1)),
-        (3, [("timeout", "follower", 1, 1)], (1, 1)),
-    ],
+    ("effects", "has_lost_write", "sent", "saved"),
+    [(0, True, 0, (0, 0)), (1, True, 0, (1, 0)), (2, False, 0, (1, 1)), (3, False, 1, (1, 1))],
 )
-def test_a_server_crashes_within_a_step(stub: Stub, effects: int, reported: list[Any], saved: Any) -> None:
+def test_a_server_crashes_within_a_step(stub: Stub, effects: int, has_lost_write: bool, sent: int, saved: Any) -> None:
     """At a timeout, the stub writes its vote, writes an entry, and sends a message."""
     stub.begin()
-    steps = stub.steps("timeout", crash_after=effects)
-    assert [(step.event, step.state.role, step.state.last, len(step.sends)) for step in steps] == reported
+    step = stub.step("timeout", crash_after=effects)
+    assert (step.event, step.state.term, step.log) == ("timeout", 1, appended(0, "timeout"))
+    assert (step.lost_write, len(step.sends)) == (has_lost_write, sent)
     start = stub.step("restart")
-    assert (start.state.term, start.state.last, start.log) == (*saved, None)
+    assert (start.state.term, start.state.last) == saved
+    assert (start.log, start.lost_write) == (appended(0) if has_lost_write else None, False)
+
+
+@pytest.mark.parametrize("effects", range(4))
+def test_a_library_starts_only_at_a_restart(stub: Stub, effects: int) -> None:
+    stub.begin()
+    stub.steps("timeout", crash_after=effects)
+    stub.step("restart")
+    assert stub.step("propose", value="starts").log.entries == (TracedEntry(1, "2"),)
+
+
+def test_a_library_saves_nothing_as_it_crashes(stub: Stub) -> None:
+    stub.begin()
+    assert stub.reboot().state.term == 0
 
 
 def test_a_refusal_is_reported_once_even_if_it_is_the_only_effect(stub: Stub) -> None:
@@ -276,10 +286,7 @@ def test_a_refusal_is_reported_once_even_if_it_is_the_only_effect(stub: Stub) ->
     [
         (proposal("send and refuse"), 0, []),
         (proposal("send and refuse"), 1, [("send and refuse",)]),
-        # The stub refuses before its two writes. A step that loses a write before it sends is not reported as a whole.
-        ({"do": "timeout"}, 0, []),
-        ({"do": "timeout"}, 1, [()]),
-        ({"do": "timeout"}, 2, [("transfer", "change")]),
+        ({"do": "timeout"}, 2, [("transfer", "change")]),  # the stub refuses before its two writes
     ],
 )
 def test_a_crash_within_a_step_drops_refusals(

@@ -14,6 +14,7 @@ Choosing what happens:
 Judging what has happened:
 
 - `record` is the plain data of a run, and `checks` passes each step to the monitors and the duties.
+  `interrupted_steps` finds what remains of a step that a crash has cut short.
 - `duties` checks that each server does what it must, and `liveness` checks that the cluster makes progress.
 - `reproductions` shrinks and explains failed runs, with the help of `replay`, `schedule_labels` and
   `assertion_helpers`.

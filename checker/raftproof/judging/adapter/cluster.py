@@ -14,6 +14,7 @@ from raftproof.judging.adapter.clocks import (
     has_timed_out,
     infer_timer,
 )
+from raftproof.judging.adapter.interrupted_steps import InterruptedStep, split_at_lost_write
 from raftproof.judging.adapter.lasting_faults import LastingFaults
 from raftproof.judging.adapter.protocol import (
     BEGIN,
@@ -87,6 +88,7 @@ class AdapterCluster:
         self.after_event = after_event
         self._stops_at_violation = stops_at_violation
         self._deliveries: dict[tuple[str, str | int | None], Executed] = {}
+        self._interrupted: dict[str, InterruptedStep] = {}
         self._note_steps(self.record.start, response.steps or ())
         if sorted(self.record.states) != sorted(self.servers):
             raise AdapterError(f"{adapter.name}: invalid response to begin: expected one start of each server")
@@ -211,7 +213,8 @@ class AdapterCluster:
                 raise AdapterError(f'{self.adapter.name} declares "own_timers": expected it to support "tick"')
             is_last = not left or any(has_timed_out(step, self.record.states[event.server]) for step in steps)
             if is_last and event.crash_after is not None:
-                steps = self._repeat_with_crash(replace(event, do="tick"))
+                tick = replace(event, do="tick")
+                steps = self._repeat_with_crash(tick)
             self._note_steps(executed._replace(event=tick), steps)  # the copy shares the lists of steps and deviations
             if is_last or self.is_stopped:
                 return
@@ -306,9 +309,25 @@ class AdapterCluster:
         self.checker.note_input(event, message)
         if event.crash_after is not None:
             self._note_crash(event.server)
+        if event.do == "restart" and steps and event.server in self._interrupted:
+            steps = [self._note_recovered(self._interrupted.pop(event.server), steps[0]), *steps[1:]]
         if event.do == "restart" and steps and may_have_crashed_before_commit(self.record, steps[0]):
             raise InconclusiveError(f"server {event.server} may have crashed before a commit that its step reports")
         self._note_steps(self.record.executed[-1], steps)
+
+    def _note_recovered(self, interrupted: InterruptedStep, start: TraceStep) -> TraceStep:
+        """Record the steps that a restart shows to have happened before the crash. Return the start that follows."""
+        steps, start = interrupted.recover(start)
+        if steps:
+            executed = self.record.executed
+            earlier = interrupted.executed._replace(steps=[], deviations=[])
+            executed[-1] = executed[-1]._replace(before=steps[-1].state, interrupted=earlier)
+            try:
+                self._note_steps(earlier, steps)
+            finally:
+                executed[-1].steps.extend(earlier.steps)
+                executed[-1].deviations.extend(earlier.deviations)
+        return start
 
     def _note_request(self, event: ClusterEvent) -> None:
         self.record.note_request(event)
@@ -334,7 +353,8 @@ class AdapterCluster:
         try:
             if problem := mismatch(event, steps, executed.message):
                 raise MalformedStepError(problem)
-            for step in steps:
+            seen = split_at_lost_write(steps, executed)
+            for step in steps[:seen]:
                 if step.server not in record.logs:
                     raise MalformedStepError(f"unknown server {step.server!r}")
                 self.messages.send(event.number, step.sends)
@@ -345,6 +365,9 @@ class AdapterCluster:
                     executed.steps.append(named)
                     self.checker.check_step(named, executed)
                 record.note_step(step)
+            if seen < len(steps):
+                before, log = record.states[event.server], tuple(record.logs[event.server])
+                self._interrupted[event.server] = InterruptedStep(executed, steps[seen:], before, log)
         except MalformedStepError as error:
             raise AdapterError(f"{self.adapter.name}: invalid response to {request_name(event)}: {error}") from error
 

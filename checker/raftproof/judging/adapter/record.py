@@ -24,7 +24,11 @@ NEW_SERVER = TraceState(term=0, vote=None, role="follower", commit=0, last=0)
 
 
 class Executed(NamedTuple):
-    """One event in the history of a run, with the server's state before it and the transitions (`steps`) it caused."""
+    """One event in the history of a run, with the server's state before it and the transitions (`steps`) it caused.
+
+    A restart may begin with the steps that remain of the event in which its server crashed. `interrupted` is then that
+    event, with only those steps and their deviations.
+    """
 
     event: ClusterEvent
     before: TraceState
@@ -32,6 +36,15 @@ class Executed(NamedTuple):
     is_duplicate: bool
     steps: list[TraceStep]
     deviations: list[Deviation]
+    interrupted: Executed | None = None
+
+    def source_of(self, requirement: str) -> Executed:
+        """Return the event whose code has broken the named guard or property: this one, or the `interrupted` one."""
+        earlier = self.interrupted
+        if earlier is None:
+            return self
+        has_ended_run = len(earlier.steps) == len(self.steps)
+        return earlier if has_ended_run or any(one.guard == requirement for one in earlier.deviations) else self
 
     @property
     def is_idle(self) -> bool:

@@ -180,6 +180,8 @@ def require_fields(step: msg.TraceStep, has_pending_writes: bool) -> None:
             raise MalformedStepError(
                 f'a {type(message).__name__} has "commit": expected the "commit_term" of that entry'
             )
+    if step.lost_write:
+        raise MalformedStepError('a step has "lost_write", as in an adapter\'s response: expected only the saved part')
     if step.state.match and step.state.role != "leader":
         raise MalformedStepError(f"{step.server} reports match indexes but is not a leader")
     if (step.disk or step.pending or step.event in msg.WRITE_EVENTS) and not has_pending_writes:

@@ -216,10 +216,6 @@ static size_t common_prefix(KitEntries a, KitEntries b) {
 
 static bool are_equal(KitEntries a, KitEntries b) { return a.count == b.count && common_prefix(a, b) == a.count; }
 
-static bool has_durable_state(const Observation *seen, const KitState *state, KitEntries log) {
-    return seen->state.term == state->term && seen->state.vote == state->vote && are_equal(seen->log, log);
-}
-
 static KitMembers members_at(const TestedServer *server, KitEntries log, uint64_t index) {
     if (index < log.count) log.count = index;
     return kit_members(&server->host, log);
@@ -321,54 +317,20 @@ static void put_step(const TestedServer *server, const Request *request, const O
     put_names(",\"refused\":", kit_effects.refused);
     put_names(",\"acknowledged\":", kit_effects.acknowledged);
     if (begun->pending_writes) put_writes(server);
+    bool is_revealed = kit_effects.packets->size || kit_effects.acknowledged->size;
+    if (kit_effects.has_lost_write && !is_revealed) kit_put(",\"lost_write\":true");
     put_sends(server, seen->log);
     kit_put("}");
 }
 
-// Report a step of which only some writes remain.
-static void put_partial_step(const TestedServer *server, const Observation *disk) {
-    Observation partial;
-    memset(&partial, 0, sizeof partial);
-    partial.log = disk->log;
-    partial.state.term = disk->state.term;
-    partial.state.vote = disk->state.vote;
-    partial.state.last = disk->state.last;
-    partial.state.commit = server->state.commit;
-    bool has_campaigned = disk->state.term > server->state.term && disk->state.vote == server->host.id;
-    partial.state.role = has_campaigned ? KIT_CANDIDATE : KIT_FOLLOWER;
-    open_step(server, "other", &partial);
-    kit_put("}");
-}
-
-// The server has lost a write before it sent anything, so only its earlier writes count. A restart shows them.
-// The whole step is in the response from `step_start` on, and stays if the disk has its term, vote and log.
-static const Observation *correct_unseen_step(TestedServer *server, const Observation *memory, size_t step_start) {
-    static Observation disk;
-    crash(server);
-    prepare(server, NULL);
-    start(server);
-    observe(server, &disk);
-    if (has_durable_state(&disk, &server->state, server->log)) {
-        kit_response->size = step_start;
-    } else if (!has_durable_state(&disk, &memory->state, memory->log)) {
-        kit_response->size = step_start;
-        put_partial_step(server, &disk);
-    }
-    return &disk;
-}
-
 static void take_step(TestedServer *server, const Request *request) {
-    static Observation memory;
-    const Observation *seen = &memory;
-    size_t step_start = kit_response->size;
+    static Observation seen;
     prepare(server, request);
     give_input(server, request);
-    observe(server, &memory);
-    put_step(server, request, seen);
-    bool is_revealed = kit_effects.packets->size || kit_effects.acknowledged->size;
-    if (kit_effects.has_lost_write && !is_revealed) seen = correct_unseen_step(server, seen, step_start);
-    server->state = seen->state;
-    kit_copy(&server->log, seen->log);
+    observe(server, &seen);
+    put_step(server, request, &seen);
+    server->state = seen.state;
+    kit_copy(&server->log, seen.log);
     kit_copy(&server->applied, server->host.applied);
     server->disk.term = server->host.disk.term;
     server->disk.vote = server->host.disk.vote;

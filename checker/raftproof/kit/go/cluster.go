@@ -188,7 +188,6 @@ func (m *member[M]) take(r *request) {
 	m.host.prepare(r)
 	switch r.Do {
 	case "restart":
-		m.stop()
 		m.server.Start()
 		m.isUp = true
 	case "crash":
@@ -249,6 +248,7 @@ func (m *member[M]) complete() {
 
 func (m *member[M]) stop() {
 	if m.isUp {
+		m.host.effectsLeft = 0 // a library that flushes as it closes must not save anything
 		m.server.Crash()
 	}
 	m.isUp, m.host.writes, m.host.stored = false, nil, 0
@@ -277,11 +277,8 @@ func (m *member[M]) steps(r request) []step {
 	if r.CrashAfter != nil {
 		defer m.stop()
 	}
-	switch {
-	case r.Do == "crash":
+	if r.Do == "crash" {
 		return []step{}
-	case m.isUnseen():
-		return m.unseenStep(r)
 	}
 	return m.wholeStep(r)
 }
@@ -292,7 +289,11 @@ func (m *member[M]) wholeStep(r request) []step {
 		applied = nil
 	}
 	m.look()
-	s := m.newStep(events[r.Do], log)
+	s := step{
+		Server: m.names.of(m.host.ID), Event: events[r.Do], State: m.names.state(m.state),
+		Log: m.names.change(log, m.log), Sends: []json.RawMessage{},
+		LostWrite: m.host.hasLostWrite && len(m.host.sent)+len(m.host.acknowledged) == 0,
+	}
 	s.Applied, s.Answers, s.Read = m.names.change(applied, m.applied), m.host.answers, r.Read
 	s.Refused, s.Acknowledged = m.host.refused, m.host.acknowledged
 	if r.Do == "deliver" {
@@ -316,41 +317,6 @@ func (m *member[M]) wholeStep(r request) []step {
 		return []step{s}
 	}
 	return []step{}
-}
-
-func (m *member[M]) isUnseen() bool {
-	return m.host.hasLostWrite && len(m.host.sent)+len(m.host.acknowledged) == 0
-}
-
-// unseenStep reports a step that has lost a write before it sent anything. So only its earlier writes count.
-func (m *member[M]) unseenStep(r request) []step {
-	before, log := m.state, m.log
-	whole := m.wholeStep(r)
-	inMemory, logInMemory := m.state, m.log
-	m.take(&request{Do: "restart"})
-	saved := m.server.State()
-	m.log = m.host.fillInMembers(nil, m.server.Log())
-	isOnDisk := func(s State, log []Entry) bool {
-		return saved.Term == s.Term && saved.Vote == s.Vote && m.names.change(log, m.log) == nil
-	}
-	switch {
-	case isOnDisk(before, log):
-		return []step{}
-	case isOnDisk(inMemory, logInMemory):
-		return whole
-	}
-	m.state = State{Term: saved.Term, Vote: saved.Vote, Last: saved.Last, Role: "follower", Commit: before.Commit}
-	if saved.Term > before.Term && saved.Vote == m.host.ID {
-		m.state.Role = "candidate"
-	}
-	return []step{m.newStep("other", log)}
-}
-
-func (m *member[M]) newStep(event string, logBefore []Entry) step {
-	return step{
-		Server: m.names.of(m.host.ID), Event: event, State: m.names.state(m.state),
-		Log: m.names.change(logBefore, m.log), Sends: []json.RawMessage{},
-	}
 }
 
 func must(err error) {

@@ -63,6 +63,7 @@ type step struct {
 	Sends        []json.RawMessage `json:"sends"`
 	Disk         *disk             `json:"disk,omitempty"`
 	Pending      int               `json:"pending,omitempty"`
+	LostWrite    bool              `json:"lost_write,omitempty"`
 }
 
 type disk struct {

@@ -328,9 +328,6 @@ func (w *world[M]) note(server int, r *request) {
 		w.look(server, r)
 		return
 	}
-	if n.isUnseen() { // the same inputs to the library as in unseenStep
-		n.take(&request{Do: "restart"})
-	}
 	n.stop()
 	w.clocks.stop(server)
 }

@@ -198,7 +198,7 @@ abstract class Server {
     /** The fields "timer" and "failed_call" of the next step. */
     Json cause = Json.of();
     private int effectsLeft = Integer.MAX_VALUE;
-    private boolean hasLostWrite, isUp, isStarting, isReadingDisk;
+    private boolean hasLostWrite, isUp, isStarting;
 
     // What raftproof knows of the server
     Json shown;
@@ -244,7 +244,10 @@ abstract class Server {
     }
 
     void stop() throws Exception {
-        if (isUp) crash();
+        if (isUp) {
+            effectsLeft = 0; // a library that flushes as it closes must not save anything
+            crash();
+        }
         isUp = false;
         acknowledged.clear();
         refused.clear(); // a library may fail its requests as it shuts down, but a crash tells no client
@@ -350,19 +353,15 @@ abstract class Server {
             completeWrite();
             settle();
         }
-        if (hasLostWrite && outbox.isEmpty() && acknowledged.isEmpty()) showDisk(event);
-        else show(event);
+        show(event);
     }
 
     /** Reports all that has happened since the last step. */
     final void show(String event) {
-        if (isReadingDisk) return;
         var state = state();
         if (event.equals("start")) machine = List.of();
-        show(event, state, wholeLog(state.number("last")), List.copyOf(applied()));
-    }
-
-    private void show(String event, Json state, List<Json> newLog, List<Json> newMachine) {
+        var newLog = wholeLog(state.number("last"));
+        var newMachine = List.copyOf(applied());
         // For the judge, a spare server knows no members until its log has a change.
         if (!cluster.founders.contains(name) && newLog.stream().noneMatch(logged -> logged.containsKey("configuration"))) {
             state.remove("configuration");
@@ -380,6 +379,7 @@ abstract class Server {
         effects.values().removeIf(Objects::isNull);
         if (!effects.isEmpty() || !state.equals(shown) || !QUIET_EVENTS.contains(event)) {
             effects.putAll(cause);
+            if (hasLostWrite && outbox.isEmpty() && acknowledged.isEmpty()) effects.put("lost_write", true);
             steps.add(effects.with("server", name, "event", event, "state", state));
         }
         shown = state;
@@ -396,57 +396,12 @@ abstract class Server {
         refused.clear();
     }
 
-    /** The server has lost a write before it sent anything. So only the earlier writes of the step count. */
-    private void showDisk(String event) throws Exception {
-        var inMemory = state();
-        var logInMemory = wholeLog(inMemory.number("last"));
-        var machineInMemory = List.copyOf(applied());
-        var disk = cluster.can.contains("pending_writes") ? diskState() : restartToReadDisk();
-        var saved = Json.of("term", disk.term(), "vote", disk.vote());
-        var savedLog = List.copyOf(disk.log());
-        boolean isUnchanged = hasSameVote(saved, shown) && savedLog.equals(log);
-        if (!isUnchanged && hasSameVote(saved, inMemory) && savedLog.equals(logInMemory)) {
-            show(event, inMemory, logInMemory, machineInMemory);
-            return;
-        }
-        received = null;
-        read = null;
-        answers.clear();
-        acknowledged.clear();
-        refused.clear();
-        cause = Json.of();
-        if (isUnchanged) return;
-        var vote = (String) saved.get("vote");
-        var role = saved.number("term") > shown.number("term") && name.equals(vote) ? "candidate" : "follower";
-        var state = Json.state(saved.number("term"), vote, role, shown.number("commit"), savedLog.size());
-        show("other", state, savedLog, machine);
-    }
-
-    private DiskState restartToReadDisk() throws Exception {
-        var refusals = List.copyOf(refused);
-        var answered = List.copyOf(answers);
-        stop();
-        effectsLeft = Integer.MAX_VALUE;
-        isUp = isReadingDisk = true;
-        startLibrary();
-        isReadingDisk = false;
-        outbox.clear();
-        refused.addAll(refusals);
-        answers.addAll(answered);
-        var saved = state();
-        return new DiskState(saved.number("term"), (String) saved.get("vote"), wholeLog(saved.number("last")));
-    }
-
     private Json diskChange() {
         var before = reportedDisk;
         var now = diskState();
         reportedDisk = new DiskState(now.term(), now.vote(), List.copyOf(now.log()));
         if (reportedDisk.equals(before)) return null;
         return Json.of("term", now.term(), "vote", now.vote(), "log", change(before.log(), reportedDisk.log()));
-    }
-
-    private static boolean hasSameVote(Json one, Json other) {
-        return one.number("term") == other.number("term") && Objects.equals(one.get("vote"), other.get("vote"));
     }
 
     private static Json change(List<Json> before, List<Json> after) {

@@ -38,7 +38,8 @@ class Host {
     /** For the message being delivered: whether the server has heard from a leader recently. */
     this.hearsLeader = request.hears_leader ?? false;
     this.hasLostWrite = false;
-    this.#effectsLeft = request.crash_after ?? Infinity;
+    // A library that flushes as it closes must not save anything in a crash.
+    this.#effectsLeft = request.do === "crash" ? 0 : (request.crash_after ?? Infinity);
     this.beginStep();
   }
 

@@ -39,8 +39,6 @@ function changeOf(before, after) {
   return { keep, entries: after.slice(keep) };
 }
 
-const durablePart = ({ state, log }) => [state.term, state.vote, log];
-
 /** Sent messages, by id. */
 class Messages {
   sent = [];
@@ -89,12 +87,9 @@ class Member {
 
   /** Return the step for all that has happened since the last report, unless it is not worth reporting. */
   async report(request) {
-    const { host } = this.server;
     const before = this.known;
     await this.#observe();
-    const steps = this.#reportStep(request, before);
-    const isRevealed = host.sent.length + host.acknowledged.length > 0;
-    return host.hasLostWrite && !isRevealed ? this.#reportSavedPart(steps, before) : steps;
+    return this.#reportStep(request, before);
   }
 
   receive(sender, message) {
@@ -173,23 +168,8 @@ class Member {
     );
     const hasOutput = sends.length > 0 || Object.values(effects).some(Boolean);
     if (!hasOutput && QUIET_EVENTS.includes(event) && isDeepStrictEqual(state, before.state)) return [];
-    return [{ server: host.name, event, state, ...effects, sends }];
-  }
-
-  /** The server lost a write before it sent anything, so only its earlier writes count. A restart shows them. */
-  async #reportSavedPart(wholeSteps, before) {
-    const inMemory = durablePart(this.known);
-    await this.take({ do: "crash" });
-    await this.take({ do: "restart" });
-    await this.#observe();
-    const onDisk = durablePart(this.known);
-    if (isDeepStrictEqual(onDisk, durablePart(before))) return [];
-    if (isDeepStrictEqual(onDisk, inMemory)) return wholeSteps;
-    const { name } = this.server.host;
-    const [term, vote, log] = onDisk;
-    const role = term > before.state.term && vote === name ? "candidate" : "follower";
-    const state = { term, vote, role, commit: before.state.commit, last: log.length };
-    return [{ server: name, event: "other", state, log: changeOf(before.log, log) }];
+    const isUnseen = host.hasLostWrite && sends.length + host.acknowledged.length === 0;
+    return [{ server: host.name, event, state, ...effects, sends, ...(isUnseen && { lost_write: true }) }];
   }
 
   #diskChange() {

@@ -161,9 +161,9 @@ class ObservedServer:
             self._is_up, self._is_new = True, False
         elif request["do"] == "crash":
             self._is_up = False
+            self._call("crash")
             self.server.host.writes.clear()
             self.server.host.stored = 0
-            self._call("crash")
         elif request["do"] in WRITE_REQUESTS:
             getattr(self, f"_{request['do']}")()
         else:
@@ -317,7 +317,7 @@ class ObservedServer:
         self.take(request)
         if request["do"] == "crash":
             return []
-        steps = self._unseen_step(request) if self._is_unseen() else self._whole_step(request)
+        steps = self._whole_step(request)
         if "crash_after" in request:
             self.take({"do": "crash"})
         for _ in self._iterations():
@@ -333,14 +333,6 @@ class ObservedServer:
             self._complete_at_once()
             yield
         raise RuntimeError(f"server {self.server.host.name} is not idle after {MAX_ITERATIONS} iterations")
-
-    def _is_unseen(self) -> bool:
-        host = self.server.host
-        return host.has_lost_write and not (host.sent or host.acknowledged)
-
-    def _read_disk(self) -> None:
-        self.take({"do": "crash"})
-        self.take({"do": "restart"})
 
     def _whole_step(self, request: Mapping[str, Any]) -> list[Json]:
         host = self.server.host
@@ -369,6 +361,8 @@ class ObservedServer:
             step["message"] = dict(received)
         step |= {name: value for name, value in effects.items() if value}
         step["sends"] = [self._report_sent(sent, received) for sent in host.sent]
+        if host.has_lost_write and not (host.sent or host.acknowledged):
+            step["lost_write"] = True
         has_effect = state != self._state or host.sent or any(effects.values())
         return [step] if has_effect or event not in QUIET_EVENTS else []
 
@@ -386,33 +380,6 @@ class ObservedServer:
         now = self.server.disk_state()  # type: ignore[attr-defined]
         self._disk = {**now, "log": list(now["log"])}
         return None if self._disk == before else {**now, "log": change_of(before["log"], self._disk["log"])}
-
-    def _unseen_step(self, request: Mapping[str, Any]) -> list[Json]:
-        """Report a step during which the server crashed, losing a write before it had sent any message.
-
-        No other server has seen the step, so only what has reached the disk is reported.
-        """
-        before = self._state
-        log = self._log
-        whole = self._whole_step(request)
-        has_written = self.server.host.has_written
-        in_memory = (self._state["term"], self._state["vote"], self._log)
-        self._read_disk()
-        saved = self._read_state()
-        self._log = self._read_entries("log")
-        on_disk = (saved["term"], saved["vote"], self._log)
-        # A disk that this step has not touched may also lack earlier steps. The restart will show that.
-        if on_disk == (before["term"], before["vote"], log) or not has_written:
-            self._log = log
-            return []
-        if on_disk == in_memory:
-            return whole
-        has_campaigned = saved["term"] > before["term"] and saved["vote"] == self.server.host.name
-        self._state = {name: saved[name] for name in ("term", "vote", "last")}
-        self._state |= {"role": "candidate" if has_campaigned else "follower", "commit": before["commit"]}
-        step = {"server": self.server.host.name, "event": "other", "state": self._state, "sends": []}
-        change = change_of(log, self._log)
-        return [step | {"log": change} if change else step]
 
     def _described(self, message: Any) -> Json:
         description: object = self._describe(message)

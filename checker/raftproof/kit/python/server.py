@@ -70,8 +70,8 @@ class Host:
         """Reset the host for the next request. The kit calls this method; adapters do not."""
         self.hears_leader: bool = request.get("hears_leader", False)
         self.has_lost_write = False
-        self.has_written = False
-        self._effects_left: float = request.get("crash_after", math.inf)
+        is_crash = request.get("do") == "crash"  # a library that flushes as it closes must not save anything
+        self._effects_left: float = 0 if is_crash else request.get("crash_after", math.inf)
         self.begin_step()
 
     def begin_step(self) -> None:
@@ -104,7 +104,6 @@ class Host:
         If the result is False, skip the write: raftproof is simulating a crash before the data reaches the disk.
         """
         self._effects_left -= 1
-        self.has_written |= self._effects_left >= 0
         self.has_lost_write |= self._effects_left < 0
         return self._effects_left >= 0
 

@@ -176,8 +176,7 @@ class ObservedLoopServer(ObservedServer):
         for cause in causes:
             self._complete_at_once()
             has_crashed = host.has_crashed
-            report = self._unseen_step if self._is_unseen() else self._whole_step
-            steps += [step | cause for step in report({"do": "other", **cause})]
+            steps += [step | cause for step in self._whole_step({"do": "other", **cause})]
             if has_crashed:
                 break
             steps += [] if "crash_after" in request else self._delayed_steps()

@@ -17,6 +17,7 @@ static const char *text_of(bool flag) { return flag ? "true" : "false"; }
 
 static void start(KitHost *host) {
     host->server = calloc(1, sizeof(Stub));
+    host->storage = (void *)((uintptr_t)host->storage + 1); // the number of starts
     stub(host)->state = (KitState){.term = host->disk.term, .vote = host->disk.vote, .last = host->disk.log.count};
     for (size_t i = 0; i < host->disk.log.count; i++) stub(host)->log[i] = host->disk.log.at[i];
 }
@@ -60,6 +61,7 @@ static void propose(KitHost *host, const char *value) {
     else if (!strcmp(value, "setup"))
         record(host, "%" PRIu64 " %s %zu %" PRId64 " %" PRId64, host->seed, text_of(host->pre_vote), host->batch,
                kit_option("limit"), kit_option("offset"));
+    else if (!strcmp(value, "starts")) record(host, "%" PRIuPTR, (uintptr_t)host->storage);
     else if (!strcmp(value, "refuse")) kit_refuse(host, value);
     else if (!strcmp(value, "send and refuse")) {
         heartbeat(host);
@@ -96,7 +98,7 @@ static void failed(KitHost *host, void **writes, size_t count) {
 }
 
 static void store(KitHost *host, void *write) { kit_save_entries(host, host->disk.log.count + 1, write, 1); }
-static void crash(KitHost *host) { kit_refuse(host, "change"); }
+static void crash(KitHost *host) { kit_save_vote(host, 9, 0); kit_refuse(host, "change"); }
 static void compact(KitHost *host) { record(host, "compact"); }
 static void transfer(KitHost *host, int member) { record(host, "transfer %d", member); }
 static void unreachable_peer(KitHost *host, int peer) { record(host, "unreachable %d", peer); }

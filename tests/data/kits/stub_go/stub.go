@@ -12,6 +12,7 @@ type stub struct {
 	host                 *kit.Host[uint64]
 	memory, disk         kit.Disk
 	commit, appliedIndex uint64
+	starts               int
 }
 
 func main() {
@@ -37,12 +38,16 @@ func (p *stub) Promises() (promises []string) {
 
 func (p *stub) Crash() {
 	p.memory = kit.Disk{}
+	if p.host.MayWrite() {
+		p.disk.Term = 9
+	}
 	p.host.Refuse("change")
 }
 
 func (p *stub) Start() {
 	p.memory, p.commit, p.appliedIndex = p.disk, 0, 0
 	p.memory.Log = slices.Clone(p.disk.Log)
+	p.starts++
 }
 
 func (p *stub) record(data string, members *kit.Members) {
@@ -69,6 +74,8 @@ func (p *stub) Propose(value string) {
 	case "send and refuse":
 		p.Heartbeat()
 		host.Refuse(value)
+	case "starts":
+		p.record(fmt.Sprint(p.starts), nil)
 	case "setup":
 		p.record(fmt.Sprint(host.Seed, host.PreVote, host.Batch, host.Options["limit"], host.Options["offset"]), nil)
 	default:

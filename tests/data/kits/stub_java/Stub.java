@@ -5,7 +5,7 @@ import java.util.*;
 public final class Stub extends Server {
     private final List<Json> savedLog = new ArrayList<>();
     private List<Json> entries;
-    private int savedTerm, term, commit, appliedIndex;
+    private int savedTerm, term, commit, appliedIndex, starts;
 
     public static void main(String[] arguments) throws Exception {
         var can = List.of("lease_free_reads", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "applied", "change",
@@ -31,6 +31,7 @@ public final class Stub extends Server {
 
     void crash() {
         entries = null;
+        if (mayWrite()) savedTerm = 9;
         refuse("change");
     }
 
@@ -43,6 +44,7 @@ public final class Stub extends Server {
         term = savedTerm;
         entries = new ArrayList<>(savedLog);
         commit = appliedIndex = 0;
+        starts++;
     }
 
     void record(String data, Object... members) {
@@ -67,6 +69,7 @@ public final class Stub extends Server {
                 heartbeat();
                 refuse(value);
             }
+            case "starts" -> record(String.valueOf(starts));
             case "setup" -> record("%s %s %s %s %s".formatted(
                     begun.seed(), begun.preVote(), begun.batch(), cluster.option("limit"), cluster.option("offset")));
             default -> record(value);

@@ -6,13 +6,16 @@ const { Server, serve } = require("../../../../checker/raftproof/kit/javascript"
 class Stub extends Server {
   savedTerm = 0;
   savedLog = [];
+  starts = 0;
 
   start() {
     Object.assign(this, { term: this.savedTerm, entries: [...this.savedLog], commit: 0, appliedIndex: 0 });
+    this.starts++;
   }
 
   crash() {
     this.entries = [];
+    if (this.host.mayWrite()) this.savedTerm = 9;
     this.host.refuse("change");
   }
 
@@ -34,6 +37,7 @@ class Stub extends Server {
     await new Promise(setImmediate); // the kit must wait for asynchronous work, and notice its failure
     if (value === "panic") throw new Error("the stub stops");
     else if (value === "setup") this.record(`${seed} ${preVote} ${batch ?? 0} ${options.limit} ${options.offset}`);
+    else if (value === "starts") this.record(`${this.starts}`);
     else if (value === "refuse") this.host.refuse(value);
     else if (value === "send and refuse") {
       this.heartbeat();

@@ -4,7 +4,8 @@ A stub is not a Raft. It records each call as a log entry, and begins a write fo
 the stub commits the entry, and sends a heartbeat to server 2.
 
 The stub refuses the read r13 and two special values. It also refuses requests at a timeout and at a crash, like a
-library that gives up on waiting requests. Its promises depend on the settings of the run.
+library that gives up on waiting requests. Its promises depend on the settings of the run. It counts its starts, and
+tries to save the term 9 as it crashes.
 """
 
 from typing import ClassVar
@@ -23,7 +24,7 @@ class Stub(Server):
         "max_drift": 0.25,
     }
 
-    saved_term = 0
+    saved_term = starts = 0
     saved_log: tuple[Json, ...] = ()
 
     def promises(self) -> list[str]:
@@ -33,9 +34,12 @@ class Stub(Server):
     def start(self) -> None:
         self.term, self.entries = self.saved_term, list(self.saved_log)
         self.commit = self.applied_index = 0
+        self.starts += 1
 
     def crash(self) -> None:
         self.entries = []
+        if self.host.may_write():
+            self.saved_term = 9
         self.host.refuse("change")
 
     def record(self, data: str, **members: list[str]) -> None:
@@ -62,6 +66,8 @@ class Stub(Server):
         elif value == "send and refuse":
             self.heartbeat()
             host.refuse(value)
+        elif value == "starts":
+            self.record(str(self.starts))
         elif value == "setup":
             limit, offset = host.options["limit"], host.options["offset"]
             self.record(f"{host.seed} {str(host.pre_vote).lower()} {host.batch or 0} {limit} {offset}")

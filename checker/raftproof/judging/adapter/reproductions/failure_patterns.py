@@ -162,6 +162,7 @@ def input_of(kind: DeviationKind) -> str:
 
 
 def deviation_kind(guard: str, executed: Executed) -> DeviationKind:
+    executed = executed.source_of(guard)
     message = executed.message
     before = executed.before
     if message is None:

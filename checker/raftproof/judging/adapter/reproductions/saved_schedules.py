@@ -160,7 +160,13 @@ def saved_schedule(
 
 def saved_step(step: NumberedStep, marks: Sequence[Mark], has_failed: bool) -> SavedStep:
     event, message = step.executed.event, step.executed.message
-    reported: Sequence[TraceStep | None] = step.executed.steps or (None,)
+    recovered = step.executed.interrupted.steps if step.executed.interrupted else ()
+    if step.reported and any(step.reported is earlier for earlier in recovered):
+        remark = ", before its crash, as its disk shows"
+        return SavedStep(
+            step.server, describe_step(step.reported), is_reported=True, remark=remark, crashes=True, marks=tuple(marks)
+        )
+    reported: Sequence[TraceStep | None] = step.executed.steps[len(recovered) :] or (None,)
     # A request's own step comes first. Its further steps, and those of a timer, have their own inputs.
     is_own = step.request > 0 and step.reported is reported[0] and event.do != "tick"
     if event.do == "tick" and not step.reported and not has_failed:

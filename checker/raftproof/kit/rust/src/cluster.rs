@@ -209,12 +209,6 @@ struct Known {
     pending: usize,
 }
 
-impl Known {
-    fn durable(&self) -> (u64, Option<Id>, &[Entry]) {
-        (self.state.term, self.state.vote, &self.log)
-    }
-}
-
 /// The writes of a server that have not completed, the oldest first.
 #[derive(Default)]
 pub struct WriteQueue {
@@ -330,8 +324,7 @@ impl<S: Server> Member<S> {
         if !self.is_up {
             return None;
         }
-        let step =
-            if is_unseen(&host) { self.unseen_step(request, host, sent) } else { self.whole_step(request, host, sent) };
+        let step = self.whole_step(request, host, sent);
         if request.crash_after.is_some() {
             self.stop();
         }
@@ -355,6 +348,9 @@ impl<S: Server> Member<S> {
         let mut step = self.step_to(now, event);
         step["read"] = request.read.clone().into();
         step["answers"] = host.answers.iter().map(|(read, count)| json!({"read": read, "applied": count})).collect();
+        if host.has_lost_write && host.sent.is_empty() && host.acknowledged.is_empty() {
+            step["lost_write"] = true.into();
+        }
         if !host.acknowledged.is_empty() {
             step["acknowledged"] = host.acknowledged.into();
         }
@@ -372,25 +368,6 @@ impl<S: Server> Member<S> {
         (has_effect || !["timeout", "heartbeat", "propose", "other"].contains(&event)).then_some(step)
     }
 
-    /// The server has lost a write before it sent anything. So only the earlier writes of the step count.
-    fn unseen_step(&mut self, request: &Request, host: Host<S>, sent: &mut Sent<S>) -> Option<Value> {
-        let before = self.known.clone();
-        let whole = self.whole_step(request, host, sent);
-        self.take(&restart(), None);
-        let saved = self.look();
-        // Only the whole step explains a saved commit index. The next start then shows what was lost.
-        let has_saved_commit = saved.state.commit.min(self.known.state.commit) > before.state.commit;
-        if has_saved_commit || saved.durable() != before.durable() && saved.durable() == self.known.durable() {
-            return whole;
-        }
-        self.known = before.clone();
-        let State { term, vote, last, .. } = saved.state;
-        let role = if term > before.state.term && vote == Some(self.setup.id) { "candidate" } else { "follower" };
-        let state = State { term, vote, role, commit: before.state.commit, last, ..State::default() };
-        let has_written = saved.durable() != before.durable();
-        has_written.then(|| self.step_to(Known { state, log: saved.log, ..before }, "other"))
-    }
-
     fn step_to(&mut self, now: Known, event: &str) -> Value {
         let step = json!({
             "server": self.setup.id.to_string(), "event": event, "state": state_json(&now.state),
@@ -400,8 +377,4 @@ impl<S: Server> Member<S> {
         self.known = now;
         step
     }
-}
-
-pub fn is_unseen<S: Server>(host: &Host<S>) -> bool {
-    host.has_lost_write && host.sent.is_empty() && host.acknowledged.is_empty()
 }

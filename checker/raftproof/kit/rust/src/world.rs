@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Member, Request, is_unseen, restart};
+use crate::cluster::{Member, Request, restart};
 use crate::failures::forget_panics;
 use crate::monitors::Monitors;
 use crate::{Body, Entry, Host, Id, Library, Members, Server, State};
@@ -394,9 +394,6 @@ impl<'a, S: Server> World<'a, S> {
             _ => {}
         }
         let has_sent = !host.sent.is_empty();
-        if is_unseen(&host) {
-            self.members[server].take(&restart(), None); // the same inputs to the library as in `unseen_step`
-        }
         self.post(server, &mut host)?;
         if request.r#do != "crash" && request.crash_after.is_none() {
             return self.look(server, request, &host, has_sent);

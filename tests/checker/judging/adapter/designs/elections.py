@@ -1,6 +1,6 @@
 """Designs that change how a server campaigns, or how a leader gives up."""
 
-from tests.checker.judging.adapter.designs.templates import Durable, Message, PlainAdapter, Raft, last_entry
+from tests.checker.judging.adapter.designs.templates import Durable, Entry, Message, PlainAdapter, Raft, last_entry
 
 QUORUM_CHECK_INTERVALS = 8
 
@@ -89,6 +89,21 @@ class LeadsTheBootstrapTerm(Raft):
         super().__init__(*arguments)
         if not self.peers and self.term == 1:
             self.count_vote(self.name)
+
+
+class LeadsAtItsStart(Raft):
+    """A sole voter elects itself as it starts, and every new leader appends a no-op."""
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        if not self.peers:
+            self.timeout()
+
+    def count_vote(self, voter):
+        super().count_vote(voter)
+        if self.role == "leader":
+            self.log += (Entry(self.term, ""),)
+            self.save()
 
 
 class ChecksItsQuorum(Raft):

@@ -28,6 +28,7 @@ plain_library, plain_adapter = load_template("python")
 loop_library, loop_adapter = load_template("python_event_loop")
 
 Raft = plain_library.Raft
+Entry = plain_library.Entry
 Message = plain_library.Message
 Durable = plain_library.Durable
 LoopRaft = loop_library.Raft

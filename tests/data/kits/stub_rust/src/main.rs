@@ -8,6 +8,7 @@ struct Stub {
     disk: Disk,
     commit: usize,
     applied_index: usize,
+    starts: usize,
 }
 
 fn main() {
@@ -40,6 +41,7 @@ impl Server for Stub {
     }
     fn start(&mut self, _: &mut Host<Self>) {
         (self.memory, self.commit, self.applied_index) = (self.disk.clone(), 0, 0);
+        self.starts += 1;
     }
     fn crash(&mut self) {
         self.memory = Disk::default();
@@ -66,6 +68,7 @@ impl Server for Stub {
                 self.heartbeat(host);
                 host.refuse(value);
             }
+            "starts" => self.record(host, &self.starts.to_string(), None),
             "setup" => self.record(host, &format!("{} {} {batch} {limit} {offset}", setup.seed, setup.pre_vote), None),
             _ => self.record(host, value, None),
         }
