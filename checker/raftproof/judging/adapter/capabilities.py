@@ -57,12 +57,28 @@ CAPABILITIES_OF_FEATURE: Mapping[str, tuple[Capability, ...]] = {
 }
 """The capabilities that no adapter needs if its design omits a feature."""
 
+PREREQUISITES: Mapping[Capability, Capability] = {
+    "learners": "change",
+    "lease_free_reads": "read",
+    "blocking_writes": "pending_writes",
+}
+"""The capabilities that only qualify the request of another one, so that no search can use them alone."""
+
+ANY_CHANGE = "any change"
+"""What a run needs if it changes voters with `request_change`: either "change" or "change_voters"."""
+
+
+def has_all(can: Collection[str], needs: Collection[str]) -> bool:
+    """Return whether the capabilities `can` meet all `needs`, which are capabilities or ANY_CHANGE."""
+    return all("change" in can or "change_voters" in can if need == ANY_CHANGE else need in can for need in needs)
+
 
 class Capabilities(NamedTuple):
     """What the judge knows about an adapter before testing it, so that it can choose suitable tests.
 
     `can` names the optional features that the adapter supports, such as "read" or "pre_vote". The other fields give the
-    library's name, its options, and its assumptions about the network and the disk.
+    library's name, its options, and its assumptions about the network and the disk. `cannot` says why a capability
+    is not tested although the user may expect that.
     """
 
     library: str
@@ -77,7 +93,8 @@ class Capabilities(NamedTuple):
         by_timers = {"check_quorum", "hears_leader"} if "tick" in self.can else set()
         omitted = {name for feature in omits for name in CAPABILITIES_OF_FEATURE.get(feature, ())}
         needless = {*self.can, *by_timers, *observed, *omitted}
-        return [feature for name, feature in FEATURES.items() if name not in needless]
+        features = {**FEATURES, "change": "single-server changes"} if "change_voters" in self.can else FEATURES
+        return [feature for name, feature in features.items() if name not in needless]
 
 
 def observed_in(record: RunRecord) -> set[Observation]:
@@ -110,8 +127,14 @@ def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> C
                 can |= {"change"}
     network, durability = cluster.checker.validator.assumptions
     durability = DURABILITY[True] if "pending_writes" in can else durability
+    unusable = {
+        name: f'no run can use it without "{needed}"'
+        for name, needed in PREREQUISITES.items()
+        if name in can and needed not in can
+    }
+    cannot = {**unusable, **support.cannot}
     return Capabilities(
-        support.implementation, support.network, can, (network, durability), support.declared_options, support.cannot
+        support.implementation, support.network, can, (network, durability), support.declared_options, cannot
     )
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import takewhile
 from typing import Literal, NamedTuple, get_args
 
-from raftproof.judging.adapter.capabilities import Capabilities
+from raftproof.judging.adapter.capabilities import ANY_CHANGE, Capabilities
 from raftproof.judging.adapter.protocol import MODES, ClusterEvent, EventKind, OptionalKind, PauseKind
 from raftproof.judging.adapter.record import Executed, RunRecord
 from raftproof.model import Network
@@ -37,16 +37,16 @@ INPUT_KINDS: Mapping[str, tuple[str, ...]] = {
     "read at a follower": ("read",),
     "read at a learner": ("read", "change", "learners"),
     "read after a pause": ("read", "tick", "lease_free_reads"),
-    "timeout with an unapplied membership change": ("apply", "change"),
-    "addition of a voter": ("change",),
+    "timeout with an unapplied membership change": ("apply", ANY_CHANGE),
+    "addition of a voter": (ANY_CHANGE,),
     "addition of a learner": ("change", "learners"),
     "promotion of a learner": ("change", "learners"),
     "demotion of a voter": ("change", "learners"),
     "demotion of the leader": ("change", "learners"),
-    "removal of a voter": ("change",),
+    "removal of a voter": (ANY_CHANGE,),
     "removal of a learner": ("change", "learners"),
-    "removal of the leader": ("change",),
-    "return of a removed server": ("change",),
+    "removal of the leader": (ANY_CHANGE,),
+    "return of a removed server": (ANY_CHANGE,),
 }
 """The kinds of input that the coverage report counts, each with the capabilities and requests that it needs."""
 
@@ -221,7 +221,10 @@ def find_unseen_inputs(
 ) -> Iterator[UnseenInput]:
     """Yield each kind of input that was never sent or never accepted. `unsupported` maps requests to reasons."""
     options = {f"{name}={value}": () for name, values in capabilities.options.items() for value in values}
-    for kind, needs in {**INPUT_KINDS, **options}.items():
+    has_single_changes = "change" in capabilities.can and "change" not in unsupported
+    change = "change_voters" if "change_voters" in capabilities.can and not has_single_changes else "change"
+    for kind, wanted in {**INPUT_KINDS, **options}.items():
+        needs = [change if name == ANY_CHANGE else name for name in wanted]
         if counts[kind, True]:
             continue
         if counts[kind, False]:

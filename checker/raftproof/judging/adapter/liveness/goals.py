@@ -184,12 +184,13 @@ def closing_request(schedule: FairSchedule, leader: str) -> dict[str, Any] | Non
     live, members = set(schedule.live), members_of(configuration)
     changes = [event for event in record.events if event.do in ("change", "change_voters")]
     invited = {server for event in changes if event.to != "removed" for server in (event.member, *event.add) if server}
-    if changes and record.support.allows("change") and live >= members | invited:  # a leader may await a server
+    may_change = any(record.support.allows(event.do) for event in changes)
+    if may_change and live >= members | invited:  # a leader may await a server
         newcomers = live - members - once_removed_servers(record)
         if len(configuration.voters) > 2 or configuration.learners:
             return {"do": "change", "member": max(configuration.learners or members - {leader}), "to": "removed"}
         if newcomers:
-            role = "learner" if "learners" in record.support.can else "voter"
+            role = "learner" if "learners" in record.support.can and record.support.allows("change") else "voter"
             return {"do": "change", "member": max(newcomers), "to": role}
     # With two voters, the successor needs the leader's own vote, which may come later.
     if not schedule.down and tells_hearing(schedule.cluster) and len(configuration.voters & live) > 2:

@@ -17,7 +17,14 @@ from raftproof.judging.adapter.liveness.quorums import lasting_voters
 from raftproof.judging.adapter.liveness.stall_causes import StalledCluster
 from raftproof.judging.adapter.protocol import AdapterError
 from raftproof.judging.adapter.record import Executed
-from raftproof.judging.adapter.schedules.macro_steps import await_votes, campaign, commits_write, complete, step_down
+from raftproof.judging.adapter.schedules.macro_steps import (
+    await_votes,
+    campaign,
+    commits_write,
+    complete,
+    request_change,
+    step_down,
+)
 from raftproof.judging.findings.symptoms import VALID_RESPONSES
 from raftproof.judging.judgement import Violation
 from raftspec import properties
@@ -284,7 +291,7 @@ class LivenessTest:
     def _accepts_change(self, leader: str, request: Mapping[str, Any]) -> bool:
         cluster = self._cluster
         last = self._record.states[leader].last
-        cluster.execute_at(server=leader, **request)
+        request_change(cluster, leader, request["member"], request["to"])
         self._schedule.run_round()
         return any(entry.configuration for entry in self._record.logs[leader][last:])
 

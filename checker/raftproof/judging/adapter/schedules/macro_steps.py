@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 
 from raftproof.judging.adapter.cluster import AdapterCluster
+from raftproof.judging.adapter.protocol import Membership
 from raftproof.oracle.trace_format import Fetch, Message, TracedEntry
 
 ELECTION_ATTEMPTS = 4
@@ -240,6 +241,21 @@ def replicate(
         is_finished = all(states[server].commit == states[leader].last for server in group)
         if is_finished or quiet_heartbeats == max_quiet_heartbeats or states[leader].role != "leader":
             return
+
+
+def request_change(cluster: AdapterCluster, server: str, member: str, to: Membership) -> bool:
+    """Ask a server to change the status of one member, and return whether the adapter has taken the request.
+
+    A library whose changes are all joint is asked for a joint change of that one voter.
+    """
+    if cluster.execute_at("change", server, member=member, to=to):
+        return True
+    if to == "learner" or cluster.support.allows("change"):
+        return False
+    voters = cluster.record.latest_configuration(server).voters
+    if to == "voter":
+        return member not in voters and cluster.execute_at("change_voters", server, add=(member,))
+    return voters > {member} and cluster.execute_at("change_voters", server, remove=(member,))
 
 
 def last_position(log: Sequence[TracedEntry]) -> tuple[int, int]:

@@ -13,6 +13,7 @@ from itertools import count
 from random import Random
 from typing import Any, NamedTuple
 
+from raftproof.judging.adapter.capabilities import ANY_CHANGE
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties.leader_state import TRANSFER_TIMEOUTS
 from raftproof.judging.adapter.duties.run_history import VOTE_REQUESTS
@@ -26,6 +27,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     deliver_waiting,
     leaders_in_turn,
     pass_interval,
+    request_change,
 )
 from raftproof.judging.adapter.searches.exact_order import FOLLOWER, LEADER, THIRD, hold_snapshot
 from raftproof.judging.adapter.suite.batches import Batch, BatchResult
@@ -49,7 +51,11 @@ def ask_leader(do: EventKind, cluster: AdapterCluster, **fields: Any) -> None:
 def add_server(cluster: AdapterCluster) -> None:
     """Ask for a new voter, and also for a learner, because some libraries add only those."""
     for to in ("voter", "learner"):
-        cluster.execute_at("change", LEADER, member=SPARE, to=to)
+        request_change(cluster, LEADER, SPARE, to)
+
+
+def remove_leader(cluster: AdapterCluster) -> None:
+    request_change(cluster, LEADER, LEADER, "removed")
 
 
 def send_snapshot(cluster: AdapterCluster) -> None:
@@ -89,8 +95,8 @@ OPERATIONS = (
     Operation(partial(ask_leader, "propose")),
     Operation(partial(ask_leader, "read"), ("read",)),
     Operation(partial(ask_leader, "transfer", member=FOLLOWER), ("transfer",)),
-    Operation(add_server, ("change",), spares=1),
-    Operation(partial(ask_leader, "change", member=LEADER, to="removed"), ("change",)),
+    Operation(add_server, (ANY_CHANGE,), spares=1),
+    Operation(remove_leader, (ANY_CHANGE,)),
     Operation(partial(ask_leader, "change_voters", remove=(THIRD,)), ("change_voters",)),
     Operation(send_snapshot, ("compact",)),
     Operation(write_to_hanging_disk, ("pending_writes",)),

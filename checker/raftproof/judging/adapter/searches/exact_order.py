@@ -11,6 +11,7 @@ from functools import partial
 from itertools import pairwise
 from typing import NamedTuple
 
+from raftproof.judging.adapter.capabilities import ANY_CHANGE
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterOptions, ClusterSetup
 from raftproof.judging.adapter.replay import END_OF_RUN
@@ -24,6 +25,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     deliver_waiting,
     pass_interval,
     replicate,
+    request_change,
     split,
 )
 from raftproof.judging.adapter.suite.batches import Batch
@@ -56,7 +58,7 @@ def deliver_all(cluster: AdapterCluster, messages: Sequence[Message]) -> None:
 def add_voter(cluster: AdapterCluster, group: Sequence[str]) -> None:
     """Add a new voter to the cluster. It joins as a learner first if possible, because some libraries require that."""
     for to in ("learner", "voter"):
-        cluster.execute_at("change", LEADER, member=cluster.servers[-1], to=to)
+        request_change(cluster, LEADER, cluster.servers[-1], to)
         catch_up(cluster, LEADER, group)
 
 
@@ -172,7 +174,7 @@ def learn_members_from_snapshot(cluster: AdapterCluster) -> None:
     """
     spare = cluster.servers[-1]
     add_voter(cluster, [LEADER, THIRD, spare])
-    cluster.execute_at("change", LEADER, member=THIRD, to="removed")
+    request_change(cluster, LEADER, THIRD, "removed")
     catch_up(cluster, LEADER, [LEADER, THIRD, spare])
     deliver_all(cluster, hold_snapshot(cluster))
     split(cluster, [LEADER, spare])
@@ -198,7 +200,7 @@ def isolate_removed_leader(cluster: AdapterCluster) -> None:
 
     The removed leader is cut off, its successor commits a write, and then the removed leader is sent a read.
     """
-    cluster.execute_at("change", LEADER, member=LEADER, to="removed")
+    request_change(cluster, LEADER, LEADER, "removed")
     catch_up(cluster, LEADER, cluster.servers)
     split(cluster, [LEADER])
 
@@ -254,14 +256,12 @@ EXACT_ORDER_SCRIPTS = (
     ExactOrderScript(overtake_snapshot, ("compact",)),
     ExactOrderScript(compact_unacknowledged, ("compact",)),
     ExactOrderScript(install_over_conflict, ("compact",), members=5),
-    ExactOrderScript(learn_members_from_snapshot, ("compact", "change"), spares=1),
+    ExactOrderScript(learn_members_from_snapshot, ("compact", ANY_CHANGE), spares=1),
     ExactOrderScript(write_to_minorities, members=7),
-    ExactOrderScript(isolate_removed_leader, ("change",), members=2),
+    ExactOrderScript(isolate_removed_leader, (ANY_CHANGE,), members=2),
     *(ExactOrderScript(partial(remove_followers_jointly, round_trips=trips), ("change_voters",)) for trips in range(2)),
     ExactOrderScript(partial(restart_during_own_removal, is_joint=False), ("change",), members=1, spares=1),
-    ExactOrderScript(
-        partial(restart_during_own_removal, is_joint=True), ("change", "change_voters"), members=1, spares=1
-    ),
+    ExactOrderScript(partial(restart_during_own_removal, is_joint=True), ("change_voters",), members=1, spares=1),
 )
 
 

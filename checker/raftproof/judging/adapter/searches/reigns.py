@@ -9,9 +9,11 @@ Between its elections, a run makes a few of these kinds of moves, in any order:
 - Restarts, torn steps: a server restarts, or crashes between its writes for one request.
 - Disks, lagging: a write hangs, fails, or completes in a later term; a state machine falls behind.
 - Snapshots, reads, transfers: a client or an operator asks, and a message is held back.
-- Late messages: a backlog of requests arrives around a snapshot, or a leader gets old answers.
+- Late messages: older and newer messages overtake a request, an answer or a snapshot, or a leader gets old answers.
 - Slow calls: a call times out, its retry succeeds, traffic goes on, and then the original arrives.
 - Timers: a timeout passes; with ticks, voters elect as early as they are willing, which tests leases.
+
+In every run, any old message may also arrive again after any step that changes the state of its receiver.
 """
 
 from collections.abc import Iterator

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from raftproof.judging.adapter.baseline.comparison import check_entries, ends_in_known_violation, patterns_of
-from raftproof.judging.adapter.capabilities import Observation, observed_in
+from raftproof.judging.adapter.capabilities import ANY_CHANGE, Observation, has_all, observed_in
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import Adapter
 from raftproof.judging.adapter.self_check import QuestionResult, run_self_check
@@ -63,7 +63,7 @@ class FirstChecks:
         return status
 
     def _check_adapter(self) -> Iterator[Status]:
-        has_spares = "change" in self._plan.capabilities.can
+        has_spares = has_all(self._plan.capabilities.can, [ANY_CHANGE])
         known = patterns_of(self._tally.entries)
         is_known = partial(ends_in_known_violation, self._adapter, known) if known else None
         excused = {*self._plan.contract.waived, *(entry.guard for entry in self._plan.baseline.accept)}

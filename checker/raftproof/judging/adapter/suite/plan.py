@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Literal, get_args
 
 from raftproof.judging.adapter.baseline.file_format import Baseline
-from raftproof.judging.adapter.capabilities import Capabilities
+from raftproof.judging.adapter.capabilities import Capabilities, has_all
 from raftproof.judging.adapter.protocol import ClusterSetup
 from raftproof.judging.adapter.reproductions.saved_schedules import SavedSchedule
 from raftproof.judging.adapter.tapes.corpus import SavedCorpus
@@ -54,4 +54,4 @@ class SuitePlan:
 
     def allows(self, members: int, needs: Collection[str] = ()) -> bool:
         """Return whether a run may begin with so many members, and the adapter has the capabilities that it needs."""
-        return self.servers in (None, members) and self.capabilities.can.issuperset(needs)
+        return self.servers in (None, members) and has_all(self.capabilities.can, needs)

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.common.randomness import Rng
-from raftproof.judging.adapter.capabilities import Capabilities, draw_options
+from raftproof.judging.adapter.capabilities import ANY_CHANGE, Capabilities, draw_options, has_all
 from raftproof.judging.adapter.protocol import MODES, ClusterSetup
 from raftproof.judging.adapter.tapes.interpreter import MAX_RUN_EVENTS
 from raftproof.judging.adapter.tapes.operations import (
@@ -85,7 +85,7 @@ class TapeGenerator:
         self._rng = rng
         self.sizes: dict[tuple[int, int], float] = {}
         for (usual_members, spares), weight in CLUSTER_SIZES.items():
-            if not spares or "change" in capabilities.can:
+            if not spares or has_all(capabilities.can, [ANY_CHANGE]):
                 size = (members or usual_members, spares)
                 self.sizes[size] = self.sizes.get(size, 0) + weight
 
@@ -146,7 +146,7 @@ class TapeGenerator:
         settle = TapeOperation(Do.RUN, Selector.NEWEST_LEADER, MAX_RUN_EVENTS, 1)
         if rng.chance(0.7):
             yield from (TapeOperation(Do.CAMPAIGN, rng.below(len(setup.members))), settle)
-            if setup.spares and "learners" in self._capabilities.can and rng.chance(0.5):
+            if setup.spares and self._capabilities.can >= {"change", "learners"} and rng.chance(0.5):
                 yield from (TapeOperation(Do.CHANGE, Selector.NEWEST_LEADER, NEWCOMER, 1), settle)
 
     def _redraw(self, setup: ClusterSetup) -> ClusterSetup:
@@ -263,12 +263,15 @@ class TapePhase:
         """
         options = self._setup.options
         kinds = [Do.PROPOSE, Do.TIMEOUT, Do.HEARTBEAT, Do.CRASH, Do.REPEAT]
-        kinds += [kind for kind in (Do.READ, Do.COMPACT, Do.TRANSFER, Do.CHANGE) if kind.name.lower() in self._can]
+        kinds += self._declared(Do.READ, Do.COMPACT, Do.TRANSFER, Do.CHANGE, Do.CHANGE_VOTERS)
         kinds += [Do.APPLY] * 3 * options.lagging_apply + [Do.COMPLETE] * 3 * options.pending_writes
         kind = self._rng.one_of(kinds)
         yield self._request(kind, Selector.LATEST) if kind != Do.REPEAT else next(self._repeat(Selector.LATEST))
         yield TapeOperation(Do.RESTART, 0, EVERYONE * (kind == Do.CRASH))
         yield self._run()
+
+    def _declared(self, *kinds: Do) -> list[Do]:
+        return [kind for kind in kinds if kind.name.lower() in self._can]
 
     def _draw_rates(self, fragments: list[TapeFragment]) -> list[float]:
         rng = self._rng
@@ -286,7 +289,7 @@ class TapePhase:
 
     def _list_inputs_and_elections(self) -> Iterator[TapeFragment]:
         can, options = self._can, self._setup.options
-        has_changes = bool(self._setup.spares)
+        changes = self._declared(Do.CHANGE, Do.CHANGE_VOTERS) if self._setup.spares else []
         yield TapeFragment(lambda: self._inputs(Do.PROPOSE, WRITE_BURSTS), 2, base_rate=1)
         yield TapeFragment(self._elect, 2, base_rate=0.5)
         yield TapeFragment(self._time_out, 1)
@@ -295,8 +298,8 @@ class TapePhase:
         yield TapeFragment(lambda: self._inputs(Do.READ), 2, "read" in can)
         yield TapeFragment(lambda: self._inputs(Do.COMPACT, (1,)), 2, "compact" in can)
         yield TapeFragment(lambda: self._inputs(Do.TRANSFER), 1, "transfer" in can)
-        yield TapeFragment(lambda: self._inputs(Do.CHANGE), 4, has_changes, base_rate=1)
-        yield TapeFragment(lambda: self._inputs(Do.CHANGE_VOTERS), 2, has_changes and "change_voters" in can)
+        yield TapeFragment(lambda: self._inputs(changes[0]), 4, bool(changes), base_rate=1)
+        yield TapeFragment(lambda: self._inputs(changes[1]), 2, len(changes) > 1)
         yield TapeFragment(self._crash, 1.5)
 
     def _list_faults(self) -> Iterator[TapeFragment]:
@@ -439,8 +442,8 @@ class TapePhase:
         if rng.chance(0.4):
             yield self._settle()
         if rng.chance(0.7):
-            kinds = (Do.PROPOSE, Do.CHANGE, Do.CHANGE, Do.CHANGE_VOTERS) if self._setup.spares else (Do.PROPOSE,)
-            yield self._request(rng.one_of(kinds), candidate)
+            changes = self._declared(Do.CHANGE, Do.CHANGE, Do.CHANGE_VOTERS) if self._setup.spares else []
+            yield self._request(rng.one_of([Do.PROPOSE, *changes]), candidate)
         yield self._separate(candidate, rng.one_of((1, 1, 2, 2, 2, 3, 0)), may_repeat=False)
 
     def _split_brain(self) -> Iterator[TapeOperation]:

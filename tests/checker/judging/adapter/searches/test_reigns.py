@@ -1,5 +1,6 @@
 """Short reigns expose state that outlives its term, and responses that are counted late or twice."""
 
+from collections import Counter
 from functools import partial
 from typing import Any
 
@@ -11,7 +12,10 @@ from raftproof.common.randomness import Rng
 from raftproof.judging.adapter.capabilities import capabilities_of
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterSetup
+from raftproof.judging.adapter.record import Executed
 from raftproof.judging.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.judging.adapter.schedules.macro_steps import campaign, commits_write
+from raftproof.judging.adapter.schedules.reigns.late_messages import MAX_PER_RUN, LateMessages
 from raftproof.judging.adapter.schedules.reigns.player import Reigns
 from raftproof.judging.adapter.schedules.reigns.run import ReignRun
 from raftproof.judging.adapter.schedules.reigns.theme import KINDS, draw_theme, with_habits
@@ -144,3 +148,34 @@ def test_an_adapter_that_refuses_five_servers_gets_the_other_random_runs() -> No
     judgement = sampled(Changed(refuse_five), 1_500, servers=None)
     assert judgement.is_accepted, str(judgement)
     assert "runs with 5 servers" in [part.name for part in judgement.skipped]
+
+
+def late_deliveries(tried: Counter, network: Network) -> list[Executed]:
+    """Elect a leader and commit some writes, and return the deliveries that `LateMessages` has added."""
+    cluster = AdapterCluster(ReferenceAdapter(), ClusterSetup(network=network), after_event=LateMessages(tried, Rng(0)))
+    campaign(cluster, "1", cluster.servers)
+    for _ in range(3):
+        assert commits_write(cluster, "1", cluster.servers)
+    assert cluster.record.violation is None
+    return [executed for executed in cluster.record.executed if executed.is_duplicate]
+
+
+def test_old_messages_come_again_until_no_situation_is_new() -> None:
+    tried: Counter = Counter()
+    runs = [late_deliveries(tried, Network.DUPLICATING) for _ in range(5)]
+    assert 0 < len(runs[0]) <= MAX_PER_RUN
+    assert runs[-1] == []
+    repeated = {type(executed.message).__name__ for run in runs for executed in run}
+    assert repeated == {"RequestVote", "RequestVoteResponse", "AppendEntries", "AppendEntriesResponse"}
+
+
+@pytest.mark.parametrize("network", [Network.FIFO, Network.UNORDERED])
+def test_no_message_comes_again_if_the_network_rules_that_out(network: Network) -> None:
+    assert late_deliveries(Counter(), network) == []
+
+
+def test_no_fault_of_a_run_lasts_into_its_liveness_test() -> None:
+    rng = Rng(SEED_OFFSET)
+    cluster = AdapterCluster(ReferenceAdapter(), ClusterSetup())
+    Reigns(ReignRun(cluster, with_habits(["torn steps"], rng), rng)).play()
+    assert (cluster.before_event, cluster.after_event) == (None, None)

@@ -6,6 +6,7 @@ leave out to keep two quorums apart. Read `player` first.
 - `theme` chooses the few kinds of moves that one run combines, and a cluster that suits them.
 - `run` holds what a run remembers, and the steps that all its parts share.
 - `elections`, `moves` and `endings` are those parts.
+- `late_messages` lets old messages arrive between the steps of all parts.
 - `threats` recognises the states from which harm can be done.
 - `continuations` goes on from a deviation, with the same parts.
 

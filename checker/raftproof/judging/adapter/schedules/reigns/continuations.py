@@ -23,7 +23,6 @@ def play_until_broken(run: ReignRun, guard: str, tried: TriedMoves) -> None:
     def watch(cluster: AdapterCluster, _: ClusterEvent, is_executed: bool) -> None:
         deviations = cluster.record.executed[-1].deviations if is_executed else ()
         if any(deviation.guard == guard for deviation in deviations) and run.rng.chance(STOP_CHANCE):
-            cluster.before_event = cluster.after_event = None
             raise GuardBrokenError
 
     run.cluster.after_event = watch

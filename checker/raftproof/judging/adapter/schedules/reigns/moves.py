@@ -6,21 +6,27 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.judging.adapter.cluster import AdapterCluster
-from raftproof.judging.adapter.protocol import ClusterEvent
+from raftproof.judging.adapter.protocol import ClusterEvent, Membership
 from raftproof.judging.adapter.schedules.macro_steps import (
     complete,
+    deliver_until_quiet,
     holders_of,
     last_position,
     pass_interval,
     pass_time,
     replicate,
+    request_change,
 )
 from raftproof.judging.adapter.schedules.reigns.elections import elect
 from raftproof.judging.adapter.schedules.reigns.endings import deliver_held, exploit_threats
+from raftproof.judging.adapter.schedules.reigns.late_messages import content_of
 from raftproof.judging.adapter.schedules.reigns.run import PREFERENCE, ReignRun
 from raftproof.judging.adapter.schedules.reigns.theme import Kind
 from raftproof.judging.adapter.schedules.reigns.threats import own_configuration
-from raftproof.oracle.trace_format import AppendEntries, InstallSnapshot, Message, RequestVote
+from raftproof.oracle.trace_format import AppendEntries, AppendEntriesResponse, InstallSnapshot, Message, RequestVote
+
+MAX_BACKLOG = 4
+"""The most older messages that `overtake` delivers."""
 
 
 def write(run: ReignRun, leader: str) -> None:
@@ -58,7 +64,7 @@ def commit_a_prefix(run: ReignRun, leader: str) -> None:
 
 
 def deliver_late(run: ReignRun, leader: str) -> None:
-    """Deliver a held message, or old answers to the leader, which may make it repeat itself, or old requests."""
+    """Deliver a held message, or old answers to the leader, which may make it repeat itself, or any others."""
     if run.held:
         deliver_held(run)
     elif run.rng.chance(0.25):
@@ -66,7 +72,39 @@ def deliver_late(run: ReignRun, leader: str) -> None:
         run.settle([leader, *run.followers_of(leader)[:1]])
     else:
         for follower in run.shuffled(run.followers_of(leader))[:1]:
-            run.deliver_backlog(follower)
+            overtake(run, leader, follower, run.rng.one_of((AppendEntries, AppendEntriesResponse)))
+
+
+def overtake(run: ReignRun, leader: str, follower: str, slow_type: type[Message]) -> None:
+    """Delay the next message of a type between a leader and a follower, until older and newer ones have overtaken it.
+
+    The older ones are those that were lost so far, or have arrived before. They may bring the follower to the state
+    that the delayed message was meant to give it, and the newer ones beyond that state.
+    """
+    cluster, rng, pair = run.cluster, run.rng, [leader, follower]
+    term = run.record.states[leader].term
+    link = (one for one in cluster.messages.sent if {one.sender, one.to} == {*pair} and one.term == term)
+    older = list({content_of(one): one for one in link if cluster.messages.may_arrive(one)}.values())[-MAX_BACKLOG:]
+    delayed: list[Message] = []
+
+    def deliver(message: Message) -> None:
+        is_repeated = bool(delayed) and content_of(message) == content_of(delayed[0])
+        if is_repeated or (isinstance(message, slow_type) and not delayed):
+            delayed.append(message)
+        else:
+            cluster.deliver(message)
+
+    take_messages(run, leader, follower)
+    take_messages(run, follower, leader)
+    pass_interval(cluster, leader, ())
+    complete(deliver_until_quiet(cluster, pair, deliver))
+    for message in older if rng.chance(0.7) else older[::-1]:
+        deliver(message)
+        complete(deliver_until_quiet(cluster, pair, deliver))
+    if delayed and rng.chance(0.7):
+        write(run, leader)
+        complete(deliver_until_quiet(cluster, [leader, *run.followers_of(leader)], deliver))
+    run.exchange(delayed[:1], pair)
 
 
 def return_to_office(run: ReignRun, leader: str) -> None:
@@ -120,20 +158,20 @@ def begin_change(run: ReignRun, leader: str, is_last: bool = True) -> None:
     elif new and habit != "itself":
         add_server(run, leader, new[0])
     elif far:
-        to = "learner" if "learners" in cluster.support.can and rng.chance(0.15) else "removed"
-        cluster.execute_at("change", leader, member=leader if habit == "itself" else far[0], to=to)
+        to: Membership = "learner" if "learners" in cluster.support.can and rng.chance(0.15) else "removed"
+        request_change(cluster, leader, leader if habit == "itself" else far[0], to)
 
 
 def add_server(run: ReignRun, leader: str, server: str) -> None:
     cluster, states = run.cluster, run.record.states
     last, stays_learner = states[leader].last, "learners" in cluster.support.can and run.rng.chance(0.25)
     if not stays_learner:
-        cluster.execute_at("change", leader, member=server, to="voter")
+        request_change(cluster, leader, server, "voter")
     is_refused = states[leader].last == states[leader].commit == last  # some libraries add only learners
     if (stays_learner or is_refused) and cluster.execute_at("change", leader, member=server, to="learner"):
         run.reach(server, leader)
         if not stays_learner and run.commit(leader):
-            cluster.execute_at("change", leader, member=server, to="voter")
+            request_change(cluster, leader, server, "voter")
 
 
 def restart(run: ReignRun, leader: str) -> None:
@@ -151,8 +189,7 @@ def compact(run: ReignRun, leader: str) -> None:
         commit_a_prefix(run, leader)
     run.compact(rng.one_of(([leader], [leader, *followers], [leader, *followers], followers)))
     if followers and rng.chance(0.6):
-        pass_interval(run.cluster, leader, ())
-        run.deliver_backlog(rng.one_of((followers[0], followers[-1], followers[-1])))
+        overtake(run, leader, min(followers, key=lambda server: run.record.states[server].last), InstallSnapshot)
 
 
 def read(run: ReignRun, leader: str) -> None:

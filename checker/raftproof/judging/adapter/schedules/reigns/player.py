@@ -14,6 +14,7 @@ from raftproof.judging.adapter.schedules.reigns.endings import (
     exploit_threats,
     read_at_old_leaders,
 )
+from raftproof.judging.adapter.schedules.reigns.late_messages import LateMessages
 from raftproof.judging.adapter.schedules.reigns.moves import MOVES, Move, TornSteps, let_timer_run_out, reach_all
 from raftproof.judging.adapter.schedules.reigns.run import PREFERENCE, ReignRun
 from raftproof.judging.adapter.schedules.reigns.theme import PLAIN_SERVERS
@@ -26,7 +27,7 @@ MANY_WRITES = 3
 """A leader usually writes more than a newcomer, so that its log becomes shorter when the newcomer overwrites it."""
 
 TriedMoves = Counter[Hashable]
-"""How often each move has been made in each kind of situation. Runs share it, so that they prefer what is new."""
+"""How often each move or late message was tried in each kind of situation. Runs share it, to prefer what is new."""
 
 
 class Reigns:
@@ -46,6 +47,15 @@ class Reigns:
             cluster.before_event = TornSteps(self.run)
 
     def play(self) -> None:
+        """Play a whole run. Afterwards no more faults are injected, so that a liveness test can follow."""
+        cluster = self.run.cluster
+        cluster.after_event = LateMessages(self._tried, self.run.rng, cluster.after_event)
+        try:
+            self._play_reigns()
+        finally:
+            cluster.before_event = cluster.after_event = None
+
+    def _play_reigns(self) -> None:
         run = self.run
         if run.theme.has_veterans and (leader := elect(run)):
             reach_all(run, leader)

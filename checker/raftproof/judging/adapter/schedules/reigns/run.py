@@ -1,6 +1,6 @@
 """What a run of reigns remembers, and the steps that its elections, moves and endings share."""
 
-from collections.abc import Collection, Hashable, Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from itertools import islice
 
 from raftproof.common.randomness import Rng
@@ -18,7 +18,6 @@ from raftproof.judging.adapter.schedules.reigns.threats import own_configuration
 from raftproof.model import Network
 from raftproof.oracle.trace_format import (
     AppendEntries,
-    InstallSnapshot,
     Message,
     PreVote,
     PreVoteResponse,
@@ -29,9 +28,6 @@ from raftproof.oracle.trace_format import (
 
 PREFERENCE = 0.9
 """The chance that a random choice follows a preference, such as that for an earlier leader."""
-
-MAX_BACKLOG = 4
-"""The most requests that `deliver_backlog` delivers at once."""
 
 ELECTION_MESSAGES = (PreVote, PreVoteResponse, RequestVote, RequestVoteResponse)
 
@@ -184,21 +180,6 @@ class ReignRun:
         for server in servers:
             if self.record.states[server].commit > self.record.snapshots[server]:
                 self.cluster.execute_at("compact", server)
-
-    def deliver_backlog(self, to: str) -> None:
-        """Deliver a few different requests with entries or snapshots that a server may still get, mostly in order."""
-        messages, term = self.cluster.messages, self.record.states[to].term
-        different: dict[Hashable, Message] = {}
-        for message in messages.sent:
-            if message.to == to and message.term >= term and messages.may_arrive(message):
-                if isinstance(message, AppendEntries):
-                    different.setdefault((message.term, message.prev_index, len(message.entries)), message)
-                elif isinstance(message, InstallSnapshot):
-                    different.setdefault((message.term, message.index), message)
-        backlog = list(different.values())
-        while len(backlog) > MAX_BACKLOG:
-            del backlog[self.rng.below(len(backlog) - MAX_BACKLOG + 1)]  # the newest ones stay
-        self.exchange(backlog if self.rng.chance(0.7) else backlog[::-1], [to])
 
     def deliver_old_messages(self, to: str, of_elections: bool = False) -> None:
         """Deliver the different messages that were sent to a server, late or again, as far as the network allows that.

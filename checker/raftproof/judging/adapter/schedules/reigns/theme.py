@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.common.randomness import Rng
-from raftproof.judging.adapter.capabilities import Capabilities, draw_options
+from raftproof.judging.adapter.capabilities import ANY_CHANGE, Capabilities, draw_options, has_all
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 
 Kind = Literal[
@@ -35,7 +35,7 @@ KINDS: Mapping[Kind, KindOfMove] = {
     "restarts": KindOfMove(3, requests=("restart",)),
     "snapshots": KindOfMove(2.5, "compact", ("compact",)),
     "reads": KindOfMove(2, "read", ("read",)),
-    "members": KindOfMove(5, "change", ("change", "change_voters")),
+    "members": KindOfMove(5, ANY_CHANGE, ("change", "change_voters")),
     "torn steps": KindOfMove(1.5, "crash_after"),
     "transfers": KindOfMove(1.5, "transfer", ("transfer",)),
     "slow calls": KindOfMove(2, requests=("unreachable",)),
@@ -166,7 +166,7 @@ def theme_like(events: Sequence[ClusterEvent], can: Collection[str], rng: Rng) -
 
 
 def drawn_kinds(can: Collection[str], count: int, rng: Rng) -> frozenset[Kind]:
-    possible = [kind for kind, move in KINDS.items() if not move.needs or move.needs in can]
+    possible = [kind for kind, move in KINDS.items() if not move.needs or has_all(can, [move.needs])]
     weights = [KINDS[kind].weight for kind in possible]
     return frozenset(possible[rng.weighted(weights)] for _ in range(count))
 

@@ -23,10 +23,12 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from raftproof.judging.adapter.capabilities import ANY_CHANGE, has_all
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties.run_history import VOTE_REQUESTS
 from raftproof.judging.adapter.protocol import ClusterEvent
 from raftproof.judging.adapter.record import Executed
+from raftproof.judging.adapter.schedules.macro_steps import request_change
 from raftproof.judging.adapter.searches.sweep.ordinary_runs import ask_as_client, followers_of
 from raftproof.model import Network
 from raftproof.oracle.trace_format import InstallSnapshot, Message
@@ -223,7 +225,7 @@ def hand_over(cluster: AdapterCluster, event: ClusterEvent) -> None:
 def remove_first_follower(cluster: AdapterCluster, event: ClusterEvent) -> None:
     go_on_with(cluster, event)
     for follower in followers_of(cluster, event.server)[:1]:
-        cluster.execute_at("change", event.server, member=follower, to="removed")
+        request_change(cluster, event.server, follower, "removed")
 
 
 def may_repeat(cluster: AdapterCluster) -> bool:
@@ -274,7 +276,9 @@ OTHER_FAULTS: Mapping[str, Fault] = {
     "late requests": Fault(delay_requests, changes_state, lambda cluster: len(cluster.servers) > 1, False),
     "a failed connection": Fault(fail_connection, sends, lambda cluster: cluster.support.allows("unreachable")),
     "a transfer": Fault(hand_over, changes_members_or_role, lambda cluster: "transfer" in cluster.support.can),
-    "a removal": Fault(remove_first_follower, changes_state_of_leader, lambda cluster: "change" in cluster.support.can),
+    "a removal": Fault(
+        remove_first_follower, changes_state_of_leader, lambda cluster: has_all(cluster.support.can, [ANY_CHANGE])
+    ),
 }
 
 FAULTS = {**FAULTS_OF_THE_DISK, **OTHER_FAULTS}

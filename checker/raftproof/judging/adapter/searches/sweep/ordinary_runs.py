@@ -8,11 +8,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, NamedTuple
 
+from raftproof.judging.adapter.capabilities import ANY_CHANGE
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.duties.leader_state import TRANSFER_TIMEOUTS
 from raftproof.judging.adapter.duties.run_history import VOTE_REQUESTS
 from raftproof.judging.adapter.duties.timers import QUORUM_CHECK_TIMEOUTS
-from raftproof.judging.adapter.protocol import EventKind
+from raftproof.judging.adapter.protocol import EventKind, Membership
 from raftproof.judging.adapter.schedules.macro_steps import (
     campaign,
     complete,
@@ -20,6 +21,7 @@ from raftproof.judging.adapter.schedules.macro_steps import (
     leaders_in_turn,
     pass_time,
     replicate,
+    request_change,
 )
 
 Stage = Callable[[AdapterCluster, str], None]
@@ -135,35 +137,40 @@ def transfer_leadership(cluster: AdapterCluster, leader: str) -> None:
 # Membership changes
 
 
+def change(cluster: AdapterCluster, leader: str, member: str, to: Membership) -> None:
+    if request_change(cluster, leader, member, to):
+        settle(cluster, leader)
+
+
 def add_learner(cluster: AdapterCluster, leader: str) -> None:
-    ask(cluster, "change", leader, member=cluster.servers[-1], to="learner")
+    change(cluster, leader, cluster.servers[-1], "learner")
 
 
 def add_voter(cluster: AdapterCluster, leader: str) -> None:
-    ask(cluster, "change", leader, member=cluster.servers[-1], to="voter")
+    change(cluster, leader, cluster.servers[-1], "voter")
 
 
 def add_voter_unnoticed(cluster: AdapterCluster, leader: str) -> None:
     """Add a voter while one follower is away, so that this follower will meet a candidate that it does not know."""
     group = all_but(cluster, *followers_of(cluster, leader)[:1])
     for to in ("learner", "voter"):
-        cluster.execute_at("change", leader, member=cluster.servers[-1], to=to)
+        request_change(cluster, leader, cluster.servers[-1], to)
         settle(cluster, leader, group)
 
 
 def demote_follower(cluster: AdapterCluster, leader: str) -> None:
     for follower in followers_of(cluster, leader)[-1:]:
-        ask(cluster, "change", leader, member=follower, to="learner")
+        change(cluster, leader, follower, "learner")
 
 
 def remove_follower(cluster: AdapterCluster, leader: str) -> None:
     for follower in followers_of(cluster, leader)[-1:]:
-        ask(cluster, "change", leader, member=follower, to="removed")
+        change(cluster, leader, follower, "removed")
 
 
 def remove_leader(cluster: AdapterCluster, leader: str) -> None:
     if followers_of(cluster, leader):
-        ask(cluster, "change", leader, member=leader, to="removed")
+        change(cluster, leader, leader, "removed")
 
 
 def replace_leader(cluster: AdapterCluster, leader: str) -> None:
@@ -237,16 +244,16 @@ ORDINARY_RUNS: Mapping[str, OrdinaryRun] = {
     "a new leader": OrdinaryRun(
         (settle,), (ask_follower, write_unannounced, write_alone, elect_follower, write, transfer_leadership)
     ),
-    "a new voter": OrdinaryRun((settle, compact), (add_learner, add_voter, elect_follower), ("change",), spares=1),
-    "an unknown voter": OrdinaryRun((settle, add_voter_unnoticed), (elect_follower,), ("change",), spares=1),
+    "a new voter": OrdinaryRun((settle, compact), (add_learner, add_voter, elect_follower), (ANY_CHANGE,), spares=1),
+    "an unknown voter": OrdinaryRun((settle, add_voter_unnoticed), (elect_follower,), (ANY_CHANGE,), spares=1),
     "a demotion": OrdinaryRun((settle,), (demote_follower, transfer_leadership), ("change", "learners")),
-    "removals": OrdinaryRun((settle,), (remove_follower, remove_leader, write), ("change",)),
+    "removals": OrdinaryRun((settle,), (remove_follower, remove_leader, write), (ANY_CHANGE,)),
     "a joint change": OrdinaryRun((settle,), (replace_leader, write), ("change_voters",), spares=1),
     "a single server": OrdinaryRun(
         (), (settle, write, restart_leader, read, compact, restart_leader, write), members=1
     ),
     "a second server": OrdinaryRun(
-        (settle, write), (add_learner, add_voter, remove_follower), ("change",), members=1, spares=1
+        (settle, write), (add_learner, add_voter, remove_follower), (ANY_CHANGE,), members=1, spares=1
     ),
     "timers": OrdinaryRun((), (settle, send_heartbeats, read, transfer_leadership), ("tick",), ending=(idle,)),
     "a failing network": OrdinaryRun((settle,), (lose_follower, lose_leader), ("tick",)),

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.common.randomness import Rng
-from raftproof.judging.adapter.capabilities import Capabilities
+from raftproof.judging.adapter.capabilities import Capabilities, has_all
 from raftproof.judging.adapter.cluster import AdapterCluster
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup, single_entries
 from raftproof.judging.adapter.record import Executed
@@ -79,7 +79,7 @@ def swept_runs(capabilities: Capabilities, base: ClusterSetup, servers: int | No
     """
     can, rng = capabilities.can, Rng(base.seed)
     for name, run in ORDINARY_RUNS.items():
-        if not can.issuperset(run.needs) or servers not in (None, run.members):
+        if not has_all(can, run.needs) or servers not in (None, run.members):
             continue
         defaults = ClusterOptions(ticks="tick" in run.needs)
         setup = base.resized(run.members, run.spares)._replace(options=defaults)

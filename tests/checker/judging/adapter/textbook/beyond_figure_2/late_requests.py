@@ -4,6 +4,7 @@ from raftproof import ScriptedCluster
 from raftspec.properties import (
     ACKNOWLEDGED_ENTRIES_STAY,
     APPLIED_ENTRIES_STAY,
+    APPLIES_COMMITTED_ENTRIES_IN_ORDER,
     LINEARIZABLE_READS,
     LOG_MATCHING,
     NO_PANIC,
@@ -11,6 +12,7 @@ from raftspec.properties import (
 from tests.checker.judging.adapter.textbook.beyond_figure_2.c_libraries import (
     LEASES,
     TEMPLATE,
+    with_fields,
 )
 from tests.checker.judging.adapter.textbook.beyond_figure_2.mistake import mistake
 from tests.checker.judging.adapter.textbook.beyond_figure_2.python_libraries import REMOTE_CALLS
@@ -19,7 +21,7 @@ from tests.checker.judging.adapter.textbook.beyond_figure_2.steps import (
     establish,
     write_and_read,
 )
-from tests.checker.judging.adapter.textbook.catalogue import skips_the_term_check
+from tests.checker.judging.adapter.textbook.catalogue import after, skips_the_term_check
 
 
 class StartsOverAtTheFirstEntry:
@@ -89,6 +91,38 @@ def late_snapshot_deletes_later_entries(cluster: ScriptedCluster) -> None:
     *_, snapshot = cluster.take("1", "3")
     cluster.deliver(both)
     cluster.pass_on("3", "1")
+    cluster.deliver(snapshot)
+
+
+APPLIES_APART_FROM_COMMITTING = {
+    **with_fields("uint64_t applied;"),
+    "    while (r->commit < index) r->options.callbacks.apply(r->options.user, raft_entry(r, ++r->commit));": """
+    r->commit = max(r->commit, index);
+    r->applied = max(r->applied, r->snapshot.index);
+    while (r->applied < r->commit) r->options.callbacks.apply(r->options.user, raft_entry(r, ++r->applied));""",
+    "    r->commit = m->index;": "r->commit = max(r->commit, m->index), r->applied = m->index;",
+    **after("void raft_compact(Raft *r) {", "commit_up_to(r, r->commit);"),
+}
+"""A correct variant whose commit index never goes back, so that only its state machine can show a stale snapshot."""
+
+
+@mistake(
+    APPLIES_COMMITTED_ENTRIES_IN_ORDER,
+    TEMPLATE.changed(APPLIES_APART_FROM_COMMITTING),
+    {"if (m->index > r->commit) install_snapshot": "if (m->index > r->snapshot.index) install_snapshot"},
+)
+def late_snapshot_rolls_the_state_machine_back(cluster: ScriptedCluster) -> None:
+    """A follower compares a snapshot with its own snapshot, instead of with its commit index."""
+    establish(cluster, "1", "123")
+    cluster.ask("propose", "1", value="first")
+    [entry] = cluster.take("1", "3")
+    cluster.settle("12")
+    cluster.ask("compact", "1")
+    cluster.ask("heartbeat", "1")
+    *_, snapshot = cluster.take("1", "3")
+    cluster.deliver(entry)
+    cluster.pass_on("3", "1")
+    cluster.replicate("1", "123", "paid")
     cluster.deliver(snapshot)
 
 

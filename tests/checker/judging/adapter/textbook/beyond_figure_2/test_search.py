@@ -22,6 +22,7 @@ NEED_REIGNS = [
     "lease-returns-after-an-abandoned-transfer",
     "restart-forgets-uncommitted-members",
     "late-first-request-empties-the-log",
+    "late-snapshot-rolls-the-state-machine-back",
 ]
 
 
