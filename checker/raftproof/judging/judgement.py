@@ -43,6 +43,10 @@ def deviation_text(violation: Violation, subject: str) -> str:
     return f"{subject} deviates from the specification: {violation.reason}."
 
 
+OUTSIDE_THE_PROOF = "outside the proof"
+"""How reports describe a step that breaks a needed guard. They call it unsafe only if a run has shown its harm."""
+
+
 @dataclass(frozen=True)
 class Deviation:
     """A *deviation*: a server does something that the specification forbids, although no property is violated yet.
@@ -54,7 +58,8 @@ class Deviation:
     Attributes:
         first: The first event that breaks the guard.
         guard: The name of the false guard or the neglected duty, as `--allow` takes it.
-        is_unsafe: Whether the proof of Raft's safety needs this guard.
+        is_unsafe: Whether the proof of Raft's safety needs this guard. Reports say that such a step lies outside the
+            proof, because the library may still be safe for a reason of its own.
         count: The number of events that break the guard.
         is_allowed: Whether the caller accepts this deviation.
         is_neglect: Whether `guard` is the name of a duty.
@@ -76,10 +81,12 @@ class Deviation:
 
     @property
     def title(self) -> str:
-        """The deviation in a few words, such as "unsafe deviation: vote-twice"."""
+        """The deviation in a few words, such as "deviation outside the proof: vote-twice"."""
         if self.is_neglect:
             return f"neglected duty: {self.guard}"
-        return f"{'unsafe ' if self.is_unsafe else 'harmless ' if self.is_harmless else ''}deviation: {self.guard}"
+        if self.is_unsafe:
+            return f"deviation {OUTSIDE_THE_PROOF}: {self.guard}"
+        return f"{'harmless ' if self.is_harmless else ''}deviation: {self.guard}"
 
     def __str__(self) -> str:
         return "\n".join(self.lines())
@@ -88,7 +95,7 @@ class Deviation:
         first = self.first
         labels = {
             "neglected duty": self.is_neglect,
-            "unsafe": self.is_unsafe,
+            OUTSIDE_THE_PROOF: self.is_unsafe,
             "harmless": self.is_harmless,
             "waived" if self.waiver else "allowed": self.is_allowed,
         }

@@ -29,7 +29,7 @@ class JudgedGuard(NamedTuple):
     """The guard's name in reports and in `--allow`. It is phrased as the mistake, such as "vote-twice"."""
     action: str
     is_needed: bool
-    """Whether the safety proof relies on this guard, in which case a step that breaks the guard is unsafe."""
+    """Whether the safety proof relies on this guard, so that a step that breaks it lies outside the proof."""
     is_harmless: bool = False
     """Whether nothing that such a step leaves behind, in memory, on disk or in the network, can endanger safety."""
 

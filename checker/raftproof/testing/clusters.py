@@ -52,8 +52,8 @@ def assert_follows_raft(
     Every step must be allowed by the specification, keep the safety properties, and meet the promised duties: those
     that the server's `promises` returns, and the common ones in docs/reference/guards.md. After the faults of
     most random schedules, the cluster must recover. A failure shows the shrunk schedule step by step, names its cause,
-    and ends with an `@example` that repeats it. A deviation that is not unsafe is only a `DeviationWarning`, which
-    `pytest -W error` turns into a failure.
+    and ends with an `@example` that repeats it. Only a deviation outside the proof fails. Any other is a
+    `DeviationWarning`, which `pytest -W error` turns into a failure.
 
     Args:
         server: Your subclass of `raftproof.kit.Server`, `EventLoopServer` or `ThreadedServer`, or a function that takes

@@ -138,7 +138,7 @@ def test_a_failure_names_its_cause_and_no_option_of_the_command_line() -> None:
 def test_a_deviation_can_be_allowed_but_a_violation_cannot() -> None:
     server = FAULTY["counts old responses"]
     late_vote = "timeout 1; RequestVote 1->2; timeout 1; RequestVoteResponse 2->1"
-    assert "unsafe deviation: lead-without-a-quorum" in (report_of(server, script(late_vote)) or "")
+    assert "deviation outside the proof: lead-without-a-quorum" in (report_of(server, script(late_vote)) or "")
     assert report_of(server, script(late_vote), allow=["lead-without-a-quorum"]) is None
     second_leader = script(f"{late_vote}; timeout 2; RequestVote 2->3; RequestVoteResponse 3->2")
     assert "Election Safety" in (report_of(server, second_leader, allow=["lead-without-a-quorum"]) or "")

@@ -60,7 +60,7 @@ class AnswersByCounting(PlainAdapter):
 
 
 def test_an_early_answer_is_unsafe_and_its_loss_is_a_violation() -> None:
-    with pytest.raises(AssertionError, match=r"unsafe deviation.*acknowledge-an-uncommitted-write"):
+    with pytest.raises(AssertionError, match=r"outside the proof.*acknowledge-an-uncommitted-write"):
         assert_follows_raft(AnswersAtOnce, script(WRITE))
     with pytest.raises(AssertionError, match=r"(?s)^Acknowledged Writes Are Never Lost.*cause +acknowledge-an-unc"):
         assert_follows_raft(AnswersAtOnce, script(f"{ELECT}; propose 1; recover without 1"))

@@ -44,9 +44,9 @@ def trace(
     If your servers ran with `raftserver serve --trace`, give the files of all servers, which are then merged.
 
     A server can also break a guard of the specification without violating a safety property. The report lists such
-    steps as deviations. A deviation is marked "unsafe" if Raft's safety proof relies on that guard. Traces in the etcd
-    format are judged more strictly: they are rejected at the first deviation. If such a trace is correct only under a
-    guess about the application, the report says how to accept that guess with --allow.
+    steps as deviations. A deviation is "outside the proof" if Raft's safety proof relies on that guard. Traces in the
+    etcd format are judged more strictly: they are rejected at the first deviation. If such a trace is correct only
+    under a guess about the application, the report says how to accept that guess with --allow.
 
     Exit codes:
       0  accept

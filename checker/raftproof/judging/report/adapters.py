@@ -246,19 +246,37 @@ def deviation_facts(found: Reproduction, judgement: AdapterData) -> Iterator[Rep
     else:
         yield ReportRow("occurs", f"in {counted(sum(counts.values()), 'step')}: {listed(places)}")
     if Finding(found).is_unsafe:
-        mistake = own_mistake(found)
-        effects = [
-            f"finding {number}"
-            for number, finding in enumerate(judgement.findings, 1)
-            if any(mistake in other.mistakes and other.symptom.kind in VIOLATIONS for other in finding.reproductions)
-        ]
-        harm = f"the deviation precedes {listed(effects)}" if effects else "no new finding is traced to such a step"
-        yield ReportRow("unsafe", f"the safety proof relies on this guard; {harm}")
+        yield harm_fact(found, judgement)
     elif guard in GUARDS and not GUARDS[guard].is_harmless:
         yield ReportRow("risk", NEUTRAL_MEANS)
     if judgement.design and guard in (*GUARDS, *DUTIES) and guard not in NEVER_WAIVED:
         yield ReportRow("waive", f"if this is intended, {waiver_advice(judgement.design.name, guard)}")
     yield ReportRow("accept", f"with --write-baseline FILE, or everywhere with --allow {guard}")
+
+
+def harm_fact(found: Reproduction, judgement: AdapterData) -> ReportRow:
+    """Say what the runs have shown about a deviation outside the proof. Only a violation makes it unsafe."""
+    mistake = own_mistake(found)
+    guards = {found.symptom.requirement, mistake.guard}
+    violations, successors = [], []
+    for number, finding in enumerate(judgement.findings, 1):
+        for other in finding.reproductions:
+            if other.symptom.kind == "safety" and guards & other.guards:
+                violations.append(f"finding {number}")
+            elif other.symptom.kind in VIOLATIONS and mistake in other.mistakes:
+                successors.append(f"finding {number}")
+    known = ((one.number, one.pattern) for one in judgement.entries if one.pattern)
+    violations += (f"known finding {n}" for n, bug in known if bug.symptom.kind == "safety" and guards & bug.guards)
+    if violations:
+        return ReportRow("unsafe", f"a step that breaks this guard causes {listed(list(dict.fromkeys(violations)))}")
+    runs = counted(sum(part.runs for part in judgement.sampled) or 1, "run")  # a replay is one run
+    if successors:
+        harm = f"it precedes {listed(list(dict.fromkeys(successors)))}"
+    elif any(finding.kind in VIOLATIONS for finding in judgement.findings):
+        harm = f"no violation in {runs} is traced to it"
+    else:
+        harm = f"{runs} showed no harm from it"
+    return ReportRow("proof", f"this step lies outside our safety proof; {harm}")
 
 
 def reason_of(found: Reproduction) -> str:

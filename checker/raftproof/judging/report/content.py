@@ -17,7 +17,7 @@ from raftproof.common.wording import counted, listed, span
 from raftproof.judging.findings.deduplication import AnyReproduction, Finding
 from raftproof.judging.findings.suite_judgement import SkippedPart, SuiteData
 from raftproof.judging.findings.symptoms import FailureClass
-from raftproof.judging.judgement import with_caveats
+from raftproof.judging.judgement import OUTSIDE_THE_PROOF, with_caveats
 from raftproof.narration.records import Narration
 
 PAGE_NAME = "report.html"
@@ -202,8 +202,9 @@ def suite_summary(judgement: SuiteData[Any]) -> str:
             return with_caveats(f"{found}; {no_violation} in {counted(judgement.checked, 'step')}", judgement.caveats)
         case "inconclusive":
             return judgement.inconclusive_reason
-    unsafe = ", ".join(judgement.accepted_unsafe_guards)
-    caveats = [f"unsafe deviations are accepted: {unsafe}", *judgement.caveats] if unsafe else judgement.caveats
+    guards = ", ".join(judgement.accepted_unsafe_guards)
+    accepted = [f"deviations {OUTSIDE_THE_PROOF} are accepted: {guards}"] if guards else []
+    caveats = [*accepted, *judgement.caveats]
     return with_caveats(judgement.conclusion.claim if known else "no problems found", caveats)
 
 

@@ -68,8 +68,8 @@ def advice_row(name: str) -> ReportRow:
     if guard is None:
         meaning = "This may prevent progress."
     elif guard.is_needed:
-        danger = "The safety proof excludes such steps, so a longer run may violate a property."
-        return ReportRow("unsafe", f"{danger} Pass {option} only if your design is safe for another reason.")
+        danger = "This step lies outside our safety proof. It shows no harm by itself, but a longer run may."
+        return ReportRow("proof", f"{danger} Pass {option} only if your design is safe for another reason.")
     else:
         meaning = "This is safe, but may prevent progress." if guard.is_harmless else sentence(NEUTRAL_MEANS)
     return ReportRow("accept", f"{meaning} If it is your design, pass {option}.")

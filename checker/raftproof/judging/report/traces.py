@@ -3,16 +3,16 @@
 from collections.abc import Iterator, Mapping
 
 from raftproof.common.wording import counted, sentence
-from raftproof.judging.judgement import Details, JudgementData, Violation, with_caveats
+from raftproof.judging.judgement import OUTSIDE_THE_PROOF, Details, JudgementData, Violation, with_caveats
 from raftproof.judging.report.designs import design_lines
 from raftproof.judging.report.judgements import JudgementReport, passed_text, scope_lines, stop_lines, titled
 from raftproof.judging.trace.statistics import EtcdTraceDetails, TraceDetails
 
 NOT_COVERED = "liveness, and any behaviour that this trace does not record"
 
-UNSAFE_MEANS = (
-    "An unsafe deviation breaks an assumption of the safety proof, so a longer run may violate a property. "
-    "To accept an unsafe deviation, pass its exact name to --allow."
+OUTSIDE_THE_PROOF_MEANS = (
+    "This trace shows no harm from the deviations outside our safety proof, but a longer one may violate a property. "
+    "To accept such a deviation, pass its exact name to --allow."
 )
 
 
@@ -31,8 +31,8 @@ def trace_summary(judgement: JudgementData) -> str:
         return judgement.violation.where
     unsafe = [deviation for deviation in judgement.unsafe if not deviation.waiver]
     names = [f"{one.guard}, which is allowed" if one.is_allowed else one.guard for one in unsafe]
-    there_are = "there is an unsafe deviation" if len(names) == 1 else "there are unsafe deviations"
-    warnings = [f"{there_are} ({'; '.join(names)})"] if names else []
+    there_are = "there is a deviation" if len(names) == 1 else "there are deviations"
+    warnings = [f"{there_are} {OUTSIDE_THE_PROOF} ({'; '.join(names)})"] if names else []
     if judgement.open_conditions:
         return "; ".join([judgement.inconclusive_reason, *warnings])
     return with_caveats(passed_text(judgement), [*warnings, *judgement.caveats])
@@ -52,7 +52,7 @@ def deviation_lines(judgement: JudgementData, is_brief: bool) -> Iterator[str]:
         lines = [line for deviation in judgement.deviations for line in deviation.lines()]
         yield from titled("Deviations from the specification", lines)
     if any(not deviation.waiver for deviation in judgement.unsafe) and not judgement.violation:
-        yield UNSAFE_MEANS
+        yield OUTSIDE_THE_PROOF_MEANS
 
 
 def overview_lines(details: Details) -> Iterator[str]:

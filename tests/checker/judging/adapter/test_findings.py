@@ -11,17 +11,19 @@ import pytest
 from raftimpl.core.types import ServerState, Step
 from raftproof import AdapterJudgement, ScriptedCluster, replay_schedule
 from raftproof.checking.raft import MUTANTS
+from raftproof.common.report.model import ReportRow
 from raftproof.judging.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.judging.adapter.reference import ReferenceAdapter
 from raftproof.judging.adapter.replay import Schedule
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction, shrunk_reproduction
+from raftproof.judging.adapter.result import SampledPart
 from raftproof.judging.adapter.suite.batches import BatchResult
 from raftproof.judging.adapter.suite.triage import FailureTriage
 from raftproof.judging.findings.deduplication import Finding, merge_findings
 from raftproof.judging.findings.proof_layers import DeviatingStep, Mistake
 from raftproof.judging.findings.symptoms import FailureClass, Symptom
 from raftproof.judging.judgement import Deviation, Violation
-from raftproof.judging.report.adapters import adapter_report, deviation_facts
+from raftproof.judging.report.adapters import adapter_report, deviation_facts, harm_fact
 from raftproof.judging.report.text import list_lines, report_text
 from tests.checker.judging.adapter.adapters import (
     Ask,
@@ -176,7 +178,7 @@ def test_a_guard_that_is_broken_in_many_kinds_of_steps_takes_one_line_of_the_lis
     reproductions = [replace(finding.main, mistakes=frozenset([Mistake(GUARD, (input,))])) for input in "abcdefgh"]
     reproductions.insert(3, replace(found("deviation", "skip-terms", "s"), saved=finding.main.saved))
     _, folded, _ = brief_list(merge_findings(reproductions))
-    assert folded == f"1-8. unsafe deviation: {GUARD} (8 kinds of steps)"
+    assert folded == f"1-8. deviation outside the proof: {GUARD} (8 kinds of steps)"
 
 
 def found(kind: FailureClass, rule: str, guards: str = "", detail: str = "", needs: str = "") -> Reproduction:
@@ -232,7 +234,23 @@ def test_a_deviation_names_the_stall_that_follows_it() -> None:
     deviation = found("deviation", "a", "a")
     findings = merge_findings([deviation, found("stall", "L", "a")])
     rows = dict(deviation_facts(deviation, AdapterJudgement("", 0, "", "", findings=tuple(findings))))
-    assert rows["unsafe"].endswith("the deviation precedes finding 1")
+    assert rows["proof"] == "this step lies outside our safety proof; it precedes finding 1"
+
+
+@pytest.mark.parametrize(
+    ("cause", "row"),
+    [
+        ("a", ("unsafe", "a step that breaks this guard causes finding 1")),
+        ("b", ("proof", "this step lies outside our safety proof; no violation in 1,200 runs is traced to it")),
+        ("", ("proof", "this step lies outside our safety proof; 1,200 runs showed no harm from it")),
+    ],
+)
+def test_a_deviation_is_called_unsafe_only_if_it_has_done_harm(cause: str, row: tuple[str, str]) -> None:
+    deviation = found("deviation", "a", "a")
+    findings = (*(Finding(found("safety", "A", guard)) for guard in cause), Finding(deviation))
+    sampled = (SampledPart("scripts", 200, 0, 0), SampledPart("random", 1_000, 0, 0))
+    judgement = AdapterJudgement("", 0, "", "", findings=findings, sampled=sampled)
+    assert harm_fact(deviation, judgement) == ReportRow(*row)
 
 
 def test_a_repeatable_reproduction_is_the_main_one() -> None:

@@ -238,7 +238,7 @@ def test_a_mild_deviation_joins_the_unsafe_one_of_its_step() -> None:
     mild = unsafe.causes[0]._replace(deviation=replace(unsafe.causes[0].deviation, is_unsafe=False))
     unsafe = replace(unsafe, causes=(mild, unsafe.causes[1]))
     (finding,) = merge_findings([replace(unsafe, symptom=Symptom("deviation", "m")), unsafe])
-    assert (finding.title, len(finding.variants)) == ("unsafe deviation: u", 1)
+    assert (finding.title, len(finding.variants)) == ("deviation outside the proof: u", 1)
 
 
 def test_an_unsafe_effect_is_not_listed_under_a_milder_title() -> None:
@@ -247,7 +247,7 @@ def test_an_unsafe_effect_is_not_listed_under_a_milder_title() -> None:
         kept, causes=(kept.causes[0]._replace(deviation=replace(kept.causes[0].deviation, is_unsafe=False)),)
     )
     (finding,) = merge_findings([kept, following("v", "k")])
-    assert (finding.title, len(finding.variants)) == ("unsafe deviation: v", 1)
+    assert (finding.title, len(finding.variants)) == ("deviation outside the proof: v", 1)
 
 
 @pytest.mark.slow

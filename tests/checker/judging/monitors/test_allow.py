@@ -262,7 +262,7 @@ def test_actions_stand_for_the_guards_that_the_proof_does_not_need(what: str, tm
     assert judgement.verdict == ("deviates" if unsafe else "accept"), str(judgement)
     summary = str(judgement).splitlines()[0].split(".jsonl: ")[1]
     assert summary.startswith("no property is violated")
-    assert re.findall(r"unsafe deviations? \((.*?)\)", summary) == (["; ".join(unsafe)] if unsafe else [])
+    assert re.findall(r"deviations? outside the proof \((.*?)\)", summary) == (["; ".join(unsafe)] if unsafe else [])
 
 
 @pytest.mark.parametrize(
@@ -282,12 +282,12 @@ def test_a_step_is_harmless_only_if_it_leaves_nothing_harmful_behind(what: str, 
     assert ("harmless" in str(judgement).partition("\n")[2]) == ("harmless" in line)
 
 
-def test_an_allowed_deviation_is_still_called_unsafe(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_allowed_deviation_is_still_outside_the_proof(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     command = ["judge", "trace", str(written(tmp_path, BEHIND)), "--allow", "no-up-to-date-check"]
     assert main(command) == 0
     headline = " ".join(capsys.readouterr().out.partition("\nAllowed deviations")[0].split())
     assert headline.partition(".jsonl: ")[2].startswith("no property is violated")
-    assert "but there is an unsafe deviation (no-up-to-date-check, which is allowed)" in headline
+    assert "but there is a deviation outside the proof (no-up-to-date-check, which is allowed)" in headline
     assert main([*command, "--json", "-"]) == 0
     (deviation,) = json.loads(capsys.readouterr().out)["deviations"]
     assert deviation.items() >= {"guard": "no-up-to-date-check", "is_unsafe": True, "is_allowed": True}.items()
@@ -309,7 +309,9 @@ def test_names_are_checked_in_python_too(tmp_path: Path) -> None:
 
 def test_the_fixture_fails_unless_the_guard_is_named(judge: Judge, tmp_path: Path) -> None:
     file = written(tmp_path, BEHIND)
-    with pytest.raises(pytest.fail.Exception, match=r"DEVIATES: .* an unsafe deviation \(no-up-to-date-check\)"):
+    with pytest.raises(
+        pytest.fail.Exception, match=r"DEVIATES: .* a deviation outside the proof \(no-up-to-date-check\)"
+    ):
         judge.trace(file, allow=["HandleRequestVote"], allow_inconclusive=True)
     assert judge.trace(file, allow=["no-up-to-date-check"]).unsafe
 

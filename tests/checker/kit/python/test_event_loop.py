@@ -589,7 +589,7 @@ def test_a_request_that_is_handled_at_a_later_timer_is_an_error_of_the_adapter(
     timing = LibraryTiming(0.05, 0.15, 0.3)
     with pytest.raises(UsageError, match="server 2 handles the RequestVote of server 1 only at a later timer"):
         assert_follows_raft(cluster_of(respond=respond_late, timing=timing), events)
-    with pytest.raises(AssertionError, match=r"unsafe deviation: UpdateTerm\.vote"):
+    with pytest.raises(AssertionError, match=r"deviation outside the proof: UpdateTerm\.vote"):
         assert_follows_raft(cluster_of(respond=vote_for_another, timing=timing), events)
 
 

@@ -22,6 +22,7 @@ from raftproof.judging.adapter.reproductions.failure_patterns import FailurePatt
 from raftproof.judging.adapter.reproductions.reproduction import Reproduction
 from raftproof.judging.adapter.reproductions.saved_schedules import StoredSchedule, problem_of_schedule
 from raftproof.judging.findings.symptoms import DeviationKind, MessageTerm
+from raftproof.judging.judgement import OUTSIDE_THE_PROOF
 from raftproof.oracle.guards import GUARDS, allowed_guards
 from raftproof.oracle.trace_format import Message, Role
 
@@ -45,10 +46,10 @@ FIELD_VALUES: Mapping[str, Sequence[str]] = {
 
 
 def severity_of(name: str) -> str:
-    """Return what it is to break the named requirement: "neglected duty", "unsafe", "harmless" or just "deviation"."""
+    """Return what it is to break the named requirement, such as "neglected duty", "harmless" or just "deviation"."""
     if name in DUTIES:
         return "neglected duty"
-    return "unsafe" if GUARDS[name].is_needed else "harmless" if GUARDS[name].is_harmless else "deviation"
+    return OUTSIDE_THE_PROOF if GUARDS[name].is_needed else "harmless" if GUARDS[name].is_harmless else "deviation"
 
 
 class AcceptedDeviation(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

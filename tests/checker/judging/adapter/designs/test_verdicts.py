@@ -58,5 +58,5 @@ def test_a_parked_heartbeat_must_not_get_a_later_term():
     events = (
         "timeout 1; RequestVote 1->2; RequestVoteResponse 2->1; heartbeat 1; timeout 2; RequestVote 2->1; heartbeat 1"
     )
-    with pytest.raises(AssertionError, match="unsafe deviation: append-entries-from-anyone"):
+    with pytest.raises(AssertionError, match="deviation outside the proof: append-entries-from-anyone"):
         assert_follows_raft(DESIGNS["park"].build(StampsTheTermOnRelease), script(events))
