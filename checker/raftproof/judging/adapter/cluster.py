@@ -14,7 +14,7 @@ from raftproof.judging.adapter.clocks import (
     has_timed_out,
     infer_timer,
 )
-from raftproof.judging.adapter.interrupted_steps import InterruptedStep, split_at_lost_write
+from raftproof.judging.adapter.interrupted_steps import InterruptedStep, kept_by, split_at_lost_write
 from raftproof.judging.adapter.lasting_faults import LastingFaults
 from raftproof.judging.adapter.protocol import (
     BEGIN,
@@ -386,5 +386,6 @@ def may_have_crashed_before_commit(record: RunRecord, start: TraceStep) -> bool:
     shown = [getattr(message, "commit", 0) for step in last.steps for message in step.sends]
     has_answered = any(step.acknowledged or step.answers for step in last.steps)
     after = last.steps[-1].state
-    is_new_entry_lost = after.role == "leader" and last.before.last <= start.state.last < after.commit
-    return is_new_entry_lost and not has_answered and max(shown, default=0) <= start.state.last
+    kept = kept_by(start, record.logs[start.server])  # a sole voter may append another entry as it starts
+    is_new_entry_lost = after.role == "leader" and last.before.last <= kept < after.commit
+    return is_new_entry_lost and not has_answered and max(shown, default=0) <= kept

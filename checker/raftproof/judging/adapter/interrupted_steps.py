@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from raftproof.judging.adapter.record import Executed
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.trace_format import LogChange, TracedEntry, TraceState, TraceStep
+from raftproof.oracle.trace_format import LogChange, StepEvent, TracedEntry, TraceState, TraceStep
 
 Log = tuple[TracedEntry, ...]
 
@@ -44,27 +44,31 @@ class InterruptedStep(NamedTuple):
         old = Durable(self.before.term, self.before.vote, self.log)
         memory = Durable(whole.term, whole.vote, reduce(log_after, self.steps, self.log))
         started = Durable(start.state.term, start.state.vote, log_after(memory.log, start))
-        has_campaigned = start.state.role in ("candidate", "leader") and started.term > old.term
-        disk = before_campaign(started, old, memory) if has_campaigned else started
+        # The start itself may have entered a new term, as when a sole voter elects itself at once.
+        known_term = old.term if start.state.role in ("candidate", "leader") else memory.term
+        disk = before_new_term(started, old, memory) if started.term > max(old.term, known_term) else started
         # A disk that the step has not touched may also lack earlier steps. The start is then judged for that.
         has_written = bool(self.executed.event.crash_after)
-        if has_written and (disk == memory != old or (not has_campaigned and self._has_saved_commit(start.state))):
+        if has_written and (disk == memory != old or self._has_saved_commit(start.state)):
             return [replace(step, lost_write=False, answers=()) for step in self.steps], start
         if not has_written or disk == old:
             return [], replace(start, log=change_of(old.log, started.log))
         role = "candidate" if disk.term > old.term and disk.vote == start.server else "follower"
         state = TraceState(disk.term, disk.vote, role, self.before.commit, len(disk.log))
-        partial = TraceStep(start.server, "other", state, log=change_of(old.log, disk.log))
+        event: StepEvent = "start" if self.steps[0].event == "start" else "other"
+        partial = TraceStep(start.server, event, state, log=change_of(old.log, disk.log))
         return [partial], replace(start, log=change_of(disk.log, started.log))
 
     def _has_saved_commit(self, started: TraceState) -> bool:
         """Return whether the disk has a commit index that only the whole step explains.
 
-        A leader commits its new entry only after the write, so it never made a commit whose entry is lost.
+        A leader commits its new entry only after the write, so it never made a commit whose entry is lost. A server
+        that leads as it starts has a commit index of its own making.
         """
         whole = self.steps[-1].state
         is_entry_lost = whole.role == "leader" and whole.commit > started.last
-        return min(started.commit, whole.commit) > self.before.commit and not is_entry_lost
+        is_saved = started.role != "leader" and min(started.commit, whole.commit) > self.before.commit
+        return is_saved and not is_entry_lost
 
 
 def split_at_lost_write(steps: Sequence[TraceStep], executed: Executed) -> int:
@@ -80,16 +84,19 @@ def split_at_lost_write(steps: Sequence[TraceStep], executed: Executed) -> int:
     return len(steps)
 
 
-def before_campaign(started: Durable, old: Durable, memory: Durable) -> Durable:
-    """Return the disk of a server that has begun an election as it started, such as a sole voter.
-
-    That election has raised the term by one, has replaced the vote, and may have appended entries of the new term.
-    """
-    term = started.term - 1
+def before_new_term(started: Durable, old: Durable, memory: Durable) -> Durable:
+    """Return the disk of a server whose start has raised the term, replaced the vote, and perhaps appended entries."""
+    term = max(old.term, min(started.term - 1, memory.term))
     log = tuple(takewhile(lambda entry: entry.term != started.term, started.log))
     if (term, log) == (old.term, old.log):
         return old
     return Durable(term, memory.vote if term == memory.term else old.vote if term == old.term else None, log)
+
+
+def kept_by(start: TraceStep, log: Sequence[TracedEntry]) -> int:
+    """Return how many entries of its last reported `log` a server still has after its `start`."""
+    change = change_of(tuple(log), log_after(tuple(log), start))
+    return change.keep if change else start.state.last
 
 
 def log_after(log: Log, step: TraceStep) -> Log:

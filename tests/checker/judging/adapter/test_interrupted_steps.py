@@ -64,6 +64,31 @@ def test_a_real_election_in_a_step_that_crashes_is_blamed_on_that_step(writes):
     assert (kind.role, kind.input) == ("leader", "propose")
 
 
+@pytest.mark.parametrize("writes", range(7))
+def test_a_start_may_crash_within_its_own_election(writes):
+    cluster = cluster_of(LeadsAtItsStart, "1")
+    cluster.ask("crash", "1")
+    cluster.ask("restart", "1", crash_after=writes)
+    cluster.ask("restart", "1")
+    assert (cluster.states["1"].role, cluster.states["1"].term) == ("leader", 3 if writes else 2)
+    assert (cluster.violation, cluster.validator.deviations) == (None, {})
+
+
+def test_the_new_term_of_a_start_is_no_part_of_the_step_that_crashed():
+    class StartsInANewTerm(Raft):
+        def __init__(self, *arguments):
+            super().__init__(*arguments)
+            if self.term:
+                self.term, self.vote = self.term + 1, None
+                self.save()
+
+    cluster = cluster_of(StartsInANewTerm, "123")
+    cluster.elect("1", "123")
+    cluster.ask("propose", "1", value="a", crash_after=2)
+    assert restart(cluster, "1") == [("propose", 1, 1), ("start", 2, 1)]
+    assert (cluster.violation, cluster.validator.deviations) == (None, {})
+
+
 def test_a_report_says_when_a_recovered_step_has_happened():
     cluster = cluster_of(Raft, "123")
     cluster.ask("timeout", "1", crash_after=1)
