@@ -10,7 +10,6 @@ writes, for the reasons that stand in `omits`. The check has the four terms and 
     raftproof prove --rules examples/designs/committing_followers.py:CommittingFollowers
 """
 
-from committing_followers_spec import SPECIFICATION
 from msgspec.structs import replace
 
 from raftimpl.core import types as core
@@ -27,7 +26,6 @@ class CommittingFollowers(Design):
     waivers = {
         "HandleAppendEntries.commit index": "a follower commits before its leader does",
     }
-    specification = SPECIFICATION
 
     def handle_append_entries(self, state: ServerState, leader: int, request: core.AppendEntries) -> Step:
         follower, outputs = super().handle_append_entries(state, leader, request)

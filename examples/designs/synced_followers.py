@@ -13,7 +13,6 @@ a further field. This design keeps all features of Raft.
 """
 
 from msgspec.structs import replace
-from synced_followers_spec import SPECIFICATION
 
 from raftimpl.core import AppendEntries, Raft, ServerState, Step
 
@@ -25,7 +24,6 @@ class SyncedFollowers(Raft):
         "HandleAppendEntries.commit index": "a follower in sync also commits entries after the request's last",
         "AdvanceCommitIndex.commit index": "a follower in sync also commits when it refuses the request",
     }
-    specification = SPECIFICATION
 
     def handle_append_entries(self, state: ServerState, leader: int, request: AppendEntries) -> Step:
         follower, outputs = super().handle_append_entries(state, leader, request)

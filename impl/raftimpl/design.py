@@ -113,7 +113,7 @@ class Design(Raft):
         state = super().start(server, disk)
         if not self.durable_fields:
             return self.state_class(**asdict(state))
-        stored = {name: value for name, value in own_on_disk(disk) if name in self.durable_fields}
+        stored = dict(pair for pair in own_on_disk(disk) if pair[0] in self.durable_fields)
         return self.state_class(**asdict(state), **stored)
 
     def follower_in_term(self, state: ServerState, term: int, voted_for: int | None = None) -> ServerState:

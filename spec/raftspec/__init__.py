@@ -4,7 +4,7 @@ Read `raft` first. It defines the actions and safety properties in the formula l
 `proof` contain the safety proof, and `universe` defines small clusters on which the specification can be executed.
 `properties` is the catalogue of named properties. `quorum` (quorum sizes) and `keyvalue` (the key-value store's
 semantics) are plain Python. A design that differs from Raft extends the specification with the names in `vocabulary`,
-within the limits that `extension` sets.
+within the limits that `extension` sets. Most designs need not, because `permissive` already allows their steps.
 """
 
 from raftspec.quorum import fault_tolerance, majority

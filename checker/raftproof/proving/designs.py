@@ -6,6 +6,7 @@ The provers never read a design's `waivers`, so these have no effect on a proof.
 from collections.abc import Callable, Collection
 from dataclasses import replace
 
+from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.description import Description, Tool, describe, refusal
 from raftimpl.features import Feature
@@ -15,6 +16,7 @@ from raftproof.proving.safety.extensions import require_valid
 from raftspec import raft
 from raftspec.extension import READ_ACTIONS, removed_features
 from raftspec.logic import Specification
+from raftspec.permissive import PERMISSIVE, WITH_QUORUM_STORES
 from raftspec.proof import RAFT
 
 ACTIONS_OF = {
@@ -24,6 +26,9 @@ ACTIONS_OF = {
     Feature.POSTPONED_WRITES: (raft.LOSE_ENTRIES,),
 }
 """The features that have actions of their own in the specification."""
+
+BEFORE_THE_LEADER = frozenset({Feature.READS, Feature.CHANGES, Feature.POSTPONED_WRITES})
+"""The features that a design must lack if a server may commit an entry before its leader does."""
 
 INVARIANT_FOR_READS = "Leaders Know Their Commits"
 """Only ReadIndex needs this invariant, which fails as soon as another server may commit before the leader does."""
@@ -43,6 +48,9 @@ def specification_of(design: Description) -> Specification:
         ModelError: The specification is not well formed, or it is weaker than Raft's.
     """
     specification = design.specification
+    if design.is_permissive:
+        refused = refused_features(design)
+        return without_features(WITH_QUORUM_STORES if refused >= BEFORE_THE_LEADER else PERMISSIVE, refused)
     if specification is None or specification is RAFT:
         return RAFT
     if not isinstance(specification, Specification):
@@ -61,7 +69,26 @@ def refused_features(design: Description) -> frozenset[Feature]:
     A class that merely returns None from `configuration_after` is still proved for logs with membership changes, which
     claims more, unless it does not read its members from the log.
     """
+    if design.is_permissive and design.omits | design.unserved_features >= BEFORE_THE_LEADER:
+        return design.omits | BEFORE_THE_LEADER
     return design.omits if design.declares_omissions or design.has_own_members else frozenset()
+
+
+def may_be_permissive(design: Description) -> bool:
+    """Return whether a proof may turn to the permissive specification. Our mutants are always held to Raft's."""
+    is_mutant = design.mutant or hasattr(design.rules, "__mutant__")
+    return design.is_user_defined and design.specification is None and not (design.is_permissive or is_mutant)
+
+
+def first_approach(design: Description) -> Description:
+    """Return the design as a proof first tries it. Own messages and durable fields are there to be relied on."""
+    has_additions = own_messages(design) or design.durable_fields
+    return replace(design, is_permissive=True) if has_additions and may_be_permissive(design) else design
+
+
+def own_messages(design: Description) -> list[type]:
+    """Return the classes of a design's messages that extend none of the core's."""
+    return [cls for cls in design.messages if not issubclass(cls, core.Message)]
 
 
 def without_features(specification: Specification, features: Collection[Feature]) -> Specification:
@@ -87,9 +114,6 @@ def lacking_text(design: Description, features: Collection[Feature]) -> str:
 
 
 def require_provable(design: Description) -> None:
-    """Raise UsageError if a design has inputs or disk contents for which there is no theorem about the code.
-
-    Own fields that a crash resets need no refusal, because every theorem holds for all values of such fields.
-    """
+    """Raise UsageError if a design has timers or members for which there is no theorem about the code."""
     if reason := refusal(Tool.PROVE, design):
         raise UsageError(reason)

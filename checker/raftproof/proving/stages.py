@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Literal, Protocol
+from typing import Literal, NamedTuple, Protocol
 
 from raftimpl.description import STANDARD, Description
 from raftproof.common.files import write_file
@@ -15,8 +15,9 @@ from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import BaseResult, Conclusion
 from raftproof.common.wording import counted, listed
 from raftproof.proving.code import theorems as code
+from raftproof.proving.code.guesses import Guesses, guesses_about
 from raftproof.proving.code.theorems import CodeOptions
-from raftproof.proving.designs import require_provable, specification_of
+from raftproof.proving.designs import may_be_permissive, require_provable, specification_of
 from raftproof.proving.liveness import theorems as liveness
 from raftproof.proving.quorum import theorems as quorum
 from raftproof.proving.quorum.size_rule_safety import RuleResultData
@@ -188,10 +189,26 @@ class DesignLivenessStage(ProofStage):
         """Do nothing."""
 
 
+class LeavesRaft(Exception):  # noqa: N818 - not an error
+    """A design's class does not seem to refine Raft's specification, so the proof must take the permissive one."""
+
+
+class FailingRun(NamedTuple):
+    """A run of a whole cluster that violates a property, in words, and the command that checks its bounds."""
+
+    property: str
+    steps: str
+    command: str
+
+
 class RulesStage(ProofStage):
     """Theorems about the Python source of some rules, up to the first counterexample.
 
     The theorems may be proved in any order, but their results are kept in the planned order.
+
+    Attributes:
+        suspects: The names of the theorems that are most likely to fail, which are attempted first.
+        guesses: The guessed invariants of the design's own fields and messages, once the proof has begun.
     """
 
     def __init__(self, subject: Subject, theorems: Iterable[str], design: Description, options: CodeOptions) -> None:
@@ -201,7 +218,7 @@ class RulesStage(ProofStage):
         self._design = design
         self._results: list[code.CodeOutcome] = []
         self.suspects: Sequence[str] = ()
-        """The names of the theorems that are most likely to fail, which are attempted first."""
+        self.guesses: Guesses | None = None
 
     @property
     def unfinished(self) -> list[str]:
@@ -214,30 +231,59 @@ class RulesStage(ProofStage):
 
     @property
     def proof(self) -> code.CodeProofData:
-        return code.CodeProofData(tuple(self._results), len(self.theorems), self.claim)
+        guesses = self.guesses or Guesses()
+        texts = (tuple(map(str, group)) for group in (guesses.needed, guesses.dropped))
+        return code.CodeProofData(tuple(self._results), len(self.theorems), self.claim, *texts)
 
     @property
     def ends_the_run(self) -> bool:
-        return self.proof.refutation is not None
+        return self.proof.refutation is not None or (self._design.is_permissive and self.has_failed)
+
+    @property
+    def has_failed(self) -> bool:
+        return any(outcome.verdict != "proved" for outcome in self.outcomes)
 
     def prove(self, tasks: Tasks, on_result: OnResult, open_status: OpenStatus) -> None:
         self.prove_some([*self.suspects, *self.theorems], tasks, on_result, open_status)
 
     def prove_some(self, names: Iterable[str], tasks: Tasks, on_result: OnResult, open_status: OpenStatus) -> None:
-        """Prove those of the named theorems that belong to this stage and are unfinished, in the given order."""
-        waiting = [name for name in dict.fromkeys(names) if name in self.unfinished]
+        """Prove those of the named theorems that belong to this stage and are unfinished, in the given order.
+
+        Raises LeavesRaft.
+        """
+        names = list(names)
         started = time.monotonic()
         count = len(self.theorems)
-        running = code.results_in_turn(self._prove_theorem, waiting, tasks, tuple(self._results))
-        with open_status(f"prove {self.subject}") as status, closing(running):
+        with open_status(f"prove {self.subject}") as status:
             status.show(f"{len(self.outcomes)} of {count} theorems", at_once=True)
-            for result in running:
-                insort(self._results, result, key=lambda done: self.theorems.index(done.outcome.name))
-                self.outcomes = self.proof.outcomes
-                on_result(result.outcome)
-                last = f"{result.outcome.name} ({result.outcome.verdict})"
-                seconds = time.monotonic() - started
-                status.show(f"{len(self.outcomes)} of {count} theorems in {seconds:.0f} s; last: {last}")
+            if self.subject == "code" and self._design.is_permissive and self.guesses is None:
+                (self.guesses,) = tasks.map(guesses_about, [self._design], True)
+            while (
+                waiting := [name for name in dict.fromkeys(names) if name in self.unfinished]
+            ) and not self.ends_the_run:
+                prove = partial(self._prove_theorem, guesses=self.guesses) if self.guesses else self._prove_theorem
+                with closing(code.results_in_turn(prove, waiting, tasks, tuple(self._results))) as running:
+                    for result in running:
+                        if result.revision:  # the results so far rest on other guesses
+                            self.guesses, self._results, self.outcomes = result.revision, [], []
+                            names.insert(0, result.outcome.name)
+                            break
+                        self._accept(result, on_result)
+                        last = f"{result.outcome.name} ({result.outcome.verdict})"
+                        seconds = time.monotonic() - started
+                        status.show(f"{len(self.outcomes)} of {count} theorems in {seconds:.0f} s; last: {last}")
+                        if self.ends_the_run:
+                            break
+
+    def _accept(self, result: code.CodeOutcome, on_result: OnResult) -> None:
+        may_be_allowed = result.verdict == "deviates" or (
+            result.verdict == "inconclusive" and not result.is_unsupported
+        )
+        if self.subject == "code" and may_be_allowed and may_be_permissive(self._design):
+            raise LeavesRaft
+        insort(self._results, result, key=lambda done: self.theorems.index(done.outcome.name))
+        self.outcomes = self.proof.outcomes
+        on_result(result.outcome)
 
 
 @dataclass
@@ -248,6 +294,7 @@ class ProofRun(BaseResult):
         subject: What the user asked for: "all", a subject, or the name of a property.
         design: The rules that the user has chosen, before any custom quorums are applied.
         quorums: A description of custom quorums, to follow the name of the rules.
+        failing_run: A run that a short check has found after the proof had failed.
     """
 
     subject: str
@@ -255,6 +302,7 @@ class ProofRun(BaseResult):
     design: Description = STANDARD
     quorums: str = ""
     is_interrupted: bool = False
+    failing_run: FailingRun | None = None
 
     @cached_property
     def extension(self) -> Specification | None:
@@ -282,6 +330,8 @@ class ProofRun(BaseResult):
 
     @property
     def conclusion(self) -> Conclusion:
+        if self.failing_run:
+            return Conclusion("the design is safe", "refuted")
         conditions = [condition for stage in self.stages for condition in stage.other_conditions]
         unfinished = listed(
             [

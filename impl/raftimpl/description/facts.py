@@ -10,7 +10,7 @@ from inspect import getmembers, isfunction
 from typing import Any
 
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import Apply, Configuration, ServerState
+from raftimpl.core.types import Apply, Configuration, ElectionTimeout, Role, ServerState
 from raftimpl.description.idle_names import idle_names
 from raftimpl.description.lineage import BaseClass, is_declared_design, is_ours, lineage_of
 from raftimpl.description.omissions import WORK, served_in_trial, unserved_in_trial
@@ -21,6 +21,7 @@ from raftimpl.description.quorums import (
     quorums_with_options,
     trial_options,
     trial_rules,
+    weighted_quorums,
 )
 from raftimpl.description.trial import TrialRun, classes_in_trial, keeps_members_outside_the_log
 from raftimpl.design import own_field_names
@@ -41,11 +42,13 @@ class Description:
         origin: The class, or a function that imports it. A worker can run only a class that it can import.
         mutant: The name of the known bug that is planted in the class, if any.
         location: Where the user has said that the class is, such as "my_rules.py:MyRaft".
+        is_permissive: Whether a proof takes the permissive specification, because the class does not refine Raft's.
     """
 
     origin: type[Raft] | Callable[[], type[Raft]]
     mutant: str | None = None
     location: str | None = None
+    is_permissive: bool = False
 
     def __getstate__(self) -> dict[str, Any]:
         return {field.name: getattr(self, field.name) for field in fields(self)}
@@ -191,6 +194,20 @@ class Description:
         if not self.changes_commit_rules:
             return None
         return quorums_with_options(self.rules, self.trial_options, Feature.CHANGES in self.omits)
+
+    @cached_property
+    def weighted_quorums(self) -> dict[int, frozenset[frozenset[int]]] | None:
+        """For each number of fixed voters, the sets that elect a leader, if it matters who is in them."""
+        return weighted_quorums(self.rules) if self.changes("is_quorum") and self.keeps_initial_voters else None
+
+    @cached_property
+    def lets_timeouts_pass(self) -> bool:
+        """Whether, on purpose, some voter of a new cluster does not campaign at its first election timeout."""
+        with suppress(Exception):  # the tool reports what is wrong with the rules
+            raft = self.for_trial(3, {})
+            steps = (raft.step(raft.start(server), ElectionTimeout()) for server in range(3))
+            return self.is_declared and any(step.state.role is Role.FOLLOWER for step in steps)
+        return False
 
     @cached_property
     def has_own_members(self) -> bool:

@@ -8,11 +8,13 @@ every step uses them.
 """
 
 from annotationlib import Format
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import reduce
 from inspect import isfunction, signature
-from itertools import product
+from itertools import combinations, product
+from math import comb
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -95,6 +97,19 @@ def quorums_with_options(
         with suppress(Exception):
             return quorums_in(trial_clusters(rules, {}))
     return found
+
+
+def weighted_quorums(rules: type[Raft]) -> dict[int, frozenset[frozenset[int]]] | None:
+    """Return the election quorums for each number of voters, or None if only the size of a quorum matters."""
+    found = {}
+    for size in range(1, MAX_SERVERS + 1):
+        with suppress(Exception):  # the proof reports it
+            raft = trial_rules(rules, size, {})
+            candidate = replace(raft.follower_in_term(raft.start(0), 1, 0), role=core.Role.CANDIDATE)
+            groups = (frozenset(group) for count in range(size + 1) for group in combinations(range(size), count))
+            found[size] = frozenset(group for group in groups if raft.is_quorum(candidate, group))
+    counts = ((size, Counter(map(len, quorums))) for size, quorums in found.items())
+    return found if any(comb(size, k) != count for size, by_k in counts for k, count in by_k.items()) else None
 
 
 def trial_clusters(rules: type[Raft], options: Mapping[str, Any]) -> list[TrialCluster]:

@@ -78,11 +78,7 @@ class Tool(Limits, Enum):
         (own_timers, own_members),  # the survivors would wait for their timers, or for servers that do not vote
         "use raftproof check --property recovery",
     )
-    PROVE = (
-        "prove {}",
-        (durable_fields, own_messages, own_timers, own_changing_members),
-        "use raftproof check --rules",
-    )
+    PROVE = ("prove {}", (own_timers, own_changing_members), "use raftproof check --rules")
     JUDGE = ("judge an implementation against {}", (own_members,), "the judge reads the members from the log")
     REFERENCE_ADAPTER = (
         "judge {}",

@@ -116,7 +116,7 @@ class FunctionKind(enum.Enum):
     MESSAGE = "message"
     """The messages sent so far. They are never removed: a lost message is simply one that no server handles."""
     GHOST = "ghost"
-    """A history variable for the proof. No guard, and no function of another kind, may depend on it."""
+    """A history variable for the proof. No function of another kind may depend on it, and normally no guard."""
     CONSTANT = "constant"
     """A function that has the same values in every state."""
 
@@ -331,7 +331,8 @@ class Guard:
 class Action:
     """A state transition. It is enabled when all its guards are true, and makes all its assignments simultaneously.
 
-    `meaning` describes the action in words, and `source` cites the paper.
+    `meaning` describes the action in words, and `source` cites the paper. Only if `reads_history` is true may the
+    guards read ghost functions. Such an action says why a step is right, but not how a server can know it.
     """
 
     name: str
@@ -340,6 +341,7 @@ class Action:
     parameters: tuple[Variable, ...]
     guards: tuple[Guard, ...]
     update: tuple[Assignment, ...]
+    reads_history: bool = False
 
     def __post_init__(self) -> None:
         changed = [assignment.function.name for assignment in self.update]

@@ -73,7 +73,7 @@ def action_faults(action: Action) -> Iterator[str]:
         yield f"{action.name} has two parameters of the same name"
     for guard in action.guards:
         place = f"guard {guard.name!r} of {action.name}"
-        yield from expression_faults(place, guard.formula, parameters, may_read_ghosts=False)
+        yield from expression_faults(place, guard.formula, parameters, may_read_ghosts=action.reads_history)
     for assignment in action.update:
         yield from assignment_faults(action, assignment, parameters)
 

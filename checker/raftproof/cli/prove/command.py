@@ -1,7 +1,6 @@
 """`raftproof prove`: theorems about clusters of every size."""
 
 import sys
-from collections.abc import Callable
 from contextlib import redirect_stdout
 from dataclasses import dataclass, replace
 from functools import partial
@@ -17,26 +16,24 @@ from raftproof.cli import options as o
 from raftproof.cli.exit_codes import SUCCESS, exit_code
 from raftproof.cli.option_records import OptionsRecord
 from raftproof.cli.output import print_text, write_document
-from raftproof.cli.progress import status_on_stderr
-from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.names import name_list, resolve_name
+from raftproof.cli.prove.running import run_stages
 from raftproof.cli.prove.smtlib import SMTLIB, prove_and_export
-from raftproof.cli.prove.theorem_order import find_suspects
 from raftproof.common.errors import UsageError
 from raftproof.common.files import require_writable
 from raftproof.common.report.model import Report
-from raftproof.common.tasks import Tasks
+from raftproof.common.report.wrapping import wrapped
 from raftproof.common.worker_pool import tasks_on
-from raftproof.proving import CodeOptions, RuleResult, TheoremResult, check_quorum_rule
+from raftproof.proving import CodeOptions, RuleResult, check_quorum_rule
 from raftproof.proving.code.quorums import with_quorum_rules
-from raftproof.proving.designs import specification_of
+from raftproof.proving.designs import first_approach, specification_of
 from raftproof.proving.plan import SUBJECTS, plan_property, plan_subject, provable_names
 from raftproof.proving.report.properties import PropertyReporter
 from raftproof.proving.report.stages import Reporter
 from raftproof.proving.safety.portfolio import BUILT_IN_CERTIFICATE
 from raftproof.proving.stages import (
+    LeavesRaft,
     ProofRun,
-    ProofStage,
     RulesStage,
     Subject,
 )
@@ -158,15 +155,17 @@ def prove(options: ProveOptions) -> int:
     command also tries to prove the theorem for the modified code. To do so, it checks every step of that code against
     the specification or the liveness lemmas.
 
-    A design is a --rules class whose attribute `specification` extends Raft's. `prove raft` proves that specification
-    safe, and the other proofs also show that the class follows it. The liveness of such a design is not proved. If a
-    class has the attribute `omits`, the proofs leave out those features, and show that the class refuses them.
+    If a --rules class does not follow Raft's specification, the proof takes a permissive one, and proves that safe too.
+    It guesses what your own fields and messages mean, and proves each guess that it needs. The liveness of such a
+    design is not proved. If the proof fails, a short check looks for a bug. A class may also bring its own
+    `specification`. If it has the attribute `omits`, the proofs leave out those features, and show that it refuses
+    them.
 
     Exit codes:
       0  proved
       1  refuted: the report shows a counterexample
       2  invalid options
-      3  inconclusive: Ctrl-C, Z3 gave up, or the code uses unsupported Python or depends on a field that you added
+      3  inconclusive: Ctrl-C, Z3 gave up, or the code uses unsupported Python or needs a fact that was not found
       4  vacuous: an action of a design's specification can never happen, or its class applies no write
       5  deviates: the code takes a step that the specification forbids, so the proof does not apply
 
@@ -191,31 +190,35 @@ def prove(options: ProveOptions) -> int:
     o.require_range("--seed", options.seed, 0, MAX_SEED)
     quorums = QuorumRules(options.election_rule, options.commit_rule, options.fixed_members)
     quorums.validate(subject)
-    with_quorums = quorums.applied_to(design)
     require_writable(options.json, options.write_certificate)
-
-    def rules_stage(about: Subject, theorems: list[str]) -> RulesStage:
-        return RulesStage(about, theorems, with_quorums, CodeOptions(options.seed or 0, options.compare))
-
-    if subject in SUBJECTS:
-        stored = None if options.cold else options.certificate or BUILT_IN_CERTIFICATE
-        prove_overlap = quorums.prove_overlap if quorums.are_given else None
-        stages = plan_subject(subject, prove_overlap, stored, options.write_certificate, rules_stage, design)
-        quorum_options = options.arguments_for("election_rule", "commit_rule")
-        quorum_options += ["--changes", "0"] if quorums.fixed_members else []
-        run = ProofRun(subject, stages, design, quorums.text)
-        reporter = Reporter(run, options.verbose, rule_options, quorum_options)
-    else:
-        planned = plan_property(subject, options.cold, rules_stage, design)
-        is_checkable = any(planned.name in exploration.properties for exploration in SUITE)
-        run = ProofRun(subject, planned.stages, design)
-        reporter = PropertyReporter(run, options.verbose, rule_options, planned, is_checkable)
-
-    report = prove_and_export(partial(run_on_workers, reporter, options), options.smtlib)
+    # Only the proof of the code can use the permissive specification.
+    reads_code = subject in ("all", "code") or provable_names(specification).get(subject) == "raft"
+    reporter = reporter_for(first_approach(design) if reads_code else design, subject, quorums, options)
+    report = prove_and_export(partial(run_on_workers, reporter, subject, quorums, options), options.smtlib)
     code = exit_code(report.conclusion)
     write_document("proof", report.document, options.json)
     print_text(f"\n{report.text}", options.json)
     return code
+
+
+def reporter_for(design: Description, subject: str, quorums: QuorumRules, options: ProveOptions) -> Reporter:
+    """Plan the run, and return its reporter. Raises UsageError."""
+    rule_options = options.arguments_for("mutant", "rules")
+
+    def rules_stage(about: Subject, theorems: list[str]) -> RulesStage:
+        return RulesStage(about, theorems, quorums.applied_to(design), CodeOptions(options.seed or 0, options.compare))
+
+    if subject not in SUBJECTS:
+        planned = plan_property(subject, options.cold, rules_stage, design)
+        is_checkable = any(planned.name in exploration.properties for exploration in SUITE)
+        run = ProofRun(subject, planned.stages, design)
+        return PropertyReporter(run, options.verbose, rule_options, planned, is_checkable)
+    stored = None if options.cold else options.certificate or BUILT_IN_CERTIFICATE
+    prove_overlap = quorums.prove_overlap if quorums.are_given else None
+    stages = plan_subject(subject, prove_overlap, stored, options.write_certificate, rules_stage, design)
+    quorum_options = options.arguments_for("election_rule", "commit_rule")
+    quorum_options += ["--changes", "0"] if quorums.fixed_members else []
+    return Reporter(ProofRun(subject, stages, design, quorums.text), options.verbose, rule_options, quorum_options)
 
 
 def refuse_ignored(subject: str, options: ProveOptions, specification: Specification) -> None:
@@ -237,7 +240,7 @@ def refuse_ignored(subject: str, options: ProveOptions, specification: Specifica
             raise UsageError(f"{option} applies only to prove raft: choose that proof, or omit the option")
 
 
-def run_on_workers(reporter: Reporter, options: ProveOptions) -> Report:
+def run_on_workers(reporter: Reporter, subject: str, quorums: QuorumRules, options: ProveOptions) -> Report:
     stdout = sys.stdout
     # While Ray runs, `tasks_on` sends stdout to stderr. If both are the terminal, the report may follow that detour,
     # and has to, because only the current streams erase the status line.
@@ -249,41 +252,15 @@ def run_on_workers(reporter: Reporter, options: ProveOptions) -> Report:
                 print_text("\n".join(lines), options.json)
 
     with tasks_on(options.workers, options.ray, partial(code_of, reporter.run.design)) as tasks:
-        run_stages(reporter, tasks, show)
+        show(reporter.opening_lines())
+        try:
+            run_stages(reporter, tasks, show)
+        except LeavesRaft:
+            show(
+                wrapped(
+                    "The class does not seem to follow Raft's specification, so the proof takes the permissive one."
+                )
+            )
+            reporter = reporter_for(replace(reporter.run.design, is_permissive=True), subject, quorums, options)
+            run_stages(reporter, tasks, show)
     return reporter.ending()
-
-
-def run_stages(reporter: Reporter, tasks: Tasks, show: Callable[[list[str]], None]) -> None:
-    """Run the stages of a proof, and show each result as it arrives. Ctrl-C marks the run as interrupted."""
-    run = reporter.run
-    running: ProofStage | None = None
-
-    def on_result(outcome: TheoremResult) -> None:
-        show(reporter.theorem_lines(outcome))
-
-    try:
-        with interruptible_z3():
-            show(reporter.opening_lines())
-            reads_rules = any(isinstance(stage, RulesStage) for stage in run.stages)
-            suspects = find_suspects(run.design, tasks) if reads_rules and not run.design.is_standard else []
-            for stage in run.stages:
-                if isinstance(stage, RulesStage):
-                    stage.suspects = suspects
-                    # Otherwise a liveness bug would wait for three whole stages.
-                    if suspects and run.subject == "all" and not run.extension:
-                        running = stage
-                        stage.prove_some(suspects, tasks, on_result, status_on_stderr)
-                    if stage.ends_the_run:
-                        show(reporter.stage_lines(stage))
-                        return
-            for stage in run.stages:
-                running = stage
-                stage.prove(tasks, on_result, status_on_stderr)
-                show(reporter.stage_lines(stage))
-                running = None
-                if stage.ends_the_run:
-                    break
-    except KeyboardInterrupt:
-        run.is_interrupted = True
-        if running is not None:
-            show(reporter.stage_lines(running))

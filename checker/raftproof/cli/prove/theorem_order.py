@@ -48,7 +48,8 @@ def find_suspects(design: Description, tasks: Tasks) -> list[str]:
     """Return the theorems about code and liveness that changed rules are most likely to break, likeliest first."""
     ((_, clues),) = tasks.completed(collect_clues, [design], 1)
     ranked = (clues.forbidden, clues.differing, clues.reaching) if clues else ()
-    return list(dict.fromkeys(name for inputs in ranked for name in theorems_about(inputs)))
+    names = (name for inputs in ranked for name in theorems_about(inputs))
+    return list(dict.fromkeys((*code.about_own_messages(design), *names)))
 
 
 def theorems_about(inputs: Collection[type]) -> list[str]:

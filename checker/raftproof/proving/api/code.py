@@ -1,10 +1,11 @@
 """The proof that the code refines the specification, and its result."""
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
-from functools import partial
 
 from raftimpl.core.raft import Raft
+from raftimpl.description import Description
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.tasks import Tasks
 from raftproof.common.wording import listed
@@ -13,14 +14,13 @@ from raftproof.proving.code.theorems import (
     CodeOptions,
     CodeOutcome,
     CodeProofData,
-    claim_of,
-    prove_in_turn,
-    prove_theorem,
     theorem_names,
     unused_actions,
 )
-from raftproof.proving.designs import design_from_argument, require_provable, specification_of
+from raftproof.proving.designs import design_from_argument, first_approach, require_provable, specification_of
+from raftproof.proving.results import TheoremResult
 from raftproof.proving.safety.induction import prove_specification
+from raftproof.proving.stages import LeavesRaft, RulesStage
 
 
 @dataclass(frozen=True)
@@ -29,12 +29,30 @@ class CodeProof(CodeProofData, ProofResult):
 
     The proof stops at the first theorem that has a counterexample. `results` has one item for each theorem that was
     attempted, whereas `total` counts all theorems, attempted or not. `claim` is what they establish together.
+
+    `invariants` says in words what the proof has guessed about a design's own fields and messages, and relies on. They
+    are proved if the verdict is "proved". `unproved_guesses` would have helped, but could not be proved.
     """
 
     def __str__(self) -> str:
         from raftproof.proving.report.theorems import code_proof_text
 
         return code_proof_text(self)
+
+
+def prove_quietly(stage: RulesStage, progress: Callable[[int, int, str], None] | None, tasks: Tasks | None) -> None:
+    def on_result(outcome: TheoremResult) -> None:
+        if progress:
+            progress(len(stage.outcomes), len(stage.theorems), outcome.name)
+
+    stage.prove(tasks or Tasks(), on_result, lambda _: nullcontext(NoStatus()))
+
+
+class NoStatus:
+    """A status line that shows nothing."""
+
+    def show(self, text: str, at_once: bool = False) -> None:
+        """Drop the text."""
 
 
 @checks_arguments
@@ -47,9 +65,9 @@ def prove_code(
     """Prove that the source code of a Raft class refines the specification, for every state, input and cluster size.
 
     This function is not thread-safe. To prove that Raft's specification itself is safe, use `prove_raft`. If the class
-    is a design with its own `specification`, this function first proves that specification safe, because refining an
-    unsafe specification would mean nothing. For each feature in the class's `omits`, it proves that no step serves
-    that feature.
+    does not refine that specification, this function tries the permissive one, unless the class has its own
+    `specification`. It first proves either of these safe, because refining an unsafe specification would mean nothing.
+    For each feature in the class's `omits`, it proves that no step serves that feature.
 
     `raftproof docs tutorials/prove` lists the supported Python. In these places, the proof asks for more than CPython:
 
@@ -87,8 +105,8 @@ def prove_code(
 
     Raises:
         ModelError: The specification of a design is not well formed, or is weaker than Raft's.
-        UsageError: The class is a design with its own durable fields, messages or timers, or with other
-            members than the log's. Or it serves a feature that it omits, in a short trial run.
+        UsageError: The class is a design with its own timers, or with other members than the log's.
+            Or it serves a feature that it omits, in a short trial run.
 
     Examples:
         >>> from raftproof.checking.raft.mutants import mutant_named
@@ -98,14 +116,27 @@ def prove_code(
     """
     design = design_from_argument(rules)
     require_provable(design)
+    try:
+        return proof_of(first_approach(design), options, progress, tasks)
+    except LeavesRaft:
+        return proof_of(replace(design, is_permissive=True), options, progress, tasks)
+
+
+def proof_of(
+    design: Description,
+    options: CodeOptions | None,
+    progress: Callable[[int, int, str], None] | None,
+    tasks: Tasks | None,
+) -> CodeProof:
     specification = specification_of(design)
     names = theorem_names(design)
     results = tuple(map(CodeOutcome, prove_specification(None, specification).outcomes)) if specification.base else ()
-    total = len(results) + len(names)
+    stage = RulesStage("code", names, design, options or CodeOptions())
     if all(result.is_positive for result in results):
-        prove = partial(prove_theorem, design, options or CodeOptions())
-        results += prove_in_turn(prove, names, progress, tasks).results
-    proof = CodeProof(results, total, claim_of(design))
-    if proof.is_positive and (unused := unused_actions(specification, results)):
+        prove_quietly(stage, progress, tasks)
+    proof = CodeProof(
+        **vars(replace(stage.proof, results=results + stage.proof.results, total=len(results) + len(names)))
+    )
+    if proof.is_positive and (unused := unused_actions(specification, proof.results)):
         return replace(proof, claim=f"{proof.claim}; no step needs {listed(unused, 'or')}")
     return proof

@@ -1,15 +1,15 @@
 """The proof that the code is live."""
 
 from collections.abc import Callable
-from functools import partial
 
 from raftimpl.core.raft import Raft
 from raftproof.common.argument_checks import checks_arguments
 from raftproof.common.tasks import Tasks
-from raftproof.proving.api.code import CodeProof
-from raftproof.proving.code.theorems import CodeOptions, prove_in_turn
+from raftproof.proving.api.code import CodeProof, prove_quietly
+from raftproof.proving.code.theorems import CodeOptions
 from raftproof.proving.designs import design_from_argument, require_provable
-from raftproof.proving.liveness.theorems import claim_of, obstacle, prove_theorem, theorem_names
+from raftproof.proving.liveness.theorems import claim_of, obstacle, theorem_names
+from raftproof.proving.stages import RulesStage
 
 
 @checks_arguments
@@ -39,12 +39,12 @@ def prove_liveness(
     Returns:
         One result for each theorem that was attempted. The function stops at the first counterexample, which is a step
         of the code that breaks one of the proof's lemmas. Such a step is not always a bug, because the lemmas are
-        stricter than liveness itself. For a design with its own `specification`, or without CheckQuorum, the result is
-        always inconclusive.
+        stricter than liveness itself. For a design with its own `specification`, messages or durable fields, or without
+        CheckQuorum, the result is always inconclusive.
 
     Raises:
-        UsageError: The class is a design with its own durable fields, messages or timers, or with other
-            members than the log's. Or it serves a feature that it omits, in a short trial run.
+        UsageError: The class is a design with its own timers, or with other members than the log's.
+            Or it serves a feature that it omits, in a short trial run.
 
     Examples:
         >>> from raftproof.checking.raft.mutants import mutant_named
@@ -54,8 +54,8 @@ def prove_liveness(
     """
     design = design_from_argument(rules)
     require_provable(design)
-    prove = partial(prove_theorem, design, options or CodeOptions())
     # The first theorem explains why a design is not covered, and the others would only repeat that.
     names = theorem_names(design)
-    data = prove_in_turn(prove, names[:1] if obstacle(design) else names, progress, tasks)
-    return CodeProof(data.results, len(names), claim_of(design))
+    stage = RulesStage("liveness", names[:1] if obstacle(design) else names, design, options or CodeOptions())
+    prove_quietly(stage, progress, tasks)
+    return CodeProof(stage.proof.results, len(names), claim_of(design))

@@ -10,6 +10,7 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.raft import MAX_SERVERS, Raft
 from raftproof.proving.code import lemmas
+from raftproof.proving.code.custom_classes import is_own_message
 from raftproof.proving.code.custom_options import Construction, CustomOption
 from raftproof.proving.code.refinement_relation import (
     APPENDS,
@@ -31,13 +32,14 @@ from raftproof.proving.code.spec_state import (
     OWN_TARGET,
     QUORUMS,
     READ_OF,
+    SERVERS,
     TARGET,
     SpecState,
     configuration,
     configurations_are_valid,
     is_id,
 )
-from raftproof.proving.interpreter.conversion import arbitrary, field_types, has_type
+from raftproof.proving.interpreter.conversion import arbitrary, arbitrary_named, field_types, has_type
 from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import for_all, path
 from raftproof.proving.interpreter.sequences import exists, length
@@ -51,7 +53,7 @@ ASSUMPTIONS = {
     "messages": "messages arrive unchanged from servers that run these rules, and contain only numbers from 0 to "
     "2^63 - 1",
     "options": "the constructor is given all five options, with the same 1 to 9 initial voters on every server. There "
-    "are at most 10,000 server ids. A custom option has its declared type",
+    "are at most 10,000 server ids, and the number of spares is not negative. A custom option has its declared type",
     "disks": "no server loses its disk, and a server saves only a commit index that it has really reached",
     "reads": "a server never uses a request id twice, not even after a restart",
     "snapshots and transfers": "the driver compacts only applied entries, into a snapshot of their result. It restores "
@@ -67,7 +69,7 @@ SENDER = z3.Int("sender")
 RECEIVED = z3.Const("received", MESSAGE)
 
 OPTIONS = {
-    "servers": z3.Int("servers"),
+    "servers": SERVERS,
     "max_append_entries": z3.Int("max_append_entries"),
     "max_append_bytes": z3.Int("max_append_bytes"),
     "spares": z3.Int("spares"),
@@ -160,7 +162,7 @@ def mention(*entries: Term) -> None:
 
 def any_message(spec: SpecState, cls: type, to: Term) -> RecordValue:
     """Return an arbitrary message of class `cls` from SENDER to `to`, which is assumed to be related to `spec`."""
-    message = arbitrary(cls, "message")
+    message = arbitrary_named(cls, f"the message {cls.__name__}") if is_own_message(cls) else arbitrary(cls, "message")
     message = message.but(**carried_fields(spec, message, RECEIVED))
     path.assume(*(condition for _, condition in message_conditions(spec, SENDER, to, message, RECEIVED)))
     if cls is core.AppendEntries:
@@ -184,10 +186,10 @@ def any_input(spec: SpecState, cls: type) -> RecordValue:
     """Return an arbitrary input of class `cls` from a correct driver. A message is wrapped in a `Receive`."""
     if cls in (core.ReadRequest, core.ReadIndexRequest):
         assume_lemmas(spec, lemmas.OF_TERMS)
-    if issubclass(cls, core.Message):
+    if issubclass(cls, core.Message) or is_own_message(cls):
         message = any_message(spec, cls, spec.n)
         # The core refuses greater numbers. No term or index grows that far: it would take centuries.
-        path.assume(*(number <= MAX_INT64 for number in numbers_in(message)))
+        path.assume(*(number <= MAX_INT64 for number in numbers_in(message) if not is_own_message(cls)))
         return record(core.Receive, SENDER, message, arbitrary(bool, "hears_leader"))
     given = arbitrary(cls, "input")
     if cls is core.Compact:

@@ -5,7 +5,7 @@ lemmas, that the code's quorums satisfy the specification's axiom, that a step k
 messages related, the induction over steps, and what Raft's safety then means for the states of the code.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import product
 from typing import Any
@@ -13,6 +13,7 @@ from typing import Any
 import z3
 
 from raftimpl.core import types as core
+from raftimpl.core.raft import MAX_SERVERS
 from raftproof.proving.code import lemmas
 from raftproof.proving.code.assumptions import RECEIVED, SENDER, any_message, any_state
 from raftproof.proving.code.custom_classes import MESSAGES
@@ -30,6 +31,7 @@ from raftproof.proving.code.spec_state import (
     IS_JOINT,
     LOGIC,
     OUTPUT_ACTIONS,
+    QUORUMS,
     SERVER,
     TARGET,
     SpecState,
@@ -112,6 +114,9 @@ def quorums_intersect(is_earlier: Callable[[Set, Term], Term], is_later: Callabl
     r = arbitrary(frozenset[int], "r")
     path.require(lemmas.IDS_STAY.name, implies(may_follow(g, h), GREATEST_ID(g) <= GREATEST_ID(h)))
     path.assume(is_earlier(q, g), is_later(r, h), any_of(g == h, may_follow(g, h)), *voters_are_fixed())
+    if QUORUMS.get().elects is not None:
+        path.require(raft.AXIOMS[0].name, any_of(*(all_of(q.has(p), r.has(p)) for p in range(MAX_SERVERS))))
+        return
     old = sets_of(g)["voters"]
     new = sets_of(h)["outgoing" if path.fork(all_of(IS_JOINT(h), g != h)) else "voters"]
     assume_sizes_add_up([among(q, old), among(r, new), old, new])
@@ -215,9 +220,9 @@ def outputs_only_add_messages() -> None:
             path.require(f"{name} only adds to {function.name}", stays)
 
 
-def frame_parts() -> Iterator[ProofPart]:
+def frame_parts(own_messages: Iterable[type] = ()) -> Iterator[ProofPart]:
     yield from (partial(other_servers_stay_related, leads) for leads in (False, True))
-    yield from (partial(messages_stay_justified, cls) for cls in MESSAGES)
+    yield from (partial(messages_stay_justified, cls) for cls in (*MESSAGES, *own_messages))
     yield confirmed_reads_stay_confirmed
     yield outputs_only_add_messages
 

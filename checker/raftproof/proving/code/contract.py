@@ -12,8 +12,9 @@ from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.types import Membership, Role
 from raftimpl.features import Feature
 from raftproof.proving.code.assumptions import OPTIONS, SENDER
+from raftproof.proving.code.custom_classes import is_own_message
 from raftproof.proving.code.outputs import each_item, has_output, sends, sent
-from raftproof.proving.code.refinement_relation import APPENDS, has_role, last_index, record
+from raftproof.proving.code.refinement_relation import APPENDS, has_role, last_index, record, term_in
 from raftproof.proving.code.spec_state import SpecState, as_set, is_quorum, omits
 from raftproof.proving.interpreter.operators import equal, is_subset
 from raftproof.proving.interpreter.path import for_all, path
@@ -41,7 +42,7 @@ class SymbolicCall(NamedTuple):
     def starts_election(self) -> Term:
         """Whether the step raises the server's term above both its old term and the term of any received message."""
         term = self.after.current_term
-        return all_of(term > self.before.current_term, term > self.input.fields.get("term", 0))
+        return all_of(term > self.before.current_term, term > term_in(self.input))
 
     def grants(self, response: type) -> Term:
         return sends(self.outputs, response, lambda message: message.vote_granted)
@@ -52,8 +53,9 @@ class SymbolicCall(NamedTuple):
 
 def require_contract(call: SymbolicCall) -> None:
     require_requested_entry(call)
-    require_timer_follows_leader(call)
-    require_no_disruption(call)
+    if not is_own_message(call.input.cls):  # only its design knows when such a message should start an election
+        require_timer_follows_leader(call)
+        require_no_disruption(call)
     if call.input.cls is core.CheckQuorum and not omits(Feature.CHECK_QUORUM):
         path.require("a leader that hears no quorum steps down", call.after.role is not Role.LEADER)
     if call.input.cls is core.Compact and not omits(Feature.SNAPSHOTS):

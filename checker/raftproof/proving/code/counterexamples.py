@@ -14,6 +14,7 @@ import z3
 from raftimpl.core import types as core
 from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft, persisted
+from raftimpl.design import DesignDisk, DesignPersist, named_values, with_own
 from raftimpl.features import Refusals
 from raftproof.common.verdict import Verdict
 from raftproof.proving.code import lemmas
@@ -21,7 +22,7 @@ from raftproof.proving.code.assumptions import OPTIONS, RECEIVED, SENDER, made_w
 from raftproof.proving.code.custom_classes import core_class
 from raftproof.proving.code.custom_fields import core_part
 from raftproof.proving.code.matching_actions import NEW_CONFIGURATION
-from raftproof.proving.code.refinement_relation import IS_NO_OP, has_role
+from raftproof.proving.code.refinement_relation import IS_NO_OP, has_role, term_in
 from raftproof.proving.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
 from raftproof.proving.code.step_theorem import MEMBERSHIP_QUERIES, SymbolicStep
 from raftproof.proving.interpreter.concrete_examples import ExampleSearch, PathExample, TooLargeError, small_numbers
@@ -29,7 +30,7 @@ from raftproof.proving.interpreter.conversion import lifted
 from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import Effort, Goal, SourceLine, path
 from raftproof.proving.interpreter.sequences import length, truth
-from raftproof.proving.interpreter.terms import Term, all_of, any_of, implies, negation
+from raftproof.proving.interpreter.terms import Term, all_of, any_of, as_z3, implies, negation
 from raftproof.proving.interpreter.values import Items, RecordValue, Value, cases, kind
 
 
@@ -102,6 +103,7 @@ class Refutation(NamedTuple):
     Attributes:
         is_deviation: Whether the step only departs from the specification or contract, and violates no property.
         rests_on: The custom fields and classes on which the violation depends. Their values may be unreachable.
+        guess: The arguments that the prover has guessed for a design's action, if the condition depends on them.
     """
 
     condition: str
@@ -109,15 +111,18 @@ class Refutation(NamedTuple):
     replay: StepReplay
     is_deviation: bool = False
     rests_on: tuple[str, ...] = ()
+    guess: str = ""
 
     @property
     def verdict(self) -> Verdict:
-        if self.rests_on:
+        if self.rests_on or self.guess:
             return "inconclusive"
         return "deviates" if self.is_deviation else "refuted"
 
     @property
     def text(self) -> str:
+        if self.guess:
+            return f"false for the prover's guess {self.guess}: {self.condition}"
         if not self.rests_on:
             return self.condition
         return f"false for a value of {' and '.join(self.rests_on)} that may be unreachable: {self.condition}"
@@ -135,8 +140,10 @@ def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
             example = search.example(negation(goal.formula), is_supported, preferably=preferences(seen, size))
             replay = example and replayed(seen, example)
             found = example and replay and confirmed(seen, goal, example, replay)
-            if found and not is_excluded(seen, goal, found.replay):
-                return found._replace(rests_on=custom_causes(seen, breakable, goal, found.replay))
+            if example and found and not is_excluded(seen, goal, found.replay):
+                guessed = seen.guessed_arguments.get(goals[0].name, {}) if found.is_deviation else {}
+                guess = ", ".join(f"{name} = {example.real(value)}" for name, value in guessed.items())
+                return found._replace(rests_on=custom_causes(seen, breakable, goal, found.replay), guess=guess)
     return None
 
 
@@ -178,7 +185,7 @@ def is_excluded(seen: SymbolicStep, goal: Goal, replay: StepReplay) -> bool:
     """
     pairs = [
         (seen.before, replay.before),
-        (seen.given, replay.given),
+        *([] if isinstance(replay.given, DesignDisk) else [(seen.given, replay.given)]),  # `lifted` refuses that class
         *zip(options_of(seen).values(), replay.options.values(), strict=True),
     ]
     is_example = all_of(*(equal(symbolic, lifted(real)) for symbolic, real in pairs))
@@ -219,7 +226,7 @@ def search_for(seen: SymbolicStep, size: Size) -> ExampleSearch:
     ids = [SERVER, SENDER, *(read.origin for read in reads)]
     ids += [server for value in (seen.before.voted_for, seen.before.leader_id) for _, server in cases(value)]
     ids += [change.server for _, change in cases(request.fields.get("change")) if kind(change) is core.Change]
-    terms = [spec.term, *([request.term] if "term" in request.fields else [])]
+    terms = [spec.term, *([as_z3(term_in(request))] if "term" in request.fields else [])]
     own = [
         alternative
         for value in (*options_of(seen).values(), *seen.custom_fields.values.values())
@@ -327,7 +334,11 @@ def replayed(seen: SymbolicStep, example: PathExample) -> StepReplay | None:
 def called(rules: Raft, state: core.ServerState, given: core.Input | core.DurableState | None) -> Any:
     if isinstance(given, core.DurableState):
         return rules.may_write_last(given, state)
-    return rules.step(state, given) if given else rules.start(state.id, core.durable(state))
+    if given:
+        return rules.step(state, given)
+    return rules.start(
+        state.id, with_own(core.durable(state), named_values(state, getattr(rules, "durable_fields", ())))
+    )
 
 
 def tracer(rules: type[Raft], calls: list[RuleCall]) -> Callable[..., Any]:
@@ -364,7 +375,10 @@ def error_in_driver(replay: StepReplay) -> str:
     if replay.given is None or not isinstance(replay.result, core.Step):
         return ""
     try:
-        require_invariants(replay.before, replay.result)
+        state, outputs = replay.result
+        if core.durable(state) == core.durable(replay.before):  # the core's checks know nothing of durable fields
+            outputs = tuple(output for output in outputs if not isinstance(output, DesignPersist))
+        require_invariants(replay.before, core.Step(state, outputs))
         for output in replay.result.outputs:
             if isinstance(output, core.Persist):
                 persisted(core.durable(replay.before), output)

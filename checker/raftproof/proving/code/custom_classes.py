@@ -6,15 +6,15 @@ needs the classes of each role, under every option.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
-from random import Random
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, get_args
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.description import Description
+from raftproof.proving.code.trial_runs import SERVERS, random_run
 
 MESSAGES: tuple[type, ...] = get_args(core.Message)
 
@@ -32,14 +32,21 @@ def core_class(cls: type) -> type:
     return next((base for base in EXTENSIBLE if issubclass(cls, base)), cls)
 
 
+def is_own_message(cls: type) -> bool:
+    """Return whether the class of an input or a message is a design's own, and extends none of the core's."""
+    return not issubclass(cls, core.Message | core.Input | core.ServerState)
+
+
 def custom_classes(design: Description) -> CustomClasses:
     """Return the possible classes for each role and message, collected from random runs and from names in the code."""
     named = {cls for cls in named_classes(design.rules) if core_class(cls) is not cls}
     seen: dict[core.Role | type, set[type]] = defaultdict(set)
     for options in design.trial_options if named else ():
         with suppress(Exception):  # the proof itself will report the exception
-            for value in random_run(design.for_trial(3, options)):
-                seen[value.role if isinstance(value, core.ServerState) else core_class(type(value))].add(type(value))
+            for state, sends in random_run(design.for_trial(SERVERS, options), 0, TRIAL_STEPS):
+                seen[state.role].add(type(state))
+                for cls in (type(send.message) for send in sends):
+                    seen[core_class(cls)].add(cls)
     anywhere = set().union(*seen.values())
     bases: dict[Any, type] = dict.fromkeys(core.Role, core.ServerState) | {cls: cls for cls in MESSAGES}
     found = {}
@@ -70,26 +77,3 @@ def named_by(owner: type | FunctionType) -> list[Any]:
     names = {name for code in codes for name in code.co_names}
     values = [owner.__globals__.get(name) for name in names]
     return values + [vars(value).get(name) for value in values if isinstance(value, ModuleType) for name in names]
-
-
-def random_run(rules: Raft) -> Iterator[core.ServerState | core.Message]:
-    """Yield the states and messages of a random run of three servers, with timeouts, requests, delays and restarts."""
-    random = Random(0)
-    servers = [rules.start(server) for server in range(3)]
-    yield from servers
-    network: list[tuple[int, core.Input]] = []
-    for number in range(TRIAL_STEPS):
-        server = random.randrange(len(servers))
-        if random.random() < 0.02:
-            servers[server] = rules.start(server, core.durable(servers[server]))
-            yield servers[server]
-        if network and random.random() < 0.75:
-            server, given = network.pop(random.randrange(len(network)))
-        else:
-            timeouts = (core.ElectionTimeout(), core.HeartbeatTimeout(), core.CheckQuorum())
-            requests = (core.ClientRequest(b"x"), core.ReadRequest(number), core.TransferLeadership(number % 3))
-            given = random.choice((*timeouts, *requests, *requests, core.Compact(servers[server].commit_index, b"x")))
-        servers[server], outputs = rules.step(servers[server], given)
-        sends = [output for output in outputs if isinstance(output, core.Send)]
-        network += [(send.to, core.Receive(server, send.message)) for send in sends if random.random() < 0.9]
-        yield from (servers[server], *(send.message for send in sends))

@@ -1,7 +1,7 @@
 """Custom fields, which user-defined rules add to the state and to messages by subclassing.
 
-The only invariant of a custom field is its type: the field may hold any value of that type before a step, and must
-still have that type afterwards. The rules receive records that include the custom fields, but all other conditions of
+Unless `knowledge` adds an invariant, a custom field may hold any value of its type before a step, and must still have
+that type afterwards. The rules receive records that include the custom fields, but all other conditions of
 the proof concern only the core's fields.
 """
 
@@ -12,7 +12,7 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
-from raftproof.proving.code.custom_classes import CustomClasses, core_class
+from raftproof.proving.code.custom_classes import EXTENSIBLE, CustomClasses, core_class, is_own_message
 from raftproof.proving.code.refinement_relation import has_role
 from raftproof.proving.interpreter.conversion import arbitrary_named, field_names, field_types, has_type
 from raftproof.proving.interpreter.path import UnsupportedError, path
@@ -22,8 +22,9 @@ from raftproof.proving.interpreter.values import Items, RecordValue, Union, Valu
 
 
 def custom_types(cls: type) -> dict[str, Any]:
-    """Return the types of the fields that a subclass adds. Raises UnsupportedError."""
-    names = [name for name in field_names(cls) or () if name not in field_types(core_class(cls))]
+    """Return the types of the fields that a subclass adds, or of an own message. Raises UnsupportedError."""
+    usual = ("term",) if is_own_message(cls) else field_types(core_class(cls))
+    names = [name for name in field_names(cls) or () if name not in usual]
     try:
         return {name: field_types(cls)[name] for name in names}
     except NameError as error:
@@ -98,7 +99,7 @@ class CustomFields:
             ]
             fields = f", with the fields {', '.join(own)}" if not is_of_core(record.cls) and own else ""
             path.require(f"a result of class {name}{fields}, in this place", implies(condition, is_expected), "support")
-            for field, hint in custom_types(record.cls).items():
+            for field, hint in custom_types(record.cls).items() if issubclass(record.cls, EXTENSIBLE) else ():
                 arbitrary_named(hint, f"the field {name}.{field}")  # `has_type` only knows the types that this accepts
                 value = record.fields[field]
                 is_typed = implies(condition, has_type(value, hint))

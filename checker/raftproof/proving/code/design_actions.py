@@ -13,15 +13,16 @@ from itertools import islice, product
 from typing import Any
 
 from raftimpl.core import types as core
+from raftproof.common.wording import requirement_text
 from raftproof.proving.code.assumptions import RECEIVED, SENDER
 from raftproof.proving.code.refinement_relation import APPENDS, last_index
-from raftproof.proving.code.spec_state import READ_OF, TARGET, SpecState, is_id
+from raftproof.proving.code.spec_state import READ_OF, TARGET, SpecState, has_action, is_id
 from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import Effort, path
-from raftproof.proving.interpreter.terms import Term, all_of, any_of, as_z3, negation
+from raftproof.proving.interpreter.terms import Term, all_of, any_of, as_z3, if_else, negation
 from raftproof.proving.interpreter.values import RecordValue, Set, kind, merged, set_of
 from raftspec import raft
-from raftspec.logic import BOOLEAN, Action, Application, ForAll, Function, Operator, Variable, parts
+from raftspec.logic import BOOLEAN, Action, Application, ForAll, Function, Operator, Variable, free_variables, parts
 
 MAX_GUESSES = 16
 """The maximum number of argument lists that are tried for one action. Each costs a query."""
@@ -34,10 +35,12 @@ class DesignActions:
 
     Attributes:
         taken: The names of the added actions that this step has taken.
+        guessed: For the name of a goal, the arguments in it that the step does not determine.
     """
 
     def __init__(self, spec: SpecState, given: RecordValue, after: RecordValue) -> None:
         self.taken: list[str] = []
+        self.guessed: dict[str, Arguments] = {}
         self._spec = spec
         self._is_received = given.cls is core.Receive
         self._input: RecordValue = given.message if self._is_received else given
@@ -73,8 +76,23 @@ class DesignActions:
             return
         arguments = self._best_arguments(action, {})
         if arguments is not None and (is_last_chance or path.fork(self._is_enabled(action, arguments))):
+            self._note_guesses(action, arguments)
             self._spec.take_with(action.name, True, lambda: arguments)
             self.taken.append(action.name)
+
+    def _note_guesses(self, action: Action, arguments: Arguments) -> None:
+        """Record the guards that might hold for other arguments than these, so that the code is not blamed for them."""
+        guessed = {
+            parameter.name: arguments[parameter.name]
+            for parameter in action.parameters[1:]
+            if parameter.sort.is_number or parameter.sort in (raft.SERVER, BOOLEAN)
+            if action.name in self.taken
+            or parameter.sort != raft.INDEX
+            or len(self._candidates(action, {}, parameter)) > 1
+        }
+        for guard in action.guards:
+            if used := {name: guessed[name] for name in free_variables(guard.formula) if name in guessed}:
+                self.guessed[requirement_text(action.name, guard.meaning)] = used
 
     def _differences(self) -> dict[Function, Term]:
         """Return, for each field that can reveal an action, whether the step's result differs from `spec` so far."""
@@ -124,7 +142,10 @@ class DesignActions:
         for assignment in action.update:
             is_parameter = isinstance(assignment.value, Variable) and assignment.value.name == parameter.name
             if is_parameter and assignment.function in numbers:
-                return first or [numbers[assignment.function]]
+                is_early = assignment.function is raft.current_term and precedes_timeout(action)
+                return first or [
+                    term_before_campaign(self._spec, self._after) if is_early else numbers[assignment.function]
+                ]
         fields = self._input.fields
         origin = SENDER if self._is_received else self._spec.n
         by_sort = {
@@ -152,6 +173,17 @@ class DesignActions:
                     value = partial(self._spec.value, condition, **arguments)
                     return set_of(lambda p: all_of(is_id(p), value(**{server: p})))  # noqa: B023
         return None
+
+
+def precedes_timeout(action: Action) -> bool:
+    """Return whether an action leaves it to Raft's Timeout to start an election."""
+    return has_action(raft.TIMEOUT) and raft.vote not in assigned_by(action)
+
+
+def term_before_campaign(spec: SpecState, after: RecordValue) -> Term:
+    """Return the term from which the action Timeout leads to `after`, or its own term if it has not just campaigned."""
+    campaigns = all_of(after.current_term > spec.term, equal(after.voted_for, spec.n))
+    return as_z3(after.current_term - if_else(campaigns, 1, 0))
 
 
 def assigned_by(action: Action) -> set[Function]:

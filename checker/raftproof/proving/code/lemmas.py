@@ -327,7 +327,7 @@ def hypotheses_of(specification: Specification) -> set[str]:
     return HYPOTHESES | {invariant.name for invariant in added(with_history(specification).invariants, RAFT.invariants)}
 
 
-def of_design(specification: Specification) -> dict[str, Expression]:
+def of_design(specification: Specification, with_invariants: bool) -> dict[str, Expression]:
     """Return what a step may assume because of a design's differences, above all the design's own invariants.
 
     Invariants about quorums or about all entries are left out, because the proof of the code cannot express them.
@@ -336,7 +336,7 @@ def of_design(specification: Specification) -> dict[str, Expression]:
         invariant.name: about_this_step(invariant.formula)
         for invariant in added(specification.invariants, RAFT.invariants)
     }
-    usable = {name: formula for name, formula in own.items() if is_expressible(formula)}
+    usable = {name: formula for name, formula in own.items() if with_invariants and is_expressible(formula)}
     return usable | (OF_FIXED_MEMBERS if has_fixed_members(specification) else {})
 
 

@@ -11,9 +11,12 @@ import z3
 from raftimpl.core import types as core
 from raftimpl.core.types import Role
 from raftproof.proving.code.assumptions import RECEIVED, SENDER
+from raftproof.proving.code.custom_classes import is_own_message
 from raftproof.proving.code.design_actions import DesignActions
+from raftproof.proving.code.knowledge import Knowledge
 from raftproof.proving.code.outputs import sends, sent
-from raftproof.proving.code.refinement_relation import APPENDS, by_server, command, has_role, last_index
+from raftproof.proving.code.permissive_actions import PermissiveActions
+from raftproof.proving.code.refinement_relation import APPENDS, by_server, command, has_role, last_index, term_in
 from raftproof.proving.code.spec_state import (
     CONFIGURATION,
     ENTRY,
@@ -30,7 +33,7 @@ from raftproof.proving.code.spec_state import (
 from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import choose, path
 from raftproof.proving.interpreter.sequences import backwards, first, length, name_of, truth
-from raftproof.proving.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
+from raftproof.proving.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
 from raftproof.proving.interpreter.values import ItemRange, Items, RecordValue, Set, cases, set_of
 from raftspec import raft
 
@@ -48,9 +51,18 @@ class StepExplanation:
         design: Takes the actions that a design has added.
     """
 
-    def __init__(self, spec: SpecState, given: RecordValue, after: RecordValue, outputs: Items) -> None:
+    def __init__(
+        self,
+        spec: SpecState,
+        given: RecordValue,
+        after: RecordValue,
+        outputs: Items,
+        knowledge: Knowledge | None = None,
+    ) -> None:
         self.appended: RecordValue | None = None
-        self.design = DesignActions(spec, given, after)
+        self.design = (
+            PermissiveActions(spec, given, after, knowledge) if knowledge else DesignActions(spec, given, after)
+        )
         self._spec = spec
         self._is_received = given.cls is core.Receive
         self._input: RecordValue = given.message if self._is_received else given
@@ -60,7 +72,7 @@ class StepExplanation:
     def take_actions(self) -> None:
         spec = self._spec
         if self._is_received:
-            t = self._input.term
+            t = as_z3(term_in(self._input))
             self._take("UpdateTerm", all_of(t > spec.term, self._after.current_term >= t), t=t)
         self._campaign()
         self._vote()
@@ -109,10 +121,11 @@ class StepExplanation:
         after = self._after
         # A leader that is being removed may step down in the same step.
         wins = all_of(spec.candidate(n), any_of(after.role is Role.LEADER, last_index(after.log) > spec.last))
-        if self._input.cls is core.RequestVoteResponse:
+        is_own = is_own_message(self._input.cls)
+        if self._input.cls is core.RequestVoteResponse or is_own:
             is_new = all_of(spec.candidate(n), negation(spec.votes_granted(n, SENDER)))
             counts = all_of(is_new, any_of(wins, after.votes_granted.has(SENDER)))
-            self._take("HandleVote", counts, v=SENDER, t=self._input.term)
+            self._take("HandleVote", counts, v=SENDER, t=spec.term if is_own else self._input.term)
         self.design.take_instead_of(raft.BECOME_LEADER, raft.leader)
         if self.design.taken:
             wins = all_of(wins, spec.candidate(n))

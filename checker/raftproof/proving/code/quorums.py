@@ -7,25 +7,32 @@ overlap, and the theorems about steps prove that the code waits for such quorums
 import ast
 import copyreg
 import linecache
-from functools import reduce
+from functools import cache, reduce
 from typing import Any
 
 from raftimpl.core.raft import Raft
 from raftimpl.description import Description, FlexibleQuorums
 from raftproof.common.errors import UsageError
-from raftproof.proving.code.spec_state import MAJORITIES, VOTER_COUNT, Quorums, larger
+from raftproof.proving.code.spec_state import IS_IN, MAJORITIES, SERVERS, VOTER_COUNT, Quorums, larger
 from raftproof.proving.interpreter.calls import Interpreter
 from raftproof.proving.interpreter.path import SYMBOL, Effort, path
-from raftproof.proving.interpreter.terms import Term, as_z3, if_else
+from raftproof.proving.interpreter.terms import Term, all_of, any_of, as_z3, if_else
 from raftproof.proving.interpreter.values import RecordValue, number
 from raftproof.quorum_rules.rule_text import RuleText
 from raftspec.quorum import greatest_index_held_by
 
 MAJORITY = VOTER_COUNT / 2 + 1
 
+WEIGHTED_TEXT = (
+    "the voters never change. The sets that `is_quorum` accepts elect a leader, and a commit shares a server with each"
+)
+
 
 def quorums_of(design: Description) -> Quorums:
-    """Return the quorums for the proof: majorities, or flexible quorums if the rules count commits their own way."""
+    """Return the quorums for the proof: majorities, unless the rules weigh voters or count commits their own way."""
+    if weighted := design.weighted_quorums:
+        elects = any_of(*(all_of(size == SERVERS, formula_of(quorums)) for size, quorums in weighted.items()))
+        return Quorums(fixed_voters=True, text=WEIGHTED_TEXT, elects=as_z3(elects))
     if not design.changes_commit_rules:
         return MAJORITIES
     tried = design.quorums_with_options
@@ -36,6 +43,16 @@ def quorums_of(design: Description) -> Quorums:
         return MAJORITIES
     text = "quorum(n) of n voters elect, and a commit shares a server with each such quorum, also one change apart"
     return Quorums(larger(formula, MAJORITY), text=text)
+
+
+@cache
+def formula_of(quorums: frozenset[frozenset[int]], server: int = 0) -> Term:
+    """Return the formula that some quorum has only servers that satisfy IS_IN. No quorum has one below `server`."""
+    if not quorums or frozenset() in quorums:
+        return bool(quorums)
+    if_in = frozenset(quorum - {server} for quorum in quorums)
+    if_out = frozenset(quorum for quorum in quorums if server not in quorum)
+    return if_else(IS_IN[server], formula_of(if_in, server + 1), formula_of(if_out, server + 1))
 
 
 def table_of(quorums: FlexibleQuorums) -> Term:

@@ -6,12 +6,14 @@ conditions, which include the invariant of the fields that the specification doe
 """
 
 from collections.abc import Iterator
+from functools import reduce
 
 import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.types import Role
 from raftimpl.features import Feature
+from raftproof.proving.code.custom_classes import is_own_message
 from raftproof.proving.code.spec_state import (
     ENTRY,
     GREATEST_ID,
@@ -26,7 +28,7 @@ from raftproof.proving.interpreter.operators import equal
 from raftproof.proving.interpreter.path import for_all
 from raftproof.proving.interpreter.sequences import exists, length
 from raftproof.proving.interpreter.terms import BOOL, INT, Term, all_of, any_of, as_z3, if_else, implies, negation
-from raftproof.proving.interpreter.values import Bytes, Items, RecordValue, Value, as_range, kind, merged, ranged
+from raftproof.proving.interpreter.values import Bytes, Items, RecordValue, Value, as_range, cases, kind, merged, ranged
 from raftspec import raft
 
 Conditions = Iterator[tuple[str, Term]]
@@ -220,6 +222,12 @@ def carried_fields(spec: SpecState, message: RecordValue, m: Term) -> dict[str, 
     }
 
 
+def term_in(message: RecordValue) -> Term:
+    """Return the term of a message, or 0 if it has none."""
+    numbers = (case for case in cases(message.fields.get("term")) if kind(case.value) is int)
+    return reduce(lambda rest, case: if_else(case.condition, case.value, rest), numbers, 0)
+
+
 def numbers_in(message: RecordValue) -> list[Term]:
     fields = message.fields | (message.snapshot.fields if message.cls is core.InstallSnapshot else {})
     return [value for name, value in fields.items() if kind(value) is int and name != "request_id"]
@@ -227,6 +235,15 @@ def numbers_in(message: RecordValue) -> list[Term]:
 
 def message_conditions(spec: SpecState, sender: Term, to: Term, message: RecordValue, m: Term) -> Conditions:
     """Yield the named conditions that relate a message in the network to `spec`, besides `carried_fields`."""
+    if not is_own_message(message.cls):
+        yield from core_message_conditions(spec, sender, to, message, m)
+        return
+    t = as_z3(term_in(message))
+    yield "it goes to another server", all_of(is_id(sender), sender != to)
+    yield "its term has had an election", any_of(t <= 0, spec.reached(t))
+
+
+def core_message_conditions(spec: SpecState, sender: Term, to: Term, message: RecordValue, m: Term) -> Conditions:
     cls = message.cls
     t = as_z3(message.term)
     if cls in FEATURE_OF_MESSAGE and omits(FEATURE_OF_MESSAGE[cls]):

@@ -14,6 +14,7 @@ import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID
+from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.description import least_commit_size
 from raftimpl.features import Feature
 from raftproof.common.wording import requirement_text
@@ -70,6 +71,11 @@ IS_JOINT = z3.Function("is_joint", CONFIGURATION, BOOL)
 
 VOTER_COUNT = z3.Int("voter_count")
 
+SERVERS = z3.Int("servers")
+"""The number of initial voters, which is the same on all servers."""
+
+IS_IN = [z3.Bool(f"is_in_{server}") for server in range(MAX_SERVERS)]
+
 
 def larger(a: Term, b: Term) -> Term:
     return if_else(a >= b, a, b)
@@ -82,11 +88,17 @@ class Quorums(NamedTuple):
         election_formula: The size of an election quorum, as a term in VOTER_COUNT. If None, all quorums are majorities.
         fixed_voters: Whether every configuration has the initial voters. If so, no step may change the voters.
         text: A description of the quorums for the report.
+        elects: For weighted quorums, the formula in SERVERS and IS_IN that is true of an election quorum. It stays true
+            if a server is added.
     """
 
     election_formula: Term = None
     fixed_voters: bool = False
     text: str = ""
+    elects: Term = None
+
+    def has_election_quorum(self, has: Callable[[int], Term]) -> Term:
+        return z3.substitute(self.elects, *((is_in, as_z3(has(server))) for server, is_in in enumerate(IS_IN)))
 
     def election_size(self, voters: Term) -> Term:
         return substitute(self.election_formula, VOTER_COUNT, voters)
@@ -159,10 +171,14 @@ def has_enough(q: Set, g: Term, size: Callable[[Term], Term]) -> Term:
 
 
 def is_quorum(q: Set, g: Term) -> Term:
+    if QUORUMS.get().elects is not None:
+        return QUORUMS.get().has_election_quorum(q.has)
     return has_enough(q, g, QUORUMS.get().election_size)
 
 
 def is_commit_quorum(q: Set, g: Term) -> Term:
+    if QUORUMS.get().elects is not None:  # the other servers cannot elect a leader
+        return negation(QUORUMS.get().has_election_quorum(lambda server: negation(q.has(server))))
     return has_enough(q, g, QUORUMS.get().commit_size)
 
 
@@ -256,7 +272,9 @@ class Target:
         facts: What a step may assume about the state because of a design's differences.
     """
 
-    def __init__(self, specification: Specification, omits: frozenset[Feature] = frozenset()) -> None:
+    def __init__(
+        self, specification: Specification, omits: frozenset[Feature] = frozenset(), is_permissive: bool = False
+    ) -> None:
         self.specification = specification = without_features(specification, omits)
         self.omits = omits
         self.with_history = with_history(specification)
@@ -267,7 +285,7 @@ class Target:
         outputs = [self.with_history.action(name) for name in usual if name in OUTPUT_ACTIONS]
         self.changed_by_outputs = [assignment.function for action in outputs for assignment in action.update]
         self.functions = any_state_of(self.with_history)
-        self.facts = of_design(specification)
+        self.facts = of_design(specification, with_invariants=not is_permissive)
 
 
 def any_state_of(specification: Specification) -> State:

@@ -18,6 +18,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import cache
+from itertools import chain
 from types import FunctionType
 from typing import get_type_hints
 
@@ -29,6 +30,7 @@ from raftimpl.core.types import Role
 from raftimpl.description import Description
 from raftproof.common.argument_checks import signature_of
 from raftproof.proving.code.assumptions import (
+    OPTIONS,
     any_disk,
     any_input,
     any_raft,
@@ -38,12 +40,22 @@ from raftproof.proving.code.assumptions import (
     with_leadership,
 )
 from raftproof.proving.code.contract import SymbolicCall, require_contract
-from raftproof.proving.code.custom_classes import MESSAGES, custom_classes
-from raftproof.proving.code.custom_fields import CustomFields, has_negative_number, number_limits
+from raftproof.proving.code.custom_classes import MESSAGES, custom_classes, is_own_message
+from raftproof.proving.code.custom_fields import CustomFields, core_part, has_negative_number, number_limits
 from raftproof.proving.code.custom_options import CustomOption
+from raftproof.proving.code.guesses import Guesses
+from raftproof.proving.code.knowledge import Knowledge
 from raftproof.proving.code.lemmas import OF_TERMS
 from raftproof.proving.code.matching_actions import StepExplanation, answer_read, confirm_read
 from raftproof.proving.code.outputs import each_item, of_class, sent
+from raftproof.proving.code.own_outputs import (
+    as_core_result,
+    changes_durable_fields,
+    disk_with,
+    require_own_messages,
+    require_written,
+    stored_fields,
+)
 from raftproof.proving.code.refinement_relation import (
     APPENDS,
     carried_fields,
@@ -68,15 +80,28 @@ from raftproof.proving.code.spec_state import (
     constant,
     is_id,
 )
+from raftproof.proving.designs import own_messages
 from raftproof.proving.interpreter.calls import Interpreter, Summary
 from raftproof.proving.interpreter.conversion import arbitrary, has_type, lifted, narrowed, natural
 from raftproof.proving.interpreter.operators import as_set, contains, equal
 from raftproof.proving.interpreter.path import Effort, NoValueError, SourceLine, UnsupportedError, for_all, path
 from raftproof.proving.interpreter.sequences import count, greater, length, offset, truth
 from raftproof.proving.interpreter.source_checks import definition_of
-from raftproof.proving.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
-from raftproof.proving.interpreter.values import ASCENDING, ItemRange, Items, RecordValue, Union, Value, cases, kind
+from raftproof.proving.interpreter.terms import BOOL, Term, all_of, any_of, as_z3, if_else, implies, negation
+from raftproof.proving.interpreter.values import (
+    ASCENDING,
+    ItemRange,
+    Items,
+    RecordValue,
+    Union,
+    Value,
+    cases,
+    kind,
+    split,
+)
 from raftspec import raft
+
+NO_GUESSES = Guesses()
 
 MEMBERSHIP_QUERIES = ("configuration", "peers", "is_quorum")
 """The methods of `Raft` that a server calls besides `start`, `step` and `may_write_last`."""
@@ -89,8 +114,9 @@ class SymbolicStep:
     start.
     """
 
-    def __init__(self, design: Description) -> None:
+    def __init__(self, design: Description, guesses: Guesses = NO_GUESSES) -> None:
         self.design = design
+        self.guesses = guesses
         self.custom_classes = custom_classes(design)
         self.forget()
 
@@ -99,12 +125,19 @@ class SymbolicStep:
         self.given: RecordValue | None = None
         self.result: RecordValue | None = None
         self.added_actions: list[str] = []
+        self.guessed_arguments: dict[str, dict[str, Term]] = {}
         self.custom_options: dict[str, CustomOption] = {}
         self.custom_fields = CustomFields(self.custom_classes)
 
     def any_rules(self) -> RecordValue:
+        if self.design.is_user_defined:  # Raft's own code needs no such assumption
+            path.assume(OPTIONS["spares"] >= 0)
         rules, self.custom_options = any_raft(self.design.rules)
         return rules
+
+    def knowledge(self, spec: SpecState) -> Knowledge | None:
+        """Assume the needed guesses about `before` and `given`, if the specification is the permissive one."""
+        return Knowledge(self.guesses, spec, self.before, self.given) if self.design.is_permissive else None
 
     def checked(self, what: str, result: Value, cls: type) -> Value:
         """Require that `result` and all its components have the types that `cls` declares.
@@ -112,7 +145,7 @@ class SymbolicStep:
         Return the result without its custom fields.
         """
         path.place = SourceLine()
-        return with_type(what, self.custom_fields.removed(result), cls)
+        return with_type(what, self.custom_fields.removed(as_core_result(result, self.design)), cls)
 
 
 def interpreter_for(rules: type[Raft], summaries: Mapping[object, Summary] | None = None) -> Interpreter:
@@ -196,17 +229,20 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     seen.before = seen.custom_fields.added(before)
     given = any_input(spec, cls)
     seen.given = seen.custom_fields.added(given)
+    given = core_part(seen.given) if is_own_message(cls) else given
+    knowledge = seen.knowledge(spec)
     seen.result = interpreter.call(interpreter.attribute(rules, "step"), seen.before, seen.given)
     result = seen.checked("the result", seen.result, core.Step)
     after = leading_or_not(result.state)
     outputs = result.outputs
     members = configuration(spec.members)
 
-    explanation = StepExplanation(spec, given, after, outputs)
+    explanation = StepExplanation(spec, given, after, outputs, knowledge)
+    seen.added_actions, seen.guessed_arguments = explanation.design.taken, explanation.design.guessed
     explanation.take_actions()
-    seen.added_actions = explanation.design.taken
     path.set_aside("ranked")  # later goals rarely need to know how the commit index was computed
     require_outputs_justified(spec, after, outputs)
+    require_own_messages(seen.design, spec, seen.result)
     spec = spec.after_outputs()
     is_following = any_of(has_role(after, Role.FOLLOWER), has_role(after, Role.PRE_CANDIDATE))
     spec.take("StepAside", all_of(is_following, any_of(spec.leader(SERVER), spec.candidate(SERVER))))
@@ -214,7 +250,11 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     with path.properties():
         require_applied(spec, before.commit_index, after, outputs)
         simple = after.but(**determined_fields(spec, after))  # proved equal by now, and much easier for the solver
-        require_durable(interpreter, before, after, simple, outputs)
+        changes_own = bool(seen.design.durable_fields) and changes_durable_fields(
+            seen.design, seen.before, seen.result.state
+        )
+        require_durable(interpreter, before, after, simple, outputs, changes_own)
+        require_written(seen.design, seen.before, seen.result)
     call = SymbolicCall(before, members, given, after, outputs, explanation.appended)
     require_contract(call)
     require_refusals(call)
@@ -224,6 +264,9 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
             path.place = SourceLine()
             path.require(f"the check at run time: {name}", is_kept)
     require_natural_numbers(seen)
+    if knowledge and seen.guesses.needed:
+        messages = {*chain.from_iterable(seen.custom_classes[cls] for cls in MESSAGES), *own_messages(seen.design)}
+        knowledge.require_guesses(seen.result.state, seen.result.outputs, sorted(messages, key=repr))
 
 
 def require_natural_numbers(seen: SymbolicStep) -> None:
@@ -254,13 +297,17 @@ def restart(seen: SymbolicStep, leads: bool, has_written: bool = True) -> None:
     rules = seen.any_rules()
     before = any_state(spec, leads)
     seen.before = seen.custom_fields.added(before)
+    knowledge = seen.knowledge(spec)
     if not has_written:
         before = after_a_loss(interpreter, spec, before)
         seen.before = seen.before.but(log=before.log)
-    seen.result = interpreter.call(interpreter.attribute(rules, "start"), SERVER, durable(before))
+    disk = disk_with(seen.design, durable(before), seen.before)
+    seen.result = interpreter.call(interpreter.attribute(rules, "start"), SERVER, disk)
     state = seen.checked("the state after a restart", seen.result, core.ServerState)
     with path.properties():
         require_fields("a server restarts with the state on its disk: ", durable(state), durable(before).fields)
+        has_lost = changes_durable_fields(seen.design, seen.before, seen.result)
+        path.require("a server restarts with the durable fields on its disk", negation(has_lost))
     restored = before.log.snapshot.last_included_index  # the driver gives its state machine the snapshot
     saved = path.unknown("saved_commit_index")  # and the entries up to this index
     path.assume(saved <= before.commit_index)
@@ -268,6 +315,9 @@ def restart(seen: SymbolicStep, leads: bool, has_written: bool = True) -> None:
     spec.take("Restart", commit=state.commit_index, i=greater(restored, saved))
     require_related(spec, leading_or_not(state))
     path.require("a server that restarts has no confirmed read", negation(truth(state.confirmed_reads)))
+    if knowledge:
+        whole = split(seen.result, lambda started: started.but(commit_index=state.commit_index))
+        knowledge.require_guesses(whole, Items([]), ())
 
 
 def after_a_loss(interpreter: Interpreter, spec: SpecState, leader: RecordValue) -> RecordValue:
@@ -295,9 +345,16 @@ def writing_last(seen: SymbolicStep, leads: bool) -> None:
     assume_lemmas(spec, OF_TERMS)
     seen.before = seen.custom_fields.added(state)
     seen.given = disk = any_disk()
-    seen.result = interpreter.call(interpreter.attribute(rules, "may_write_last"), disk, seen.before)
+    if seen.design.durable_fields and path.fork(path.unknown("has_written", BOOL)):
+        seen.given = disk_with(seen.design, disk, CustomFields(seen.custom_classes).added(state))
+    elif seen.design.durable_fields:
+        seen.given = disk = lifted(core.EMPTY_DISK)
+    seen.result = interpreter.call(interpreter.attribute(rules, "may_write_last"), seen.given, seen.before)
     if not path.fork(with_type("the result of may_write_last", seen.result, bool)):
         return
+    if seen.design.durable_fields:
+        has_all = "own" in seen.given.fields and equal(seen.given.own, stored_fields(seen.design, seen.before))
+        path.require("no write of a durable field is postponed", has_all)
     written = last_index(disk.log)
     last = path.unknown("last")
     path.assume(written <= last, any_of(last == written, last < spec.last))
@@ -336,8 +393,16 @@ def first_start(seen: SymbolicStep) -> None:
     for disk in ((), (lifted(core.EMPTY_DISK),)):
         result = interpreter.call(interpreter.attribute(rules, "start"), SERVER, *disk)
         state = seen.checked("the first state", result, core.ServerState)
-        require_related(SpecState({**target.functions, **initial}), leading_or_not(state))
+        spec = SpecState({**target.functions, **initial})
+        require_related(spec, leading_or_not(state))
         path.require("a new server has no confirmed read", negation(truth(state.confirmed_reads)))
+        if knowledge := seen.knowledge(spec):
+            knowledge.require_guesses(result, Items([]), ())
+        if seen.design.durable_fields:  # then `restart` also covers a server that has never written
+            empty = lifted(core.EMPTY_DISK)
+            for other in (empty, disk_with(seen.design, empty, result)):
+                again = interpreter.call(interpreter.attribute(rules, "start"), SERVER, other)
+                path.require("an empty disk stands for the first values of the durable fields", equal(again, result))
 
 
 def durable(state: RecordValue) -> RecordValue:
@@ -414,7 +479,12 @@ def require_sent(spec: SpecState, to: Term, message: RecordValue) -> None:
 
 
 def require_durable(
-    interpreter: Interpreter, before: RecordValue, after: RecordValue, simple: RecordValue, outputs: Items
+    interpreter: Interpreter,
+    before: RecordValue,
+    after: RecordValue,
+    simple: RecordValue,
+    outputs: Items,
+    changes_own: Term,
 ) -> None:
     """Require that only the first output may be a Persist, and that the disk then holds the new durable state.
 
@@ -427,7 +497,7 @@ def require_durable(
                 raise UnsupportedError("a Persist output that is created in a loop")
             if path.fork(write.keep):
                 path.require("Persist is the first output", negation(truth(Items(outputs.parts[:position]))))
-                path.require("Persist writes a change", negation(equal(disk, durable(after))))
+                path.require("Persist writes a change", any_of(changes_own, negation(equal(disk, durable(after)))))
                 for has_snapshot, saved in cases(write.item.snapshot):
                     is_empty = saved is not None and saved.last_included_index < 1
                     path.require("Persist has no empty snapshot", negation(all_of(has_snapshot, is_empty)))

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple, get_args
 import z3
 
 from raftimpl.core import types as core
+from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.description import Description
 from raftproof.common.tasks import Tasks
 from raftproof.common.verdict import BaseResult, Conclusion, HasVerdict, Verdict
@@ -20,19 +21,25 @@ from raftproof.proving.code import cluster_induction, step_theorem
 from raftproof.proving.code.cluster_induction import ProofPart
 from raftproof.proving.code.counterexamples import Refutation, agrees_with_cpython, refutation
 from raftproof.proving.code.custom_fields import custom_types
+from raftproof.proving.code.guesses import Guesses
+from raftproof.proving.code.knowledge import ReviseGuesses
 from raftproof.proving.code.quorums import quorums_of
 from raftproof.proving.code.spec_state import OWN_TARGET, QUORUMS, TARGET, Target, has_action
-from raftproof.proving.code.step_theorem import SymbolicStep
+from raftproof.proving.code.step_theorem import NO_GUESSES, SymbolicStep
 from raftproof.proving.code.trial_write import NO_WRITE, applies_a_write
-from raftproof.proving.designs import lacking_text, refused_features, specification_of
+from raftproof.proving.designs import lacking_text, own_messages, refused_features, specification_of
 from raftproof.proving.interpreter.conversion import type_name
 from raftproof.proving.interpreter.path import Effort, Goal, SourceLine, TooComplexError, UnsupportedError, path
 from raftproof.proving.results import TheoremResult, conclusion_of, describe_unattempted
+from raftproof.proving.safety.extensions import kind_of
 from raftproof.proving.smtlib import map_proofs, recording
 from raftspec import raft
 from raftspec.logic import Specification
 
 CLAIM = "every step of the code follows the specification"
+
+OWN_MESSAGE = "Own message "
+"""How the name of a theorem about an own message begins, which keeps it apart from those in THEOREMS."""
 
 MAX_OPEN_PATHS = 4
 """The number of paths with neither a proof nor a counterexample after which a theorem is abandoned."""
@@ -55,6 +62,21 @@ def about_input(cls: type) -> CodeTheorem:
 
     kind = "message" if issubclass(cls, core.Message) else "input"
     return CodeTheorem(cls.__name__, f"A server handles every {cls.__name__} {kind} as specified.", parts)
+
+
+def about_own_messages(design: Description) -> dict[str, CodeTheorem]:
+    """Return the theorems about a design's own messages, by name. Classes of the same name share a theorem."""
+
+    def parts(name: str, seen: SymbolicStep) -> Iterator[ProofPart]:
+        return (part for cls in own_messages(design) if cls.__name__ == name for part in about_input(cls).parts(seen))
+
+    theorems = (
+        CodeTheorem(
+            f"{OWN_MESSAGE}{name}", f"A server handles every {name} message as specified.", partial(parts, name)
+        )
+        for name in (cls.__name__ for cls in own_messages(design))
+    )
+    return {theorem.name: theorem for theorem in theorems}
 
 
 def start_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
@@ -86,8 +108,8 @@ INPUTS = [cls for cls in get_args(core.Message | core.Input) if cls is not core.
 
 def theorem_phrase(name: str) -> str:
     """Return the words by which a sentence refers to a theorem."""
-    if any(cls.__name__ == name for cls in INPUTS):
-        return f"the theorem about handling {name}"
+    if name.startswith(OWN_MESSAGE) or any(cls.__name__ == name for cls in INPUTS):
+        return f"the theorem about handling {name.removeprefix(OWN_MESSAGE)}"
     return "the theorem about starting a server" if name == "Start" else f"the theorem '{name}'"
 
 
@@ -123,7 +145,7 @@ THEOREMS = {
         CodeTheorem(
             "Other servers are unaffected",
             "After a step, all other servers and all earlier messages still match the specification.",
-            lambda _: cluster_induction.frame_parts(),
+            lambda seen: cluster_induction.frame_parts(own_messages(seen.design)),
         ),
         CodeTheorem(
             "Executions refine the specification",
@@ -151,18 +173,24 @@ APPLIES_A_WRITE = CodeTheorem(
 
 def theorem_names(design: Description) -> list[str]:
     """Return the names of the theorems which show that a design refines its specification."""
-    may_do_nothing = specification_of(design).base or refused_features(design)
-    return [APPLIES_A_WRITE.name, *THEOREMS] if may_do_nothing else list(THEOREMS)
+    may_do_nothing = specification_of(design).base or refused_features(design) or design.is_declared
+    return [*([APPLIES_A_WRITE.name] if may_do_nothing else []), *about_own_messages(design), *THEOREMS]
 
 
 def claim_of(design: Description) -> str:
     """Return what the theorems about the code establish, including the features that a design refuses."""
-    claim = "every step of the code follows the extended specification" if specification_of(design).base else CLAIM
+    claim = (
+        CLAIM.replace("specification", f"{kind_of(specification_of(design))} specification")
+        if specification_of(design).base
+        else CLAIM
+    )
     return claim + lacking_text(design, refused_features(design))
 
 
 def unused_actions(specification: Specification, results: Iterable[CodeOutcome]) -> list[str]:
     """Return the added actions that a finished proof did not need, as happens if an override has a misspelled name."""
+    if kind_of(specification) == "permissive":  # few designs need all of its actions
+        return []
     taken = frozenset().union(*(result.added_actions for result in results))
     return [action.name for action in Target(specification).added_actions if action.name not in taken]
 
@@ -194,6 +222,7 @@ class CodeOutcome(HasVerdict):
         extensions: Descriptions of the custom options, custom fields and flexible quorums that the theorem covers.
         proposal: The quorums and custom classes that the proof chose. All theorems must make the same choice.
         added_actions: The names of the actions that a design has added, and that some step of this theorem takes.
+        revision: The guesses with which the whole proof must start again, if these have not served.
     """
 
     outcome: TheoremResult
@@ -204,11 +233,17 @@ class CodeOutcome(HasVerdict):
     extensions: tuple[str, ...] = ()
     proposal: str = ""
     added_actions: frozenset[str] = frozenset()
+    revision: Guesses | None = None
 
     @property
     def verdict(self) -> str:
         """The verdict of the theorem."""
         return self.outcome.verdict
+
+    @property
+    def is_unsupported(self) -> bool:
+        """Whether the theorem is open because the interpreter cannot read the code."""
+        return self.outcome.detail.startswith("unsupported")
 
     @property
     def headline(self) -> str:
@@ -223,6 +258,8 @@ class CodeProofData(BaseResult):
     results: tuple[CodeOutcome, ...]
     total: int
     claim: str = CLAIM
+    invariants: tuple[str, ...] = ()
+    unproved_guesses: tuple[str, ...] = ()
 
     @property
     def outcomes(self) -> list[TheoremResult]:
@@ -252,23 +289,6 @@ class CodeProofData(BaseResult):
         return next(filter(None, (result.refutation for result in self.results)), None)
 
 
-def prove_in_turn(
-    prove: Callable[[str], CodeOutcome],
-    names: list[str],
-    progress: Callable[[int, int, str], None] | None,
-    tasks: Tasks | None,
-    claim: str = CLAIM,
-) -> CodeProofData:
-    """Prove the named theorems in order, and stop after the first that has a counterexample."""
-    results: list[CodeOutcome] = []
-    with closing(results_in_turn(prove, names, tasks)) as running:
-        for result in running:
-            results.append(result)
-            if progress:
-                progress(len(results), len(names), result.outcome.name)
-    return CodeProofData(tuple(results), len(names), claim)
-
-
 def results_in_turn(
     prove: Callable[[str], CodeOutcome], names: Iterable[str], tasks: Tasks | None, earlier: Iterable[CodeOutcome] = ()
 ) -> Generator[CodeOutcome]:
@@ -286,24 +306,26 @@ def results_in_turn(
                 detail = "the rules have other quorums or classes than in the first theorem"
                 result.outcome = replace(result.outcome, verdict="inconclusive", detail=detail)
             yield result
-            if result.refutation:
+            if result.refutation or result.revision:
                 break
 
 
-def prove_theorem(design: Description, options: CodeOptions, name: str) -> CodeOutcome:
+def prove_theorem(design: Description, options: CodeOptions, name: str, guesses: Guesses = NO_GUESSES) -> CodeOutcome:
     if name != APPLIES_A_WRITE.name:
-        return attempt_theorem(THEOREMS[name], design, options)
-    result = attempt_theorem(APPLIES_A_WRITE, design, options)  # for the proposal, which all theorems must share
+        return attempt_theorem((THEOREMS | about_own_messages(design))[name], design, options, guesses)
+    result = attempt_theorem(APPLIES_A_WRITE, design, options, guesses)  # for the proposal, which all theorems share
     if not applies_a_write(design):
         result.outcome = replace(result.outcome, verdict="vacuous", detail=NO_WRITE)
     return result
 
 
-def attempt_theorem(theorem: CodeTheorem, design: Description, options: CodeOptions) -> CodeOutcome:
+def attempt_theorem(
+    theorem: CodeTheorem, design: Description, options: CodeOptions, guesses: Guesses = NO_GUESSES
+) -> CodeOutcome:
     name = theorem.name
     started = time.perf_counter()
     path.reset(options.seed)
-    attempt = Attempt(SymbolicStep(design), options.compare)
+    attempt = Attempt(SymbolicStep(design, guesses), options.compare)
     with deep_recursion(), without_z3_argument_checks(), recording(name):
         copy_context().run(attempt.prove, theorem)
     verdict: Verdict = "inconclusive" if attempt.inconclusive_reasons else "proved"
@@ -323,6 +345,7 @@ def attempt_theorem(theorem: CodeTheorem, design: Description, options: CodeOpti
         tuple(attempt.extensions),
         attempt.proposal,
         frozenset(attempt.added_actions),
+        attempt.revision,
     )
 
 
@@ -360,6 +383,7 @@ class Attempt:
     extensions: dict[str, None] = field(default_factory=dict)
     proposal: str = ""
     added_actions: set[str] = field(default_factory=set)
+    revision: Guesses | None = None
 
     def prove(self, theorem: CodeTheorem) -> None:
         """Set QUORUMS and TARGET in the current context, and prove each path of each part."""
@@ -368,11 +392,14 @@ class Attempt:
             for part in theorem.parts(self.seen):
                 for _ in path.explore(partial(self._run, part)):
                     self._judge_path()
-                    is_decided = self.refutation and not self.refutation.rests_on
+                    is_decided = self.refutation and (self.seen.design.is_permissive or not self.refutation.rests_on)
                     if is_decided or len(self.inconclusive_reasons) >= MAX_OPEN_PATHS:
                         return
             if self.paths and not (self.examples or self.inconclusive_reasons or self._has_example(theorem)):
                 self.inconclusive_reasons.append("no path is possible: the assumptions contradict each other")
+        except ReviseGuesses as revised:
+            self.revision = revised.guesses
+            self.inconclusive_reasons.append("the proof needs other invariants of the design's own fields")
         except (UnsupportedError, TooComplexError) as error:
             self.inconclusive_reasons.append(f"unsupported{at(error.place)}: {error}")
         except Exception as error:  # the interpreter has met a value that it does not expect
@@ -383,16 +410,26 @@ class Attempt:
     def _propose(self) -> None:
         specification = specification_of(self.seen.design)
         refused = refused_features(self.seen.design)
-        TARGET.set(Target(specification, refused) if specification.base or refused else OWN_TARGET)
+        TARGET.set(
+            Target(specification, refused, self.seen.design.is_permissive)
+            if specification.base or refused
+            else OWN_TARGET
+        )
         quorums = quorums_of(self.seen.design)
         classes = self.seen.custom_classes
         QUORUMS.set(quorums)
-        self.proposal = f"{quorums.text} {classes} {sorted(refused)}"
+        path.small_sets = range(MAX_SERVERS) if quorums.elects is not None else None
+        formula = quorums.elects is None or quorums.elects.sexpr()
+        self.proposal = f"{quorums.text} {formula} {classes} {sorted(refused)} {self.seen.guesses.needed}"
         if quorums.text:
-            self.extensions[f"flexible quorums: {quorums.text}"] = None
-        for cls in chain.from_iterable(classes.values()):
+            kind = "flexible" if quorums.elects is None else "weighted"
+            self.extensions[f"{kind} quorums: {quorums.text}"] = None
+        needed = self.seen.guesses.needed
+        bound = {(guess.owner, name) for guess in needed for name in (*guess.when, *guess.arguments)}
+        for cls in (*chain.from_iterable(classes.values()), *own_messages(self.seen.design)):
             for name, hint in custom_types(cls).items():
-                self.extensions[f"every {type_name(hint)} value of the field {cls.__name__}.{name}"] = None
+                if (cls.__qualname__, name) not in bound:
+                    self.extensions[f"every {type_name(hint)} value of the field {cls.__name__}.{name}"] = None
 
     def _has_example(self, theorem: CodeTheorem) -> bool:
         """Return whether some path has an example that runs on CPython, so that its assumptions are consistent.

@@ -124,6 +124,14 @@ def as_key(value: Value) -> Value:
     return value
 
 
+def table_of(pairs: Value, /) -> RecordValue:
+    """Model `dict(pairs)`, where the number of pairs is a constant."""
+    rows = [] if isinstance(pairs, RecordValue) else [as_arguments(pair) for pair in as_arguments(pairs)]
+    if isinstance(pairs, RecordValue) or any(len(row) != 2 for row in rows):
+        raise UnsupportedError("dict of something other than pairs")
+    return RecordValue(dict, {as_key(key): value for key, value in rows})
+
+
 def looked_up(table: RecordValue, key: Value, otherwise: Callable[[], Value]) -> Value:
     def value_at(alternative: Value) -> Value:
         return table.fields[alternative] if as_key(alternative) in table.fields else otherwise()
@@ -314,6 +322,8 @@ def summed(items: Value, /, start: Value = 0) -> Term:
 def sorted_items(items: Value, /, *, reverse: Value = False) -> Items:
     if not isinstance(reverse, bool):
         raise UnsupportedError("sorting in an unknown direction")
+    if isinstance(items, Items) and items.is_explicit and all(type(part.item) is str for part in items.parts):
+        return explicit(sorted(as_arguments(items), reverse=reverse), list)
     order = DESCENDING if reverse else ASCENDING
     parts = mapped(items, lambda item: (True, integer(item)))
     if not parts:
@@ -351,6 +361,7 @@ FUNCTIONS: dict[Any, Callable[..., Value]] = {
     all: lambda items, /: negation(exists(items, lambda item: negation(truth(item)))),
     any: lambda items, /: exists(items, truth),
     bool: lambda value, /: truth(value),
+    dict: table_of,
     divmod: lambda a, b, /: explicit(computed(sign, a, b) for sign in (ast.FloorDiv(), ast.Mod())),
     enumerate: enumerated,
     filter: partial(filtered, True),

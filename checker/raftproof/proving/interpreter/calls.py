@@ -106,6 +106,7 @@ class Interpreter:
         place = path.place
         code = frame.function.__code__
         path.place = SourceLine(code.co_filename, frame.node.lineno, code.co_qualname)
+        path.modules.add(frame.function.__globals__.get("__name__", ""))
         self._depth += 1
         try:
             return frame.run(variables)
@@ -126,6 +127,8 @@ class Interpreter:
         match arguments:
             case owner, str(name) if function is getattr and not keywords:
                 return self.attribute(owner, name)
+            case owner, str(name), default if function is getattr and not keywords:
+                return split(owner, lambda record: default if lacks(record, name) else self.attribute(record, name))
             case (str(names),) if function is attrgetter and not keywords:
                 return BuiltInMethod(lambda owner, /: reduce(self.attribute, names.split("."), owner))
             case (FunctionType() | BuiltinFunctionType() | type() | BoundMethod() | Closure(), *_) if (
@@ -200,6 +203,8 @@ class Interpreter:
         try:
             member = class_member(classes, name)
         except KeyError:
+            if isinstance(instance, RecordValue) and classes == cls.__mro__ and hasattr(cls, "__getattr__"):
+                return self.call(class_member(classes, "__getattr__"), instance, name)
             path.raises("AttributeError")
         if type(member) is property and instance is not None:
             return self.call(member.fget, instance)
@@ -257,6 +262,13 @@ class Constructor(Frame):
             case ast.Name(self.own_name | "super"):
                 raise UnsupportedError("a constructor that calls methods or passes the new object on")
         return super().value(node, variables)
+
+
+def lacks(owner: Value, name: str) -> bool:
+    """Return whether a value certainly has no attribute of this name."""
+    if not isinstance(owner, RecordValue) or owner.cls is dict:
+        raise UnsupportedError(f"getattr with a default on {kind_name(owner)}")
+    return name not in owner.fields and not any({name, "__getattr__"} & vars(cls).keys() for cls in owner.cls.__mro__)
 
 
 def is_of_enum(cls: type, name: str) -> bool:

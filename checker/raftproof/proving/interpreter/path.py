@@ -147,6 +147,9 @@ class Path:
         guards: The conditions of the enclosing merged branches.
         binders: The variables of the enclosing loops and quantifiers. Each stands for an arbitrary iteration.
         goals: The open goals. The path is proved if it ends without any.
+        modules: The modules whose functions have run.
+        last_resort: If set, it decides whether a goal holds that a quick attempt has not proved.
+        small_sets: If set, sizes and sums are exact for the sets that have no member outside this range.
     """
 
     def __init__(self) -> None:
@@ -156,6 +159,7 @@ class Path:
         """Forget everything, and choose the solver's random seed."""
         self.seed = seed
         self.queries = 0
+        self.small_sets: range | None = None
         self.executed: set[SourceLine] = set()
         self.plain_classes: set[type] = set()
         self._answers: dict[tuple[Any, ...], tuple[bool, Term]] = {}
@@ -169,6 +173,8 @@ class Path:
         self.guards: list[Term] = []
         self.binders: list[Term] = []
         self.goals: list[Goal] = []
+        self.modules: set[str] = set()
+        self.last_resort: Callable[[Term], bool] | None = None
         self.place = SourceLine()
         self._planned_forks = forks
         self._forks: list[tuple[Term, bool]] = []
@@ -324,7 +330,10 @@ class Path:
     def require(self, name: str, claim: Term, kind: GoalKind = "condition") -> None:
         """Try to prove a claim under the current guards, and add the claim to the open goals if the attempt fails."""
         if simplified(claim) is not True and not self._proves_in_parts(claim):
-            self.goals.append(Goal(kind, name, as_z3(implies(all_of(*self.guards), claim)), self.place))
+            self.give_up(name, claim, kind)
+
+    def give_up(self, name: str, claim: Term, kind: GoalKind = "condition") -> None:
+        self.goals.append(Goal(kind, name, as_z3(implies(all_of(*self.guards), claim)), self.place))
 
     @contextmanager
     def properties(self) -> Iterator[None]:
@@ -343,7 +352,9 @@ class Path:
         if self.goals:  # the path has failed already
             return self.proves(claim, Effort.QUICK)
         if not z3.is_and(claim):
-            return self.proves(claim)
+            return (
+                self.proves(claim, Effort.QUICK) or self.last_resort(claim) if self.last_resort else self.proves(claim)
+            )
         return self.proves(claim, Effort.QUICK) or all(map(self._proves_in_parts, claim.children()))
 
     def raises_unless(self, claim: Term, error: str) -> None:

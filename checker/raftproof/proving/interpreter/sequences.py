@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from enum import Enum
+from functools import partial
 
 import z3
 
@@ -187,11 +188,19 @@ def cardinality(members: Set) -> Term:
 
     def meaning(size: Term) -> SymbolDefinition:
         name = name_of(members)
-        return SymbolDefinition(
-            [size >= 0, size == CARDINALITY(name), size == MEMBER_COUNT(name), (size > 0) == truth(members)]
-        )
+        known = [size >= 0, size == CARDINALITY(name), size == MEMBER_COUNT(name), (size > 0) == truth(members)]
+        return SymbolDefinition([*known, *exact_sum(size, members, lambda _: 1)])
 
     return path.define("size", INT, members.x, [members.body], meaning)
+
+
+def exact_sum(result: Term, members: Set, item: Callable[[Term], Term]) -> list[Term]:
+    """Return the axiom that gives a sum over a set its value if the set is within `path.small_sets`, if that is set."""
+    small = path.small_sets
+    if small is None:
+        return []
+    has_other = exists(members, lambda x: any_of(x < small.start, x >= small.stop))
+    return [any_of(has_other, result == sum(if_else(members.has(x), item(x), 0) for x in small))]
 
 
 def count(part: ItemRange) -> Term:
@@ -229,6 +238,13 @@ def total(part: ItemRange) -> Term:
         return if_else(part.keep, item, 0)
     if isinstance(item, int):
         return item * count(part)
+    if path.small_sets is not None:
+        members = set_of(part.has)
+
+        def exactly(result: Term) -> SymbolDefinition:
+            return SymbolDefinition(exact_sum(result, members, partial(substitute, item, part.x)))
+
+        return path.define("total", INT, part.x, (item, part.has(part.x)), exactly)
     if part.low is None:
         raise UnsupportedError("a sum over a set, other than a count")
 

@@ -18,7 +18,7 @@ from raftproof.proving.code.theorems import (
     attempt_theorem,
     in_order_of_cost,
 )
-from raftproof.proving.designs import lacking_text, specification_of
+from raftproof.proving.designs import lacking_text, own_messages, specification_of
 from raftproof.proving.interpreter.path import UnsupportedError, path
 from raftproof.proving.liveness import message_filter, state_lemmas, state_proofs, step_proofs
 from raftproof.proving.liveness.argument import (
@@ -206,6 +206,12 @@ def obstacle(design: Description) -> str | None:
     """Return why the proof of liveness does not apply to a design, or None if it can be attempted."""
     if specification_of(design).base:
         return "the proof of liveness rests on Raft's own specification, which this design extends"
+    if own_messages(design) or design.durable_fields:
+        return "the proof of liveness knows only Raft's own messages and durable fields"
+    if design.weighted_quorums:
+        return "the proof of liveness counts majorities, but this design has weighted quorums"
+    if design.lets_timeouts_pass:
+        return "the proof of liveness needs a voter to campaign at every timeout, but this design lets some pass"
     if Feature.CHECK_QUORUM in design.omits:
         return "the proof of liveness needs a leader without a quorum to step down, but this design omits CheckQuorum"
     return None

@@ -41,7 +41,8 @@ class PropertyReporter(Reporter):
     def conclusion(self) -> Conclusion:
         run = self.run.conclusion
         claim = f"{self._property.name}{self._proved_for()}"
-        if run.verdict == "refuted" and self._property.subject != "quorum":
+        is_violated = self.run.failing_run and self.run.failing_run.property == self._property.name
+        if run.verdict == "refuted" and self._property.subject != "quorum" and not is_violated:
             # A failed lemma or step shows that the argument is broken, not that the property is false.
             return Conclusion(claim, "inconclusive", (describe_missing_proofs(self.run.outcomes),))
         # The run's partial claim is dropped, because its stages contain only the theorems that this property needs.

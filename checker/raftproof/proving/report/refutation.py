@@ -17,10 +17,15 @@ from raftproof.proving.code.counterexamples import Refutation
 
 def advice_blocks(subject: str, found: Refutation, check_options: list[str]) -> list[Block]:
     """Return the limits of a counterexample, and the command that searches for a real bug."""
-    if found.rests_on:
+    if found.guess:
         advice = (
-            f"The step depends on {' and '.join(found.rests_on)}. The proof allows any value there, even one that no "
-            "cluster reaches. To search for a real bug:"
+            f"The prover has guessed {found.guess}, and your action may allow the step with other arguments. "
+            "To search for a real bug:"
+        )
+    elif found.rests_on:
+        advice = (
+            f"The step depends on {' and '.join(found.rests_on)}. The proof has found no invariant that rules out such "
+            "values, but no cluster may reach them. To search for a real bug:"
         )
     elif subject == "liveness":
         advice = "The proof needs this lemma, but the cluster may still make progress. To search for a liveness bug:"
@@ -40,7 +45,7 @@ def refutation_blocks(found: Refutation) -> Iterator[Block]:
     replay = found.replay
     yield f"{shown_path(found.place.file)}:{found.place.line}: in {found.place.function}"
     yield f"    {linecache.getline(found.place.file, found.place.line).strip()}"
-    yield labelled("Violates", found.condition)
+    yield labelled("Unproved" if found.verdict == "inconclusive" else "Violates", found.condition)
     yield ""
     yield Paragraph(
         "The step below was confirmed by running the code, but a real cluster may never reach its starting state."

@@ -15,8 +15,15 @@ from raftproof.proving.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.proving.report.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines
 from raftproof.proving.report.document import SYMBOLS, proof_document
 from raftproof.proving.report.refutation import advice_blocks, refutation_blocks, refutation_document
-from raftproof.proving.report.theorems import INDENT, counterexample_sections, theorem_lines, verdict_sentence
+from raftproof.proving.report.theorems import (
+    INDENT,
+    INVARIANTS,
+    counterexample_sections,
+    theorem_lines,
+    verdict_sentence,
+)
 from raftproof.proving.results import TheoremResult
+from raftproof.proving.safety.extensions import kind_of
 from raftproof.proving.stages import TITLES, ProofRun, ProofStage, RulesStage, Subject
 from raftspec.extension import removed_features
 from raftspec.proof import RAFT
@@ -108,7 +115,7 @@ class Reporter:
     def opening_lines(self) -> list[str]:
         if self.run.subject != "all":
             return []
-        if self.run.extension:
+        if self.run.extension or self.run.design.is_declared:
             return wrapped("Proving a design and its class takes some minutes of CPU.")
         quicker = "" if self.run.design.name else " `raftproof prove raft` takes seconds."  # that proof reads no rules
         return wrapped(f"Proving everything takes about ten minutes of CPU.{quicker}")
@@ -126,14 +133,20 @@ class Reporter:
         if not stage.theorems:
             return [f"{title}: no theorem applies"]
         if stage.verdict == "proved":
-            whose = "its extended" if self.run.extension else "the"
+            whose = (
+                {"extended": "its extended", "permissive": "the permissive"}[kind_of(self.run.extension)]
+                if self.run.extension
+                else "the"
+            )
             claim = SHORT_CLAIMS.get(stage.subject, stage.claim).format(rules=self.rules, whose=whose)
             lines = wrapped(f"{title}: {claim} ({count})", rest=INDENT)
             return lines if self.verbose else [*lines, *self._main_theorem_lines(stage)]
         proved = [outcome.name for outcome in stage.outcomes if outcome.verdict == "proved"]
         lines = [f"{title}: {len(proved)} of {count} proved"]
         if stage.ends_the_run and (untried := len(stage.theorems) - len(stage.outcomes)):
-            failure = "a counterexample" if isinstance(stage, RulesStage) else "the first failure"
+            failure = (
+                "a counterexample" if isinstance(stage, RulesStage) and stage.proof.refutation else "the first failure"
+            )
             lines = [f"{title}: stopped at {failure}, with {untried} of {count} not tried"]
         if self.run.is_interrupted and not self.verbose:
             lines += wrapped_list(proved, ",", INDENT)
@@ -174,6 +187,8 @@ class Reporter:
         return [*self.rule_options, *self.quorum_options]
 
     def verdict_text(self) -> str:
+        if self.run.failing_run:
+            return f"REFUTED: the run above violates {self.run.failing_run.property}."
         if self.verdict == "inconclusive":
             return f"INCONCLUSIVE: {self.open_conditions_text()}"
         text = verdict_sentence(self.conclusion, self.run.outcomes, self.refutation)
@@ -213,9 +228,20 @@ class Reporter:
 
     def _counterexample_sections(self) -> Iterator[list[Block]]:
         yield from counterexample_sections(self.run.outcomes)
+        if found := self.run.failing_run:
+            yield [Paragraph("A short check has found a bug:")]
+            yield [found.steps]
+            yield [Paragraph("To check all behaviours within its bounds:"), f"  {found.command}"]
+            return
         for subject, proof in self.run.code_proofs.items():
             if proof.refutation:
                 yield list(refutation_blocks(proof.refutation))
+            if proof.unproved_guesses and not proof.is_positive:
+                yield [
+                    "These guesses would have helped, but could not be proved:",
+                    *(Paragraph(text, "- ") for text in proof.unproved_guesses),
+                ]
+            if proof.refutation:
                 yield advice_blocks(subject, proof.refutation, self.check_options())
 
     def _code_facts(self) -> dict[str, Any]:
@@ -223,12 +249,16 @@ class Reporter:
         proof = next(iter(self.run.code_proofs.values()), CodeProofData((), 0))
         return {
             "extensions": proof.extensions,
+            "invariants": list(proof.invariants),
             "paths": sum(result.paths for result in proof.results),
             "compared_paths": sum(result.examples for result in proof.results),
         }
 
     def _extension_blocks(self) -> Iterator[Block]:
         facts = self._code_facts()
+        if facts["invariants"] and self.verdict == "proved":
+            yield INVARIANTS
+            yield from (Paragraph(text, "- ") for text in facts["invariants"])
         if facts["extensions"]:
             yield "The theorems also cover:"
             yield from (Paragraph(text, "- ") for text in facts["extensions"])
@@ -252,8 +282,15 @@ class Reporter:
             more["omits"] = self.run.design.omitted_names
         if self.run.extension:
             removed = removed_features(self.run.extension)
-            more |= {"rules": self.run.design.name, "removed": removed, "unused_actions": self.unused_actions()}
+            more |= {
+                "rules": self.run.design.name,
+                "specification": kind_of(self.run.extension),
+                "removed": removed,
+                "unused_actions": self.unused_actions(),
+            }
         if any(isinstance(stage, RulesStage) for stage in self.run.stages):
             refutation = self.refutation and refutation_document(self.refutation)
             more |= {"rules": self.run.design.name, **self._code_facts(), "refutation": refutation}
+        if found := self.run.failing_run:
+            more["failing_run"] = {"property": found.property, "steps": found.steps, "command": found.command}
         return proof_document(self.run.subject, self.conclusion, self.run.outcomes, **more)

@@ -19,12 +19,14 @@ from raftproof.proving.results import TheoremResult
 
 INDENT = " " * 4
 
+INVARIANTS = "The proof has guessed these invariants, and proved them:"
+
 
 def code_proof_text(proof: CodeProofData) -> str:
     """Return the report on a result of `prove_code` or `prove_liveness`."""
     subject = "liveness" if proof.claim.startswith(LIVENESS_CLAIM) else "code"
     is_design = not proof.claim.startswith((LIVENESS_CLAIM, CODE_CLAIM))
-    return theorems_text(subject, proof.conclusion, proof.outcomes, proof.refutation, is_design)
+    return theorems_text(subject, proof.conclusion, proof.outcomes, proof.refutation, is_design, proof.invariants)
 
 
 def theorems_text(
@@ -33,6 +35,7 @@ def theorems_text(
     outcomes: Sequence[TheoremResult],
     refutation: Refutation | None = None,
     is_design: bool = False,
+    invariants: Sequence[str] = (),
 ) -> str:
     """Return the report for Python. `subject` is the argument with which `raftproof prove` runs the same proof."""
     theorems: list[Block] = []
@@ -46,6 +49,8 @@ def theorems_text(
         sections.append(list(refutation_blocks(refutation)))
     if conclusion.is_positive:
         premise = PREMISES["raft" if is_design else subject]
+        if invariants:
+            sections.append([INVARIANTS, *(Paragraph(text, "- ") for text in invariants)])
         sections.append(
             [Paragraph(sentence(conclusion.claim)), *scope_lines(premise, [subject], False, None, is_design)]
         )

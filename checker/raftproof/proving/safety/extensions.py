@@ -9,6 +9,7 @@ from raftproof.proving.safety.z3_encoding import Symbolic, SymbolicScope
 from raftspec.extension import changed_actions, removed_features, weakenings
 from raftspec.logic import Specification, SpecificationError
 from raftspec.logic.well_formed import faults
+from raftspec.permissive import KNOW_COMMITTED
 
 
 def require_valid(specification: Specification) -> None:
@@ -31,6 +32,11 @@ def translate_changes(extension: Specification) -> None:
     for action in changed_actions(extension):
         scope = SymbolicScope(encoding.state, bindings={p.name: symbolic.constant(p) for p in action.parameters})
         symbolic.guard(action, scope)
+
+
+def kind_of(extension: Specification) -> str:
+    """Return the word for a specification that is not Raft's own."""
+    return "permissive" if any(action is KNOW_COMMITTED for action in extension.actions) else "extended"
 
 
 def without_text(specification: Specification) -> str:

@@ -13,7 +13,7 @@ from raftproof.common.verdict import BaseResult, Conclusion, Verdict
 from raftproof.proving.results import TheoremResult, conclusion_of
 from raftproof.proving.safety.counterexample_text import counterexample_text, summary
 from raftproof.proving.safety.counterexamples import LARGE, SMALL, find_counterexample
-from raftproof.proving.safety.extensions import require_valid, without_text
+from raftproof.proving.safety.extensions import kind_of, require_valid, without_text
 from raftproof.proving.safety.non_vacuity import NOT_VACUOUS as NOT_VACUOUS
 from raftproof.proving.safety.non_vacuity import every_action_happens
 from raftproof.proving.safety.obligations import Obligation, obligations
@@ -91,9 +91,7 @@ def claim_of(specification: Specification) -> str:
     """Return what the theorems about a specification establish, including the features that it lacks."""
     if specification.base is None:
         return CLAIM
-    return (
-        f"the extended specification is safe for any number of servers, terms and entries{without_text(specification)}"
-    )
+    return CLAIM.replace("specification", f"{kind_of(specification)} specification") + without_text(specification)
 
 
 @dataclass(frozen=True)

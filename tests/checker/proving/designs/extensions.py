@@ -8,14 +8,51 @@ from tests.conftest import ROOT
 
 OMITTING = f"{ROOT}/examples/designs/committing_followers.py"
 COMMITTING = f"{ROOT}/tests/data/designs/committing_followers_0_4.py"
-"""The same design without `omits`. Its specification removes the features, so it can be proved without the class."""
+"""The same design without `omits`, and with a specification of its own.
+
+That specification removes the features, so it can be proved without the class.
+"""
 SYNCED = f"{ROOT}/examples/designs/synced_followers.py"
 
 OmittingFollowers = import_rules(f"{OMITTING}:CommittingFollowers")
+OmittingAnyTerm = import_rules(f"{OMITTING}:CommitsAnyTerm")
 CommittingFollowers = import_rules(f"{COMMITTING}:CommittingFollowers")
 CommitsAnyTerm = import_rules(f"{COMMITTING}:CommitsAnyTerm")
 SyncedFollowers = import_rules(f"{SYNCED}:SyncedFollowers")
 AlwaysInSync = import_rules(f"{SYNCED}:AlwaysInSync")
+
+COMMIT_IN_SYNC = Action(
+    "CommitInSync",
+    "A follower whose last entry is from the current term commits its entries up to the leader's commit index.",
+    "CockroachDB, pull request 122690",
+    (n, m, i),
+    guards=(
+        Guard("it is a follower", all_of(~leader[n], ~candidate[n]), name="sync-as-leader"),
+        Guard(
+            "it has heard from its leader",
+            all_of(append_sent[m], append_term[m] == current_term[n]),
+            name="sync-with-another-term",
+        ),
+        Guard("the entry is new to commit", all_of(commit_index[n] < i, i <= last_index[n]), name="sync-backwards"),
+        Guard("the leader has committed the index", i <= append_commit[m], name="sync-beyond-the-leader"),
+        Guard("its last entry is from the current term", last_term(n) == current_term[n], name="sync-any-log"),
+    ),
+    update=(
+        commit_index[n].becomes(i),
+        # The ghost variables record whose commit this rests on, as in HandleAppendEntries.
+        commit_term[n].becomes(append_commit_term[m]),
+        commit_point[n].becomes(append_commit_point[m]),
+    ),
+)
+
+
+class SyncedByAnAction(SyncedFollowers):
+    specification = RAFT.extended(add=[COMMIT_IN_SYNC])
+
+
+class AlwaysInSyncByAnAction(AlwaysInSync):
+    specification = SyncedByAnAction.specification
+
 
 COMMITS_EARLY = CommittingFollowers.specification
 FOLLOWER_COMMIT = COMMITS_EARLY.action("FollowerCommit")

@@ -14,9 +14,17 @@ from raftproof.cli.main import main
 from raftproof.common.errors import UsageError
 from raftproof.proving.code.theorems import APPLIES_A_WRITE
 from raftproof.proving.designs import require_provable
+from raftspec.permissive import SKIP_TERMS
+from raftspec.vocabulary import RAFT, Guard, current_term, n, t
 from tests.checker.proving.code.test_theorems import result_of
 from tests.checker.proving.designs import extensions
-from tests.checker.proving.designs.extensions import AlwaysInSync, CommitsAnyTerm, CommittingFollowers, SyncedFollowers
+from tests.checker.proving.designs.extensions import (
+    AlwaysInSyncByAnAction,
+    CommitsAnyTerm,
+    CommittingFollowers,
+    SyncedByAnAction,
+)
+from tests.checker.proving.designs.plain_designs import OwnTerms
 from tests.support.sizes import sized
 
 
@@ -86,18 +94,6 @@ class HasAField(Design):
         return super().handle_message(replace(state, last_sender=input.sender), input)
 
 
-class HasADurableField(HasAField):
-    durable_fields = ("last_sender",)
-
-
-class Hello(core.Value, frozen=True):
-    term: int
-
-
-class HasAMessage(Design):
-    messages = (Hello,)
-
-
 class HasATimer(TimedDesign):
     durations = {"lease": 0.9}
 
@@ -133,7 +129,7 @@ def test_a_theorem_about_a_design(rules: type[Raft], theorem: str) -> None:
         ],
         plus=[
             (CommitsOneMore, "AppendEntries", "FollowerCommit"),
-            (AlwaysInSync, "AppendEntries", "last entry is from the current term"),
+            (AlwaysInSyncByAnAction, "AppendEntries", "last entry is from the current term"),
             (StillChangesMembers, "ClientRequest", "the class refuses membership changes"),
             (CampaignsAgain, "ElectionTimeout", "is no candidate"),
         ],
@@ -157,11 +153,11 @@ def test_waivers_do_not_apply_to_a_proof() -> None:
 
 @pytest.mark.slow
 def test_the_liveness_of_a_design_is_not_proved() -> None:
-    assert prove_liveness(SyncedFollowers).verdict == "inconclusive"
+    assert prove_liveness(SyncedByAnAction).verdict == "inconclusive"
 
 
 class OnlyDeclaresAnAction(Raft):
-    specification = SyncedFollowers.specification
+    specification = SyncedByAnAction.specification
 
 
 class HasAFalseGuard(CommittingFollowers):
@@ -189,44 +185,37 @@ def test_the_verdict_says_what_never_happens(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("rules", "words"),
-    [
-        (HasADurableField, "own durable fields (last_sender)"),
-        (HasAMessage, "own messages (Hello)"),
-        (HasATimer, "own timers (lease)"),
-    ],
-)
-def test_additions_without_a_theorem_are_refused(
-    rules: type[Raft], words: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_own_timers_are_refused(capsys: pytest.CaptureFixture[str]) -> None:
     for prove in (prove_code, prove_liveness):
         with pytest.raises(UsageError, match="cannot prove"):
-            prove(rules)
+            prove(HasATimer)
     for subject in ("all", "code", "liveness", "election-safety"):
-        assert main(["prove", subject, "--rules", f"{__name__}:{rules.__name__}"]) == 2
+        assert main(["prove", subject, "--rules", f"{__name__}:HasATimer"]) == 2
         (line,) = capsys.readouterr().err.splitlines()
-        assert words in line
+        assert "own timers (lease)" in line
     require_provable(describe(HasAField))
 
 
-WITHOUT_FEATURES = (
-    "The design is safe, without membership changes, reads and lost entries (postponed writes), which its class "
-    "refuses. Its liveness is not proved."
-)
+class SkipsByAnAction(OwnTerms):
+    specification = RAFT.extended(add=[SKIP_TERMS])
+
+
+class SkipsOnlyOne(OwnTerms):
+    specification = RAFT.extended(add=[SKIP_TERMS.extended(add=[Guard("t is next", t == current_term[n] + 1, "far")])])
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("rules", "ending"),
-    [
-        (f"{extensions.OMITTING}:CommittingFollowers", WITHOUT_FEATURES),
-        (f"{extensions.COMMITTING}:CommittingFollowers", WITHOUT_FEATURES),
-        (f"{extensions.SYNCED}:SyncedFollowers", "The design is safe. Its liveness is not proved."),
-    ],
-    ids=["committing followers", "committing followers of 0.4.0", "synced followers"],
-)
-def test_the_whole_proof_of_an_example(rules: str, ending: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["prove", "--rules", rules]) == 0
-    verdict = " ".join(capsys.readouterr().out.partition("PROVED: all ")[2].split())
-    assert verdict.endswith(ending)
+def test_the_code_is_not_blamed_for_a_guess_of_an_argument() -> None:
+    """Any number of the actions of SkipsOnlyOne in a row would explain the step, but the prover tries only one."""
+    assert result_of(SkipsByAnAction, "TimeoutNow").verdict == "proved"
+    outcome = result_of(SkipsOnlyOne, "TimeoutNow").outcome
+    assert (outcome.verdict, "the prover's guess t = " in outcome.detail) == ("inconclusive", True), outcome.detail
+
+
+@pytest.mark.slow
+def test_the_whole_proof_with_an_own_specification(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["prove", "--rules", f"{extensions.COMMITTING}:CommittingFollowers"]) == 0
+    assert " ".join(capsys.readouterr().out.split()).endswith(
+        "The design is safe, without membership changes, reads and lost entries (postponed writes), which its class "
+        "refuses. Its liveness is not proved."
+    )

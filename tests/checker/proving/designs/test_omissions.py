@@ -17,6 +17,7 @@ from raftproof.common.errors import UsageError
 from raftproof.proving import CodeOptions
 from raftproof.proving.designs import refused_features, require_provable, specification_of
 from raftproof.proving.liveness import theorems as liveness
+from raftspec.proof import RAFT
 from tests.checker.cli.prove.test_prove_report import FakeProvers
 from tests.checker.cli.prove.test_prove_report import provers as provers
 from tests.checker.proving.code.test_theorems import result_of
@@ -150,15 +151,15 @@ def test_the_proof_finds_a_feature_that_is_served_only_beyond_the_trial() -> Non
 @pytest.mark.parametrize("prove", [prove_code, prove_liveness, lambda rules: prove_raft(rules=rules)])
 def test_a_wrong_declaration_is_refused_at_once(prove) -> None:
     with pytest.raises(UsageError, match="Lacking omits reads, but still serves"):
-        prove(omitting(Feature.READS, extensions.SyncedFollowers))
+        prove(omitting(Feature.READS, extensions.SyncedByAnAction))
     with pytest.raises(UsageError, match="`omits` is 'reads'"):
-        prove(type("Mine", (extensions.SyncedFollowers,), {"omits": "reads"}))
+        prove(type("Mine", (extensions.SyncedByAnAction,), {"omits": "reads"}))
 
 
 def test_omitting_features_equals_removing_their_actions() -> None:
-    omitting, removing = (
-        specification_of(describe(rules)) for rules in (extensions.OmittingFollowers, extensions.CommittingFollowers)
-    )
+    added = [extensions.FOLLOWER_COMMIT, *extensions.COMMITS_EARLY.invariants[-2:]]
+    omits = extensions.with_specification(extensions.OmittingFollowers, RAFT.extended(add=added))
+    omitting, removing = (specification_of(describe(rules)) for rules in (omits, extensions.CommittingFollowers))
     assert [part.name for part in (*omitting.actions, *omitting.invariants)] == [
         part.name for part in (*removing.actions, *removing.invariants)
     ]

@@ -45,7 +45,7 @@ def test_the_specification_of_committing_followers_is_proved() -> None:
 
 @pytest.mark.slow
 def test_the_action_of_synced_followers_is_safe_and_happens() -> None:
-    specification = extensions.SyncedFollowers.specification
+    specification = extensions.SyncedByAnAction.specification
     assert removed_features(specification) == []
     assert preserves(specification, "CommitInSync").verdict == "proved"
     assert every_action_happens(specification).verdict == "proved"
